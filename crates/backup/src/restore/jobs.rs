@@ -80,13 +80,11 @@ impl DelayTopics {
     /// but not necessarily up to the same offsets. Its queue could skip records or deliver them
     /// again.
     pub(super) async fn conflicts(
-        controllers: &Controllers,
         storage: &ObjectStorage,
         manifest: &Manifest,
         existing: &[TopicInfo],
         owners: &TopicOwners,
     ) -> Result<Vec<String>, BackupError> {
-        let origins = marks::read_origins(controllers).await?;
         let mut conflicts = Vec::new();
         let is_resumed = |found| owners.restoration(found).is_some() && is_read_only(&found.configs);
         for found in existing.iter().filter(|found| !is_resumed(found)) {
@@ -94,7 +92,7 @@ impl DelayTopics {
             let Some(topic) = manifest.topic(name).filter(|topic| topic.id != found.topic_id.0) else {
                 continue;
             };
-            let reason = match origins.get(&found.topic_id.0) {
+            let reason = match owners.origins.get(&found.topic_id.0) {
                 Some(origin) if origin.backup == manifest.id || origin.original_id != topic.id => continue,
                 Some(origin) => format!("was restored from backup {}", origin.backup),
                 None if owners.restoration(found).is_some() => "was not completely restored".to_owned(),

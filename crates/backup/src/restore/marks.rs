@@ -47,7 +47,7 @@ pub(super) struct TopicOrigin {
     /// The id of the topic in the backup.
     pub(super) original_id: Uuid,
     /// The id of the topic in this cluster.
-    topic_id: Uuid,
+    pub(super) topic_id: Uuid,
 }
 
 /// The fields of a mirrored topic's state that show whether the mirror still uses the topic.
@@ -57,11 +57,13 @@ struct MirrorState {
     phase: String,
 }
 
-/// The restores and mirrors that write to read-only topics.
+/// The restores and mirrors that fill topics, or have filled them.
 #[derive(Debug, Default)]
 pub(super) struct TopicOwners {
     /// The marks by topic name.
     pub(super) marks: BTreeMap<String, RestoreMark>,
+    /// The origins of the restored topics, by their ids in this cluster.
+    pub(super) origins: BTreeMap<Uuid, TopicOrigin>,
     /// The topics that mirrors copy to.
     pub(super) mirrored: BTreeSet<String>,
     /// The topics that mirrors have copied to.
@@ -70,7 +72,7 @@ pub(super) struct TopicOwners {
 
 impl TopicOwners {
     pub(super) async fn read(controllers: &Controllers) -> Result<Self, BackupError> {
-        let mut owners = Self::default();
+        let mut owners = Self { origins: read_origins(controllers).await?, ..Self::default() };
         for KeyInfo { key, value, .. } in list(controllers, RESTORE_KEYS.to_owned()).await? {
             if let (Some(name), Ok(mark)) =
                 (key.strip_prefix(RESTORE_KEYS), serde_json::from_str(value.get()))

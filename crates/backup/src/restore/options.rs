@@ -16,9 +16,11 @@ pub struct RestoreOptions {
     pub configs: BTreeMap<String, String>,
     /// The number of replicas, instead of the one in the backup.
     pub replication_factor: Option<usize>,
-    /// Resume an interrupted restore: its read-only topics are completed, and other existing topics
-    /// are left unchanged.
+    /// Resume an interrupted restore: its read-only topics are completed, and topics that already
+    /// have the records of the backup are left unchanged.
     pub resume: bool,
+    /// The existing topics that a resumed restore skips, although they are not from the backup.
+    pub skipped_topics: Vec<String>,
     /// Leave the topics read-only.
     pub read_only: bool,
     /// Do not add DENY ACLs to topics that are restored without the metadata.

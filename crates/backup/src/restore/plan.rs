@@ -1,6 +1,6 @@
 //! The restore plan: the topics to restore, and any conflicts.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use access::AclBinding;
 use common::topic_name::JOBS_TOPIC;
@@ -109,7 +109,7 @@ impl RestorePlan {
         Box::pin(fit::plan(controllers, manifest, options, &mut plan)).await?;
         Box::pin(dead_letters::plan(storage, manifest, options, &existing, &mut plan)).await?;
         if options.resume && plan.topics.iter().any(|topic| topic.name == JOBS_TOPIC) {
-            let conflicts = DelayTopics::conflicts(controllers, storage, manifest, &existing, &owners);
+            let conflicts = DelayTopics::conflicts(storage, manifest, &existing, &owners);
             plan.conflicts.extend(Box::pin(conflicts).await?);
         }
         Box::pin(denials::plan(controllers, storage, manifest, options, &mut plan)).await?;
@@ -136,16 +136,22 @@ impl RestorePlan {
         owners: &TopicOwners,
         brokers: usize,
     ) -> Result<Self, BackupError> {
-        let topics = selected_topics(manifest, options)?;
         let mut plan = Self::default();
-        for topic in topics {
+        let mut unused_skips: BTreeSet<_> = options.skipped_topics.iter().collect();
+        for topic in selected_topics(manifest, options)? {
             let name = options.new_name.clone().unwrap_or_else(|| topic.name.clone());
             let found = existing.iter().find(|existing| existing.topic_name.as_str() == name);
+            let read_only = found.filter(|found| topic_config::is_read_only(&found.configs));
             match found {
-                Some(found) if options.resume && topic_config::is_read_only(&found.configs) => {
-                    let Some(mark) = owners.restoration(found) else {
-                        let reason = "does not belong to an unfinished restore and is left unchanged";
-                        plan.warnings.push(format!("read-only topic `{name}` {reason}"));
+                Some(found) if options.resume => {
+                    let Some(mark) = read_only.and_then(|found| owners.restoration(found)) else {
+                        let is_skipped = unused_skips.remove(&name);
+                        match resume_conflict(manifest, topic, found, owners).filter(|_| !is_skipped) {
+                            Some(conflict) => plan.conflicts.push(conflict),
+                            None => {
+                                plan.warnings.push(format!("topic `{name}` exists and is left unchanged"))
+                            }
+                        }
                         continue;
                     };
                     if mark.backup != manifest.id || mark.original_name != topic.name {
@@ -157,16 +163,8 @@ impl RestorePlan {
                     let conflict = || format!("topic `{name}` has a different number of partitions");
                     plan.conflicts.extend((!is_same).then(conflict));
                 }
-                Some(_) if options.resume => {
-                    plan.warnings.push(format!(
-                        "topic `{name}` is writable and is left unchanged; if it has not been restored, get \
-                         its records with `--topic {} --as NAME`",
-                        topic.name
-                    ));
-                    continue;
-                }
                 Some(_) if name == JOBS_TOPIC => {
-                    let advice = "add --resume to keep them and skip the queues in the backup";
+                    let advice = "add `--resume --skip __jobs` to keep them instead of those in the backup";
                     plan.conflicts.push(format!("the cluster has job queues in topic `{name}`; {advice}"));
                 }
                 Some(_) if options.new_name.is_some() => {
@@ -196,6 +194,9 @@ impl RestorePlan {
                 partitions: topic.partitions.clone(),
             });
         }
+        plan.conflicts.extend(unused_skips.into_iter().map(|name| {
+            format!("`--skip {name}` names no existing topic that conflicts with the backup; omit it")
+        }));
         Ok(plan)
     }
 
@@ -248,6 +249,37 @@ impl RestorePlan {
     }
 }
 
+/// Refuses to skip the records of `topic`, unless `found` is the original or has received them.
+/// Clients and brokers can create a topic with the same name between two restores.
+fn resume_conflict(
+    manifest: &Manifest,
+    topic: &TopicBackup,
+    found: &TopicInfo,
+    owners: &TopicOwners,
+) -> Option<String> {
+    let is_empty = topic.partitions.iter().all(|partition| partition.objects.is_empty());
+    if is_empty || found.topic_id.0 == topic.id {
+        return None;
+    }
+    let reason = match owners.origins.get(&found.topic_id.0) {
+        Some(origin) if origin.backup != manifest.id => format!("was restored from backup {}", origin.backup),
+        Some(origin) if origin.original_id == topic.id => return None,
+        Some(_) => "was restored from another topic".to_owned(),
+        None if owners.restoration(found).is_some() => "became writable during its restore".to_owned(),
+        None => "was not created by a restore".to_owned(),
+    };
+    let name = &found.topic_name;
+    let advice = if topic.name == JOBS_TOPIC {
+        "restore to a cluster without job queues, or".to_owned()
+    } else {
+        format!("restore them separately with `--topic {} --as NAME`, then", topic.name)
+    };
+    Some(format!(
+        "topic `{name}` {reason}, and would not get the records of this backup; {advice} repeat this \
+         command with `--skip {name}`"
+    ))
+}
+
 /// Refuses overrides that would remove records of a protected topic or dead letters.
 fn protection_conflict(manifest: &Manifest, topic: &TopicBackup, overrides: &Configs) -> Option<String> {
     let inherited = of_protected_topic(&manifest.retention_defaults, &manifest.broker_defaults);
@@ -297,180 +329,4 @@ fn selected_topics<'a>(
 }
 
 #[cfg(test)]
-mod tests {
-    use common::{Offset, PartitionId};
-    use uuid::Uuid;
-
-    use super::*;
-    use crate::{manifest::StoredFile, restore::marks::RestoreMark};
-
-    fn manifest() -> Manifest {
-        let partition = PartitionBackup {
-            partition: PartitionId(0),
-            start: Offset(0),
-            end: Offset(5),
-            copied_since_ms: 0,
-            objects: Vec::new(),
-            missing: Vec::new(),
-        };
-        let topic = |name: &str| TopicBackup {
-            name: name.to_owned(),
-            id: Uuid::nil(),
-            replication_factor: 3,
-            configs: [("retention.ms", "5"), ("made.up", "1")].map(|(a, b)| (a.into(), b.into())).into(),
-            partitions: vec![partition.clone()],
-        };
-        let groups = StoredFile { name: String::new(), bytes: 0, crc32c: 0, encrypted: false };
-        Manifest {
-            format: 1,
-            id: "1".to_owned(),
-            created_ms: 1,
-            cluster_id: None,
-            partial: false,
-            has_whole_transactions: true,
-            missing_groups: None,
-            metadata: None,
-            retention_defaults: BTreeMap::new(),
-            broker_defaults: BTreeMap::new(),
-            groups,
-            keys: None,
-            topics: vec![topic("a"), topic("b")],
-        }
-    }
-
-    fn existing(name: &str, read_only: bool) -> TopicInfo {
-        TopicInfo {
-            topic_name: common::TopicName::new(name).unwrap(),
-            topic_id: common::TopicId(Uuid::nil()),
-            num_partitions: 1,
-            replication_factor: 1,
-            configs: [(topic_config::READ_ONLY.to_owned(), read_only.to_string())].into(),
-            partitions: Vec::new(),
-        }
-    }
-
-    /// Marks topic `a`. Existing topics have the id 0.
-    fn owners(backup: &str, original_name: &str, id: u128) -> TopicOwners {
-        let topic_id = Some(common::TopicId(Uuid::from_u128(id)));
-        let mark = RestoreMark {
-            backup: backup.to_owned(),
-            original_name: original_name.to_owned(),
-            topic_id,
-            is_complete: false,
-        };
-        TopicOwners { marks: [("a".to_owned(), mark)].into(), ..TopicOwners::default() }
-    }
-
-    #[test]
-    fn only_the_topics_of_the_same_restoration_are_resumed() {
-        let options = RestoreOptions { resume: true, ..RestoreOptions::default() };
-        let plan = |owners: &TopicOwners| {
-            RestorePlan::of(&manifest(), &options, &[existing("a", true)], owners, 2).unwrap()
-        };
-        let mirrored = TopicOwners { mirrored: ["a".to_owned()].into(), ..owners("1", "a", 0) };
-        for foreign in [TopicOwners::default(), owners("1", "a", 7), mirrored] {
-            let plan = plan(&foreign);
-            let topics: Vec<_> = plan.topics.iter().map(|it| &*it.name).collect();
-            assert_eq!(topics, ["b"], "{foreign:?}");
-            assert!(plan.warnings.iter().any(|warning| warning.contains("read-only topic `a`")), "{plan:?}");
-        }
-        for other in [owners("2", "a", 0), owners("1", "b", 0)] {
-            assert_eq!(plan(&other).conflicts.len(), 1, "{other:?}");
-        }
-    }
-
-    #[test]
-    fn existing_topics_are_conflicts_unless_a_restoration_was_interrupted() {
-        let mut options = RestoreOptions::default();
-        let plan = |options: &RestoreOptions, read_only| {
-            RestorePlan::of(&manifest(), options, &[existing("a", read_only)], &owners("1", "a", 0), 2)
-                .unwrap()
-        };
-        assert_eq!(plan(&options, true).conflicts, ["topic `a` exists; use --as or --resume"]);
-        let renamed = RestoreOptions {
-            topics: vec!["b".to_owned()],
-            new_name: Some("a".to_owned()),
-            ..RestoreOptions::default()
-        };
-        assert!(plan(&renamed, false).conflicts[0].contains("an unused name"));
-        options.resume = true;
-        let finished = plan(&options, false);
-        assert!(finished.conflicts.is_empty());
-        let topics: Vec<_> = finished.topics.iter().map(|it| (&*it.name, it.exists)).collect();
-        assert_eq!(topics, [("b", false)], "topics that accept records are complete");
-        let resumed = plan(&options, true);
-        assert!(resumed.conflicts.is_empty());
-        let topics: Vec<_> = resumed.topics.iter().map(|it| (&*it.name, it.exists)).collect();
-        assert_eq!(topics, [("a", true), ("b", false)]);
-    }
-
-    #[test]
-    fn topics_keep_the_retention_that_they_inherited() {
-        let defaults = |value: &str| -> BTreeMap<String, String> {
-            ["retention.bytes", "retention.ms"].map(|name| (name.to_owned(), value.to_owned())).into()
-        };
-        let manifest = Manifest { retention_defaults: defaults("500"), ..manifest() };
-        for (current, restores_settings, expected) in [
-            (BTreeMap::new(), false, Some("500")),
-            (BTreeMap::new(), true, None),
-            (defaults("500"), false, None),
-            (defaults("100"), true, Some("500")),
-        ] {
-            let (options, owners) = (RestoreOptions::default(), TopicOwners::default());
-            let mut plan = RestorePlan::of(&manifest, &options, &[], &owners, 2).unwrap();
-            let brokers = BrokerDefaults::started_with([BTreeMap::new()]);
-            plan.keep_retention(&manifest, brokers, current.clone(), restores_settings);
-            let value = |name: &str| plan.topics.first().unwrap().configs.get(name).map(String::as_str);
-            assert_eq!(value("retention.bytes"), expected, "{current:?}, {restores_settings}");
-            assert_eq!(value("retention.ms"), Some("5"), "the topic has its own value");
-        }
-    }
-
-    #[test]
-    fn a_topic_can_get_another_name() {
-        let mut options = RestoreOptions { new_name: Some("c".to_owned()), ..RestoreOptions::default() };
-        let none = TopicOwners::default();
-        assert!(
-            RestorePlan::of(&manifest(), &options, &[], &none, 2).is_err(),
-            "two topics cannot have one name"
-        );
-        options.topics = vec!["a".to_owned()];
-        let plan = RestorePlan::of(&manifest(), &options, &[existing("a", false)], &none, 2).unwrap();
-        let topic = plan.topics.first().unwrap();
-        assert_eq!((&*topic.original_name, &*topic.name, topic.replication_factor), ("a", "c", 2));
-        assert_eq!(topic.configs.len(), 1);
-        assert_eq!(plan.warnings, ["topic `a`: setting `made.up=1` is not supported"]);
-        options.topics = vec!["none".to_owned()];
-        assert!(RestorePlan::of(&manifest(), &options, &[], &none, 2).is_err());
-    }
-
-    #[test]
-    fn a_mistyped_override_is_refused_before_anything_changes() {
-        let configs = [("retension.ms".to_owned(), "-1".to_owned())].into();
-        let options = RestoreOptions { configs, ..RestoreOptions::default() };
-        let error = RestorePlan::of(&manifest(), &options, &[], &TopicOwners::default(), 2).unwrap_err();
-        assert!(error.to_string().contains("retension.ms"), "{error}");
-    }
-
-    #[test]
-    fn a_topic_cannot_get_an_internal_name() {
-        for name in common::topic_name::INTERNAL_TOPICS {
-            let (topics, new_name) = (vec!["a".to_owned()], Some(name.to_owned()));
-            let options = RestoreOptions { topics, new_name, ..RestoreOptions::default() };
-            let error = RestorePlan::of(&manifest(), &options, &[], &TopicOwners::default(), 2).unwrap_err();
-            assert!(error.to_string().contains("is an internal topic"), "{error}");
-        }
-    }
-
-    #[test]
-    fn an_override_must_not_remove_records_of_a_protected_topic() {
-        let mut manifest = manifest();
-        manifest.topics[0].configs.insert("deletion.protection".to_owned(), "true".to_owned());
-        for (retention_ms, conflicts) in [("4", 1), ("6", 0), ("-1", 0)] {
-            let configs = [("retention.ms".to_owned(), retention_ms.to_owned())].into();
-            let options = RestoreOptions { configs, ..RestoreOptions::default() };
-            let plan = RestorePlan::of(&manifest, &options, &[], &TopicOwners::default(), 2).unwrap();
-            assert_eq!(plan.conflicts.len(), conflicts, "{retention_ms}");
-        }
-    }
-}
+mod tests;

@@ -131,9 +131,12 @@ pub(crate) struct RestoreArgs {
     /// Number of replicas of each partition [default: as in the backup]
     #[arg(long, value_name = "N")]
     replication_factor: Option<usize>,
-    /// Resume an interrupted restore; other existing topics are left unchanged
+    /// Resume an interrupted restore; topics that it has completed are left unchanged
     #[arg(long)]
     resume: bool,
+    /// Keep this existing topic, and do not restore its records; can be repeated
+    #[arg(long = "skip", value_name = "TOPIC", requires = "resume")]
+    skipped_topics: Vec<String>,
     /// Leave the topics read-only, so that no records are written or deleted
     #[arg(long)]
     read_only: bool,
@@ -287,6 +290,7 @@ impl RestoreArgs {
             configs: self.configs.into_iter().map(|it| complete_setting(SettingFamily::Topic, it)).collect(),
             replication_factor: self.replication_factor,
             resume: self.resume,
+            skipped_topics: self.skipped_topics,
             read_only: self.read_only,
             without_acls: self.no_acls,
             revive: self.revive,

@@ -24,7 +24,7 @@ use crate::{
     support::{
         BrokerFixture,
         groups::{post_to_group, set_group_config},
-        metadata::create_topic,
+        metadata::{create_topic, find_topic},
     },
     waiting_records::configure,
 };
@@ -112,6 +112,10 @@ fn deliveries_during_a_backup_are_not_repeated() {
     });
 }
 
+fn resume_without(topic: &str) -> RestoreOptions {
+    RestoreOptions { resume: true, skipped_topics: vec![topic.to_owned()], ..RestoreOptions::default() }
+}
+
 #[test]
 fn a_delay_topic_that_a_client_has_recreated_is_read_from_its_start() {
     scenario(async |cluster| {
@@ -121,7 +125,7 @@ fn a_delay_topic_that_a_client_has_recreated_is_read_from_its_start() {
         let recovery = Recovery::begin(cluster).await;
         create_topic(cluster, "later", 1, &[102]).await;
         write(&recovery.broker, 3..8).await;
-        recovery.restore(RestoreOptions { resume: true, ..RestoreOptions::default() }).await;
+        recovery.restore(resume_without("later")).await;
         wait_for_deliveries(&recovery.broker, 8).await;
     });
 }
@@ -248,6 +252,37 @@ async fn recover(cluster: &SimCluster) -> BrokerFixture {
     let recovery = Recovery::begin(cluster).await;
     recovery.restore(RestoreOptions::default()).await;
     recovery.broker
+}
+
+#[test]
+fn a_resumed_restore_refuses_a_dead_letter_topic_that_a_broker_has_created() {
+    scenario(async |cluster| {
+        let broker = start_with_records(cluster, &["work", "other"], 2).await;
+        assert_eq!(consume(&broker, "work", true).await, 2);
+        let records = json!({"records": [{"value": "late"}]});
+        assert!(broker.post("/api/v1/topics/work/records", &records).await.status.is_success());
+        let recovery = Recovery::begin(cluster).await;
+        let only =
+            |topic: &str| RestoreOptions { topics: vec![topic.to_owned()], ..RestoreOptions::default() };
+        recovery.restore(only("work")).await;
+        assert_eq!(consume(&recovery.broker, "work", true).await, 1);
+
+        let (target, storage) = (source(cluster).await, recovery.store.clone().into());
+        let options = RestoreOptions { resume: true, ..RestoreOptions::default() };
+        let plan = Box::pin(RestorePlan::new(&target, &storage, &recovery.manifest, &options)).await.unwrap();
+        let refused = restore(&target, &storage, &recovery.manifest, &plan, &options, &|_| ()).await;
+        assert!(refused.unwrap_err().to_string().contains("`--skip dlq.g`"), "{plan:?}");
+        assert!(find_topic(cluster, "other").await.is_none());
+
+        let new_name = Some("dlq.old".to_owned());
+        recovery.restore(RestoreOptions { new_name, accepts_dead_letters: true, ..only("dlq.g") }).await;
+        recovery.restore(resume_without("dlq.g")).await;
+        assert_eq!(count_records(&recovery.broker, "other").await, 2);
+        assert_eq!(count_letters(&recovery.broker).await, 1);
+        set_group_config(&recovery.broker, LETTER_TOPIC, "dlq.old").await;
+        sleep_ms(1_000).await;
+        assert_eq!(count_letters(&recovery.broker).await, 2);
+    });
 }
 
 #[test]

@@ -157,8 +157,10 @@ async fn resume_on_mirrored_topic(old_shell: &Shell, new_shell: &Shell, mirror: 
     let url = directory.path().to_str().unwrap();
     let copied = records(new_shell, name).await;
     run(old_shell, &["backup", "create", url, "--topic", name]).await;
-    let resumed = run(new_shell, &["backup", "restore", url, "--topic", name, "--resume"]).await.stderr;
-    assert!(resumed.contains("does not belong to an unfinished restore"), "{resumed}");
+    let resume = ["backup", "restore", url, "--topic", name, "--resume"];
+    let refused = new_shell.run(&resume).await;
+    assert!(refused.exit == 1 && refused.stderr.contains("not created by a restore"), "{}", refused.stderr);
+    run(new_shell, &[&resume[..], &["--skip", name]].concat()).await;
     assert!(!is_done(mirror, name, Step::Writable).await);
     assert_eq!(records(new_shell, name).await, copied);
 }
