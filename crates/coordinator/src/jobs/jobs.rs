@@ -6,10 +6,11 @@ use std::{
 };
 
 use access::WorkOwner;
-use common::{Offset, PrincipalName, TopicName, pool::Pool};
+use common::{PrincipalName, TopicName, pool::Pool};
 
 use super::{
     FetchPositions, JobRecord, JobsDecision, JobsError, OtherJobs, OwnerRules, Reply, Request,
+    SourcePosition,
     context::{JobTimers, QueueContext},
     load::Loading,
     memory::JobMemory,
@@ -143,12 +144,11 @@ impl Jobs {
         self.queues.get(queue).ok_or(JobsError::UnknownQueue)?.readable_records(&mut self.context)
     }
 
-    fn positions(&self, request: &FetchPositions) -> Result<Vec<(i32, Offset)>, JobsError> {
+    fn positions(&self, request: &FetchPositions) -> Result<Vec<SourcePosition>, JobsError> {
         let queue = self.queues.get(&request.queue).ok_or(JobsError::UnknownQueue)?;
-        let of_topic = queue.positions.iter().filter(|(source, _)| source.topic_id == request.topic_id);
-        let positions = of_topic.map(|(source, next)| {
-            let unread = queue.first_unread(source.partition).filter(|_| request.includes_unread);
-            (source.partition, unread.map_or(*next, |unread| unread.min(*next)))
+        let positions = queue.positions.iter().map(|(&source, &next)| {
+            let first_unread = queue.first_unread(source.partition).filter(|first| *first < next);
+            SourcePosition { source, next, first_unread }
         });
         Ok(positions.collect())
     }

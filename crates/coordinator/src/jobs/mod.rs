@@ -59,4 +59,4 @@ pub use schedule::{Recurrence, Schedule, ScheduleDescription};
 pub use settings::{QueueChanges, QueueSettings};
 pub use settle::{AckedJobs, OtherJobs};
 pub use take::TakenJob;
-pub use unread::UnreadRecords;
+pub use unread::{SourcePosition, UnreadRecords};

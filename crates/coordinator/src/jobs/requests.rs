@@ -1,13 +1,13 @@
 //! Queue requests and their replies.
 
 use bytes::Bytes;
-use common::{Offset, TopicId, TopicName};
+use common::TopicName;
 use uuid::Uuid;
 
 use super::{
     AckedJobs, JobDescription, JobLease, JobPage, JobPlace, JobStart, JobState, JobStatus, JobsError, NewJob,
     OtherJobs, PartitionCounts, QueueChanges, QueueDescription, Recurrence, RedrivenJobs,
-    ScheduleDescription, SourceRange, TakenJob,
+    ScheduleDescription, SourcePosition, SourceRange, TakenJob,
 };
 use crate::{JobId, calls::calls};
 
@@ -256,15 +256,11 @@ pub struct CountReadable {
     pub queue: TopicName,
 }
 
-/// Returns the next offsets that a queue reads from a delay topic.
+/// Returns the positions of a queue in all topics that it has read.
 #[derive(Debug, Clone, PartialEq)]
 pub struct FetchPositions {
     /// The queue.
     pub queue: TopicName,
-    /// The delay topic.
-    pub topic_id: TopicId,
-    /// Return the offset of [unread records](super::UnreadRecords) instead, if a partition has any.
-    pub includes_unread: bool,
 }
 
 calls! {
@@ -288,5 +284,5 @@ calls! {
     DeleteSchedule => Result<(), JobsError>,
     ListSchedules => Result<Vec<ScheduleDescription>, JobsError>,
     CountReadable => Result<usize, JobsError>,
-    FetchPositions => Result<Vec<(i32, Offset)>, JobsError>,
+    FetchPositions => Result<Vec<SourcePosition>, JobsError>,
 }

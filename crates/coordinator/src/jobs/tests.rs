@@ -678,8 +678,11 @@ fn records_of_a_delay_topic_are_enqueued_once() {
         let enqueued = partition.call(request(Some(to - 1), to, id)).unwrap().remove(0).unwrap();
         assert!(enqueued.is_new, "the record is lost: {enqueued:?}");
     }
-    let positions = FetchPositions { queue: queue(), topic_id: source.topic_id, includes_unread: false };
-    assert_eq!(partition.call(positions.clone()).unwrap(), [(0, Offset(9))]);
+    let positions = FetchPositions { queue: queue() };
+    assert_eq!(
+        partition.call(positions.clone()).unwrap(),
+        [SourcePosition { source, next: Offset(9), first_unread: None }]
+    );
 
     partition.call(DeleteQueue { queue: queue() }).unwrap();
     partition.put_delivery().unwrap();

@@ -2,6 +2,20 @@
 
 use common::Offset;
 
+use super::SourcePartition;
+
+/// The progress of a queue in a partition of a current or former delay topic.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct SourcePosition {
+    /// The partition.
+    pub source: SourcePartition,
+    /// The next offset to read.
+    pub next: Offset,
+    /// The first offset of [`UnreadRecords`]. Their jobs have no topic id, which a restore would
+    /// change, so they count for each topic in which the queue has passed their offset.
+    pub first_unread: Option<Offset>,
+}
+
 /// The position of unread records. It is stored as the id of their job, and the topic keeps them as
 /// long as that job exists.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

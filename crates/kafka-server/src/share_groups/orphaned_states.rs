@@ -11,6 +11,7 @@ use std::{
 
 use futures_util::{StreamExt as _, stream};
 use kafka_wire::{ErrorCode, messages::ShareGroupDescribeRequest};
+use settings::TopicConfig;
 use share::StateKey;
 use tokio::time::{Instant, sleep};
 
@@ -41,7 +42,7 @@ impl Server {
     /// missing before, because a group may be in the middle of its creation.
     async fn search_orphans(&self, missing_before: &BTreeSet<Arc<str>>) -> BTreeSet<Arc<str>> {
         let mut groups: BTreeMap<Arc<str>, Vec<StateKey>> = BTreeMap::new();
-        for key in self.share_states.keys().await {
+        for key in self.share_states.keys().await.into_iter().filter(|key| !self.has_redrive_marks(key)) {
             groups.entry(Arc::clone(&key.group_id)).or_default().push(key);
         }
         // A group needs its states to know which of its dead letters were redriven.
@@ -70,6 +71,15 @@ impl Server {
             );
         }
         remaining.into_iter().map(|(group_id, _)| group_id).collect()
+    }
+
+    /// Whether a state belongs to a dead letter topic, which may be renamed or can be restored.
+    fn has_redrive_marks(&self, key: &StateKey) -> bool {
+        self.image.read(|state| {
+            let deleted = || state.deleted_topics().get(key.topic_id).map(|deleted| &deleted.topic);
+            let topic = state.topic_by_id(key.topic_id).or_else(deleted);
+            topic.is_some_and(|topic| TopicConfig::new(&topic.configs).accepts_dead_letters)
+        })
     }
 
     /// Whether the coordinator confirms that no share group has this id.

@@ -235,10 +235,9 @@ impl Delivery {
     /// so its jobs and the new position fit into one batch.
     async fn read_records(&self, partition: i32) -> Result<(), Problem> {
         let DelayTopic { name, id, .. } = &self.topic;
-        let positions = FetchPositions { queue: name.clone(), topic_id: *id, includes_unread: false };
-        let positions = requests::call(&self.context, name, positions).await?;
-        let known = positions.into_iter().find(|(known, _)| *known == partition);
-        let mut from = known.map(|(_, position)| position);
+        let source = SourcePartition { topic_id: *id, partition };
+        let positions = requests::call(&self.context, name, FetchPositions { queue: name.clone() }).await?;
+        let mut from = positions.into_iter().find(|known| known.source == source).map(|known| known.next);
         loop {
             let records_max = self.wait_for_room().await?;
             let page = self.fetch(partition, from, records_max).await.or_else(|problem| {
@@ -268,7 +267,6 @@ impl Delivery {
                 let unread = UnreadRecords { partition, first: from.unwrap_or_default() };
                 jobs.push(self.unread_job(unread, page.next, &reason).await?);
             }
-            let source = SourcePartition { topic_id: *id, partition };
             let source = SourceRange { partition: source, from, to: page.next };
             let request =
                 EnqueueJobs { queue: name.clone(), creates_queue: false, jobs, source: Some(source) };

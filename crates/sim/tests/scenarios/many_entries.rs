@@ -23,11 +23,14 @@ use serde_json::{Value, json};
 use sim::scenario;
 use tokio::time::sleep;
 
-use crate::support::{
-    BrokerFixture,
-    groups::{NO_REBALANCE_DELAY, post_to_group, start_coordinator},
-    kafka::{Client, batch, produce_batch},
-    metadata::id_of_topic,
+use crate::{
+    dead_letters::dead_letters,
+    support::{
+        BrokerFixture,
+        groups::{NO_REBALANCE_DELAY, post_to_group, start_coordinator},
+        kafka::{Client, batch, produce_batch},
+        metadata::id_of_topic,
+    },
 };
 
 const LITTLE_MEMORY: &[&str] = &[
@@ -171,6 +174,32 @@ fn idle_transactional_ids_block_neither_ids_nor_groups() {
         let pool = |name: &str| metric(&format!("dmq_pool_{name}{{pool=\"transactional_ids\"}}"));
         assert!(pool("bytes") <= pool("max_bytes"));
         broker.stop().await;
+    });
+}
+
+#[test]
+fn the_redrive_marks_in_a_deleted_topic_are_not_orphans() {
+    scenario(async |cluster| {
+        let broker = start_coordinator(cluster, LITTLE_MEMORY).await;
+        produce_batch(&mut Client::new(&broker).await, batch(&["a", "b"])).await;
+        let poll = json!({"topics": ["orders"], "maxWaitMs": 5_000});
+        let polled = post_to_group(&broker, "poll", poll.clone()).await;
+        post_to_group(&broker, "ack", json!({"lease": polled["lease"], "reject": true})).await;
+        dead_letters(&broker, 2).await;
+        post_to_group(&broker, "redrive", json!({"ids": ["0:0"], "dryRun": false})).await;
+        assert!(broker.delete("/api/v1/groups/g").await.status.is_success());
+        let id = cluster.call(api::topic("dlq.g")).await.topic_id;
+        cluster.call(api::delete_topic("dlq.g")).await;
+        for number in 0..60 {
+            broker.post(&format!("/api/v1/groups/{number}/poll"), &poll).await;
+        }
+        assert!(
+            scrape(&broker).await("dmq_pool_bytes{pool=\"share_states\"}") > 262_144.0,
+            "memory is scarce"
+        );
+        sleep(Duration::from_secs(25)).await;
+        cluster.call(api::restore_topic(id, &Default::default())).await;
+        dead_letters(&broker, 1).await;
     });
 }
 

@@ -1,6 +1,6 @@
 //! Retention and compaction keep the records that share groups and delay topics still need.
 
-use http_api::{AlterTopicRequest, broker_configs::AlterBrokerConfigsRequest};
+use http_api::{AlterTopicRequest, broker_configs::AlterBrokerConfigsRequest, topics::RestoreTopicRequest};
 use metadata_client::api;
 use serde_json::{Value, json};
 use sim::{SimCluster, eventually, scenario, sleep_ms};
@@ -242,13 +242,21 @@ fn a_delay_topic_keeps_an_unreadable_record_while_its_dead_job_exists() {
         let job = format!("{queue}/jobs/unread-0-0");
         let dead: Value = broker.get(&job).await.json().unwrap();
         assert!(dead["error"].as_str().unwrap().contains("offsets 0 to 0 of orders-0"), "{dead}");
-        let log_start = async || {
-            let page = broker.get("/api/v1/topics/orders/partitions/0/records?offset=latest").await;
+        let log_start = async |topic: &str| {
+            let page =
+                broker.get(&format!("/api/v1/topics/{topic}/partitions/0/records?offset=latest")).await;
             page.json::<Value>().unwrap()["logStartOffset"].as_i64().unwrap()
         };
-        assert_eq!(log_start().await, 0);
+        assert_eq!(log_start("orders").await, 0);
+
+        let id = cluster.call(api::topic("orders")).await.topic_id;
+        cluster.call(api::delete_topic("orders")).await;
+        create(cluster, "orders", &[101]).await;
+        cluster.call(api::restore_topic(id, &RestoreTopicRequest { topic_name: Some("old".into()) })).await;
+        sleep_ms(ROUNDS_MS).await;
+        assert_eq!(log_start("old").await, 0, "the hold follows the id of the topic");
         assert!(broker.delete(&job).await.status.is_success());
-        eventually("the record is removed", async || log_start().await > 0).await;
+        eventually("the record is removed", async || log_start("old").await > 0).await;
     });
 }
 
