@@ -38,10 +38,26 @@ pub struct DeadLetters {
     pub topic: Option<String>,
     /// The dead letters, sorted by partition and offset.
     pub dead_letters: Vec<DeadLetter>,
+    /// The records of this page that the broker cannot read.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unreadable: Vec<UnreadableLetters>,
     /// The value of `after` for the next request. Absent on the last page. Dead letters that are
     /// written after the first request are not included.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next: Option<String>,
+}
+
+/// Consecutive records of a dead letter topic that are too large for the broker, or cannot be
+/// decoded. Their headers are unknown, so they can also belong to another group of this topic.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct UnreadableLetters {
+    /// The partition and offset of the first record, such as `0:17`.
+    pub id: String,
+    /// The number of offsets.
+    pub count: i64,
+    /// Why the broker cannot read them.
+    pub reason: String,
 }
 
 /// A dead letter.
@@ -114,6 +130,9 @@ pub struct RedriveResponse {
     pub dry_run: bool,
     /// The selected dead letters, at most 1,000.
     pub dead_letters: Vec<RedrivenLetter>,
+    /// The records that the broker cannot read. They are kept, and the redrive is incomplete.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unreadable: Vec<UnreadableLetters>,
     /// The value of `after` for the next request. Absent on the last page. Dead letters that are
     /// written after the first request are not included.
     #[serde(default, skip_serializing_if = "Option::is_none")]

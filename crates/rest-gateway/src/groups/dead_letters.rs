@@ -6,6 +6,7 @@
 use std::{
     collections::{BTreeMap, btree_map::Entry},
     fmt,
+    ops::Range,
     str::FromStr,
     sync::Arc,
 };
@@ -15,7 +16,9 @@ use axum::{Json, extract::State};
 use common::{Offset, PartitionId, Topic};
 use http_api::{
     ErrorCode, Problem,
-    dead_letters::{DEAD_LETTERS, DEAD_LETTERS_MAX, DeadLetter, DeadLetters, DeadLettersQuery},
+    dead_letters::{
+        DEAD_LETTERS, DEAD_LETTERS_MAX, DeadLetter, DeadLetters, DeadLettersQuery, UnreadableLetters,
+    },
     paths,
     records::{JsonBytes, ReadRecord, RecordHeader, RequestedFormat},
 };
@@ -76,12 +79,18 @@ pub(crate) async fn list_dead(
     }
     let cursor: Option<Cursor> = query.after.as_deref().map(str::parse).transpose()?;
     let Some(queue) = DeadLetterQueue::find(&context, &group_id, &permissions)? else {
-        return Ok(Json(DeadLetters { topic: None, dead_letters: Vec::new(), next: None }));
+        return Ok(Json(DeadLetters {
+            topic: None,
+            dead_letters: Vec::new(),
+            unreadable: Vec::new(),
+            next: None,
+        }));
     };
     let page = queue.read(cursor.as_ref(), limit, RequestedFormat::Auto, |_| true).await?;
     Ok(Json(DeadLetters {
         topic: Some(queue.topic.topic_name.to_string()),
         dead_letters: page.letters.into_iter().map(Letter::into_json).collect(),
+        unreadable: page.unreadable,
         next: page.next.map(|cursor| cursor.to_string()),
     }))
 }
@@ -200,6 +209,8 @@ impl Letter {
 #[derive(Debug, Default)]
 pub(super) struct LetterPage {
     pub(super) letters: Vec<Letter>,
+    /// Records that may be dead letters of this group, so no filter excludes them.
+    pub(super) unreadable: Vec<UnreadableLetters>,
     /// Offsets without a dead letter of this group, such as those of transaction markers.
     pub(super) foreign: RedriveMarks,
     /// Unfinished offsets before the start of the log.
@@ -225,9 +236,30 @@ struct RecordRange {
     /// The record's size, if the range is a single record that is too large for a page.
     large_bytes: Option<u64>,
     next: Offset,
+    /// Why the records cannot be read. `records` is then empty.
+    error: Option<String>,
 }
 
 impl RecordRange {
+    /// Describes the unreadable records at `offsets`, unless all of them have been redriven.
+    fn unreadable(
+        &self,
+        partition: PartitionId,
+        offsets: Range<Offset>,
+        state: &ShareState,
+    ) -> Option<UnreadableLetters> {
+        let reason = self.error.clone()?;
+        let mut offset = offsets.start;
+        for batch in state.batches.iter().filter(|batch| batch.state.is_finished()) {
+            if (batch.first..=batch.last).contains(&offset) {
+                offset = batch.last + 1;
+            }
+        }
+        let (id, count) =
+            (LetterPosition { partition, offset }.to_string(), self.next.min(offsets.end) - offset);
+        (count > 0).then_some(UnreadableLetters { id, count, reason })
+    }
+
     fn bytes(&self) -> u64 {
         self.large_bytes.unwrap_or_else(|| self.records.iter().map(record_bytes).sum())
     }
@@ -303,6 +335,7 @@ impl<'a> DeadLetterQueue<'a> {
                 reads += 1;
                 let range = self.read_range(id, from, limit, format).await?;
                 page.read_bytes += range.bytes();
+                page.unreadable.extend(range.unreadable(id, from..Offset(end), &state));
                 // An empty range can be a damaged batch, which a repair may still restore.
                 let mut unread = if range.records.is_empty() { range.next } else { from };
                 let read_end = range.next;
@@ -347,22 +380,34 @@ impl<'a> DeadLetterQueue<'a> {
         let problem = match lag::fetch_page(self.context, name, partition, &query, lag::LEADER_TIMEOUT).await
         {
             Ok((page, _)) => {
-                return Ok(RecordRange { records: page.records, large_bytes: None, next: page.next_offset });
+                return Ok(RecordRange {
+                    records: page.records,
+                    large_bytes: None,
+                    next: page.next_offset,
+                    error: None,
+                });
             }
             Err(problem) => problem,
         };
         if let Some(next) = offset_after_undecodable(&problem).filter(|next| *next > from) {
-            return Ok(RecordRange { records: Vec::new(), large_bytes: None, next });
+            return Ok(RecordRange {
+                records: Vec::new(),
+                large_bytes: None,
+                next,
+                error: Some(problem.detail),
+            });
         }
         let Some(large) = LargeRecord::from_problem(&problem) else { return Err(problem) };
         let (gateway, part) = (&self.context.records, RecordPart::Headers);
-        let records = match large.read(gateway, name, partition, part, format).await {
-            Ok((record, _)) => vec![record],
+        let (records, error) = match large.read(gateway, name, partition, part, format).await {
+            Ok((record, _)) => (vec![record], None),
             // Other clients can write to the topic. Their records must not hide the dead letters.
-            Err(problem) if problem.code == ErrorCode::StorageUnavailable => Vec::new(),
+            Err(problem) if problem.code == ErrorCode::StorageUnavailable => {
+                (Vec::new(), Some(problem.detail))
+            }
             Err(problem) => return Err(problem),
         };
-        Ok(RecordRange { records, large_bytes: Some(large.size_bytes), next: large.offset + 1 })
+        Ok(RecordRange { records, large_bytes: Some(large.size_bytes), next: large.offset + 1, error })
     }
 
     /// Returns the parts of the partitions that a request reads.
@@ -419,6 +464,7 @@ impl<'a> DeadLetterQueue<'a> {
             };
             let bytes = range.bytes();
             page.read_bytes += bytes;
+            page.unreadable.extend(range.unreadable(partition, offset..offset + 1, state));
             let found = range.letters().find(|(found, _)| *found == offset).and_then(|(_, letter)| letter);
             let Some(mut letter) = found.filter(|letter| letter.origin.group_id == self.group_id) else {
                 continue;

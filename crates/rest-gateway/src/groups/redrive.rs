@@ -83,7 +83,12 @@ pub(crate) async fn redrive(
     let queue = DeadLetterQueue::find(&sender.context, &sender.group_id, &sender.permissions)?;
     let dry_run = request.dry_run;
     let Some(queue) = queue else {
-        return Ok(Json(RedriveResponse { dry_run, dead_letters: Vec::new(), next: None }));
+        return Ok(Json(RedriveResponse {
+            dry_run,
+            dead_letters: Vec::new(),
+            unreadable: Vec::new(),
+            next: None,
+        }));
     };
     // An unfinished copy lacks the marks of earlier redrives, and can name unrelated topics.
     if is_read_only(&queue.topic.configs) {
@@ -94,17 +99,18 @@ pub(crate) async fn redrive(
         return Err(Problem::new(ErrorCode::ReadOnlyTopic, detail).into());
     }
     wait_for_quota(&sender, QuotaKey::ConsumerByteRate, Instant::now() + QUOTA_WAIT).await?;
-    let LetterPage { letters, foreign, trimmed, next, read_bytes, .. } = select(&queue, &request).await?;
+    let LetterPage { letters, unreadable, foreign, trimmed, next, read_bytes, .. } =
+        select(&queue, &request).await?;
     charge(&sender, QuotaKey::ConsumerByteRate, read_bytes);
     let next = next.map(|cursor| cursor.to_string());
     if dry_run {
         let shown = letters.iter().map(|letter| unsent(&sender, letter, None));
-        return Ok(Json(RedriveResponse { dry_run, dead_letters: shown.collect(), next }));
+        return Ok(Json(RedriveResponse { dry_run, dead_letters: shown.collect(), unreadable, next }));
     }
     // Gaps between dead letters that no longer exist must not take up room.
     trimmed.store(&sender, &queue).await?;
     let dead_letters = send_and_mark(&sender, &queue, letters, foreign).await?;
-    Ok(Json(RedriveResponse { dry_run, dead_letters, next }))
+    Ok(Json(RedriveResponse { dry_run, dead_letters, unreadable, next }))
 }
 
 /// Waits until the user has quota left. Fails at once if that would take until after `deadline`.

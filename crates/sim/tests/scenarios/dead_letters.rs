@@ -372,6 +372,27 @@ fn other_clients_of_the_topic_neither_block_nor_hide_dead_letters() {
     });
 }
 
+#[test]
+fn lists_and_redrives_report_the_records_that_they_cannot_read() {
+    scenario(async |cluster| {
+        let broker = start(cluster).await;
+        assert_eq!(reject_next(&broker).await, 3);
+        dead_letters(&broker, 3).await;
+        produce_undecodable(&broker, "dlq.g").await;
+        for page in [
+            post_to_group(&broker, "redrive", json!({"errorContains": "other"})).await,
+            post_to_group(&broker, "redrive", json!({"ids": ["0:3"], "dryRun": false})).await,
+            post_to_group(&broker, "redrive", json!({"dryRun": false})).await,
+            broker.get("/api/v1/groups/g/dead").await.json().unwrap(),
+        ] {
+            let unreadable = &page["unreadable"][0];
+            assert!(unreadable["id"] == "0:3" && unreadable["count"] == 1, "{page}");
+            assert!(unreadable["reason"].as_str().unwrap().contains("dlq.g-0"), "{page}");
+        }
+        dead_letters(&broker, 0).await;
+    });
+}
+
 /// Rejects the records of one poll, and returns their number.
 async fn reject_next(broker: &BrokerFixture) -> u64 {
     let reject = json!({"lease": poll(broker).await["lease"], "reject": true});

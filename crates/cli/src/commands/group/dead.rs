@@ -4,7 +4,9 @@ use std::io::{self, Write};
 
 use clap::{Args, Subcommand};
 use http_api::{
-    dead_letters::{DeadLetter, DeadLetters, DeadLettersQuery, RedriveRequest, RedrivenLetter},
+    dead_letters::{
+        DeadLetter, DeadLetters, DeadLettersQuery, RedriveRequest, RedrivenLetter, UnreadableLetters,
+    },
     records::JsonBytes,
 };
 use metadata_client::api;
@@ -78,14 +80,35 @@ impl DeadCommand {
             }
             Self::Show { group, id } => {
                 let query = DeadLettersQuery { limit: Some(1), after: Some(before(&id)?) };
-                let letters = brokers.call(&api::dead_letters(&group, &query)).await?.dead_letters;
-                let letter = letters.first().filter(|letter| letter.id == id);
+                let mut page = brokers.call(&api::dead_letters(&group, &query)).await?;
+                page.unreadable.retain(|letters| letters.id == id);
+                require_readable(&page.unreadable)?;
+                let letter = page.dead_letters.first().filter(|letter| letter.id == id);
                 let unknown = || Failure::failed(format!("group `{group}` has no dead letter `{id}`"));
                 connection.output.emit(&LetterView(letter.ok_or_else(unknown)?))
             }
             Self::Redrive(args) => args.run(&brokers, connection).await,
         }
     }
+}
+
+fn describe_unreadable(letters: &UnreadableLetters) -> String {
+    let records = count(usize::try_from(letters.count).unwrap_or_default(), "record");
+    format!("{records} cannot be read: {}", letters.reason)
+}
+
+/// Fails if there are records that the broker cannot read.
+fn require_readable(unreadable: &[UnreadableLetters]) -> Result<(), Failure> {
+    if unreadable.is_empty() {
+        return Ok(());
+    }
+    let lines: Vec<_> =
+        unreadable.iter().map(|it| format!("at `{}`, {}", it.id, describe_unreadable(it))).collect();
+    Err(Failure::failed(format!(
+        "{}\nthese records stay in the dead letter topic; raise the memory limit of the brokers, or copy \
+         the records with a Kafka client",
+        lines.join("\n")
+    )))
 }
 
 /// Returns the cursor that makes a listing start at this dead letter.
@@ -104,17 +127,19 @@ impl RedriveArgs {
         let ids = (!ids.is_empty()).then_some(ids);
         let mut request = RedriveRequest { ids, error_contains: error, after: None, dry_run };
         let mut letters: Vec<RedrivenLetter> = Vec::new();
+        let mut unreadable = Vec::new();
         loop {
             let call = api::redrive(&group, &request).timeout(connection.retry_time());
             let page = brokers.call(&call).await?;
             letters.extend(page.dead_letters);
+            unreadable.extend(page.unreadable);
             request.after = page.next;
             if request.after.is_none() {
                 break;
             }
         }
         let problems = letters.iter().filter(|letter| letter.problem.is_some()).count();
-        if letters.is_empty() {
+        if letters.is_empty() && unreadable.is_empty() {
             say!("No matching dead letters.");
         } else if dry_run {
             say!("Dry run. {} would be written again:", count(letters.len(), "record"));
@@ -124,6 +149,7 @@ impl RedriveArgs {
         if has_plan {
             print_execution();
         }
+        require_readable(&unreadable)?;
         if problems == 0 {
             return Ok(());
         }
@@ -153,6 +179,11 @@ impl Render for LetterList<'_> {
                 letter.delivery_count.to_string(),
                 summary(&letter.error.as_str().into()),
             ]);
+        }
+        for letters in &self.0.unreadable {
+            table.row(
+                [letters.id.as_str(), "-", "-", "-", "-", &describe_unreadable(letters)].map(str::to_owned),
+            );
         }
         table.write(out)
     }
@@ -232,6 +263,16 @@ mod tests {
         assert!(table.ends_with("value       {\"id\":7}\n"), "{table}");
         let yaml = text(Format::Yaml);
         assert!(yaml.contains("value:\n  id: 7\n"), "{yaml}");
+    }
+
+    #[test]
+    fn unreadable_records_are_listed_and_fail_a_redrive() {
+        let page = r#"{"deadLetters": [], "unreadable": [{"id": "0:3", "count": 1, "reason": "too large"}]}"#;
+        let (page, mut out): (DeadLetters, _) = (serde_json::from_str(page).unwrap(), Vec::new());
+        LetterList(&page).render(&mut out).unwrap();
+        let table = String::from_utf8(out).unwrap();
+        assert!(table.contains("0:3") && table.contains("1 record cannot be read: too large"), "{table}");
+        assert!(require_readable(&page.unreadable).is_err());
     }
 
     #[test]
