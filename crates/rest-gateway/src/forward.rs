@@ -20,14 +20,17 @@ use axum::{
     response::Response,
 };
 use bytes::{Bytes, BytesMut};
-use common::{BrokerId, MetadataVersion, PartitionId, TopicName, topic_name::CONSUMER_OFFSETS_TOPIC};
+use common::{
+    BrokerId, MetadataVersion, PartitionId, TopicName,
+    topic_name::{CONSUMER_OFFSETS_TOPIC, JOBS_TOPIC},
+};
 use coordinator_runtime::CoordinatorTopic;
 use futures_util::{future::BoxFuture, stream};
 use http_api::{ErrorCode, ForwardedUser, Problem, headers};
 use metadata_client::{HttpClient, HttpError, HttpRequest, OpenResponse, http::HttpResponse};
 use runtime::ClientSession;
 use serde::Serialize;
-use settings::services_json::AuthorizationMode;
+use settings::{services_json::AuthorizationMode, topic_config::is_read_only};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::{context::Context, groups, jobs};
@@ -200,8 +203,9 @@ impl<'a> CoordinatorRequest<'a> {
         &self,
         local: &(dyn Fn() -> LocalResponse<'f> + Sync),
     ) -> Result<Response, Problem> {
-        if let Resource::Group(id) = self.resource {
-            groups::check_name(id)?;
+        match self.resource {
+            Resource::Group(id) => groups::check_name(id)?,
+            Resource::Queue(_) => check_queues_restored(self.context).await?,
         }
         let deadline = self.deadline.max(Instant::now() + COORDINATOR_TIMEOUT);
         let attempt = || async {
@@ -299,6 +303,23 @@ pub(crate) fn check_metadata(context: &Context) -> Result<(), Problem> {
         return Ok(());
     }
     Err(not_available("this broker has not received the metadata yet".to_owned()))
+}
+
+/// Checks that no restore is filling `__jobs`. Queues have no owner during that time.
+///
+/// # Errors
+/// Returns COORDINATOR_NOT_AVAILABLE, so that workers wait for the end of the restore.
+pub(crate) async fn check_queues_restored(context: &Context) -> Result<(), Problem> {
+    let is_restoring =
+        || context.image.read(|state| state.topic(JOBS_TOPIC).is_some_and(|it| is_read_only(&it.configs)));
+    // The restore may just have ended.
+    if !is_restoring() || (Box::pin(context.jobs.queues.topic().catch_up()).await && !is_restoring()) {
+        return Ok(());
+    }
+    Err(not_available(format!(
+        "job queues are being restored, and `{JOBS_TOPIC}` is read-only; wait for `dmq backup restore`, or \
+         finish it with --resume and without --read-only"
+    )))
 }
 
 /// Retries a request while a coordinator changes or loads its state.

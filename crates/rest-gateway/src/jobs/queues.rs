@@ -31,7 +31,8 @@ use super::{
 use crate::{
     context::Context,
     forward::{
-        COORDINATOR_TIMEOUT, CoordinatorRequest, check_metadata, not_available, retry_until, work_owner,
+        COORDINATOR_TIMEOUT, CoordinatorRequest, check_metadata, check_queues_restored, not_available,
+        retry_until, work_owner,
     },
     holds,
 };
@@ -79,6 +80,7 @@ async fn find_queues(
     after: Option<&TopicName>,
     of_all_brokers: bool,
 ) -> Result<QueuePage, Problem> {
+    check_queues_restored(context).await?;
     // The broker that forwarded the request retries it.
     let retry_time = if of_all_brokers { COORDINATOR_TIMEOUT } else { Duration::ZERO };
     retry_until(Instant::now() + retry_time, || request_queues(context, after, of_all_brokers)).await

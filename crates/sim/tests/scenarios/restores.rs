@@ -151,6 +151,21 @@ fn a_delay_topic_is_not_compacted_before_its_queue_is_restored() {
     });
 }
 
+#[test]
+fn requests_for_queues_name_an_unfinished_restore() {
+    scenario(async |cluster| {
+        start(cluster).await;
+        let recovery = Recovery::begin(cluster).await;
+        recovery.restore(RestoreOptions { read_only: true, ..RestoreOptions::default() }).await;
+        for path in ["/api/v1/queues", QUEUE] {
+            let problem: Value = recovery.broker.get(path).await.json().unwrap();
+            assert!(problem["status"] == 503 && problem.to_string().contains("--resume"), "{problem}");
+        }
+        recovery.restore(RestoreOptions { resume: true, ..RestoreOptions::default() }).await;
+        assert_eq!(recovery.broker.get(QUEUE).await.status, 200);
+    });
+}
+
 fn only_the_delay_topic() -> RestoreOptions {
     RestoreOptions { topics: vec!["later".to_owned()], ..RestoreOptions::default() }
 }
