@@ -299,11 +299,15 @@ impl<'a> OffsetCopier<'a> {
 
 /// Stores the offsets that all groups have at the source in these topics. A switch back replaces
 /// only these, also for groups whose offsets were not copied because they moved earlier.
+/// `ends` contains the local log end offsets.
 pub(crate) async fn store_source_offsets(
     mirror: &Mirror,
     topics: &BTreeMap<String, String>,
+    ends: &LogEnds,
 ) -> Result<(), MirrorError> {
-    let Mirror { name, store, source, .. } = mirror;
+    let Mirror { name, store, source, target, .. } = mirror;
+    let mut local_groups = target.groups().await?;
+    local_groups.extend(target.share_groups().await?);
     let mut groups: Vec<_> = source.groups().await?.into_iter().collect();
     for (group, offsets) in source.share_groups().await? {
         // The reported start offsets can be lower than the copied ones, and can reach them later.
@@ -313,11 +317,18 @@ pub(crate) async fn store_source_offsets(
     let mut ranges: BTreeMap<String, WrittenOffsets> = BTreeMap::new();
     for (group, offsets) in groups {
         let hash = group_hash(&group);
-        for (it, committed) in offsets.iter().filter(|(it, _)| topics.contains_key(&it.topic)) {
-            let range = ranges.entry(range_name(&hash, &it.topic, it.partition)).or_default();
-            let possible = range.entry(it.partition).or_default();
-            if !possible.contains(&committed.offset) {
-                possible.push(committed.offset);
+        for (it, CommittedOffset { offset, .. }) in offsets {
+            let Some(topic) = topics.get(&it.topic) else { continue };
+            let here = TopicPartition::new(topic.clone(), it.partition);
+            let local = local_groups.get(&group).and_then(|offsets| Some(offsets.get(&here)?.offset));
+            // An offset beyond the end would skip the records that are copied back.
+            let is_ahead = local < Some(offset) && Some(offset) <= ends.get(&here).copied().flatten();
+            let range = range_name(&hash, &it.topic, it.partition);
+            for range in is_ahead.then(|| ahead_name(&range)).into_iter().chain([range]) {
+                let possible = ranges.entry(range).or_default().entry(it.partition).or_default();
+                if !possible.contains(&offset) {
+                    possible.push(offset);
+                }
             }
         }
     }
@@ -339,6 +350,12 @@ fn group_hash(group: &str) -> String {
 /// `topic` is the name at the source.
 fn range_name(group_hash: &str, topic: &str, partition: PartitionId) -> String {
     format!("{group_hash}/{topic}/{}", partition.0 / RANGE_PARTITIONS)
+}
+
+/// Names the offsets of a range in which the source was ahead of this cluster at the promotion.
+/// Unlike after a later reset, a lower local offset does not mean that records should be repeated.
+fn ahead_name(range: &str) -> String {
+    format!("{range}/ahead")
 }
 
 /// Whether the error is a permanent rejection of one group, which need not affect the others.
@@ -390,7 +407,13 @@ impl GroupPlan {
             let is_own = |current: &CommittedOffset| {
                 written.get(&id).is_some_and(|written| written.contains(&current.offset))
             };
-            if current.is_none_or(is_own) {
+            let is_rewound = |current: &CommittedOffset| {
+                let ahead = || known.get(&ahead_name(&range))?.value.get(&id);
+                committed.offset < current.offset && ahead().is_some_and(|it| it.contains(&current.offset))
+            };
+            if current.is_some_and(is_rewound) {
+                plan.is_used = true;
+            } else if current.is_none_or(is_own) {
                 let mut possible: Vec<Offset> = current.iter().map(|current| current.offset).collect();
                 if !possible.contains(&committed.offset) {
                     possible.push(committed.offset);

@@ -281,7 +281,7 @@ impl<'a> Promotion<'a> {
             ))),
             None => {
                 Box::pin(dead_letters::copy_progress(self.mirror, &self.names, &offsets.target_ends)).await?;
-                Box::pin(store_source_offsets(self.mirror, &self.names)).await?;
+                Box::pin(store_source_offsets(self.mirror, &self.names, &offsets.target_ends)).await?;
                 Ok(copied.skipped)
             }
         }

@@ -416,7 +416,7 @@ fn print_progress(last: &ReturnedRecords, returned: &ReturnedRecords) {
         say!("{records} and the offsets of {groups}");
     }
     for group in returned.skipped_groups.difference(&last.skipped_groups) {
-        say!("group `{group}` has used the source since the promotion and keeps its offsets there");
+        say!("group `{group}` has made its own progress at the source and keeps its offsets there");
     }
     for group in returned.unsupported_groups.difference(&last.unsupported_groups) {
         say!("the source does not support share groups, so the offsets of `{group}` are not copied back");

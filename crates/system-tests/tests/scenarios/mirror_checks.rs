@@ -425,3 +425,28 @@ async fn groups_keep_their_positions_when_offsets_are_copied_again() {
     command(&target, "mirror back old").await;
     assert_eq!(there.committed_offsets(GROUP).await.unwrap(), position("orders", 5));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_group_that_moved_early_is_not_rewound_at_the_source() {
+    let ((old, source), (new, target)) = (start().await, start().await);
+    let (there, here) = (client(&old), client(&new));
+    command(&source, "topic create orders -p 1").await;
+    produce(&source, "orders", "a\nb\nlast\n").await;
+    command(&target, &format!("mirror start old --from {}", addresses(&old))).await;
+    expect(&target, "consume orders", 0, &["last"]).await;
+    here.set_committed_offsets("early", &position("orders", 1)).await.unwrap();
+    for group in ["early", "reset"] {
+        there.set_committed_offsets(group, &position("orders", 3)).await.unwrap();
+    }
+    command(&target, &format!("{PROMOTE} --force")).await;
+    here.set_committed_offsets("reset", &position("orders", 1)).await.unwrap();
+    command(&target, "mirror back old").await;
+    assert_eq!(there.committed_offsets("early").await.unwrap(), position("orders", 3));
+    assert_eq!(there.committed_offsets("reset").await.unwrap(), position("orders", 1));
+
+    // Offset 3 has ended the import.
+    produce(&target, "orders", "d\n").await;
+    here.set_committed_offsets("early", &position("orders", 5)).await.unwrap();
+    command(&target, "mirror back old").await;
+    assert_eq!(there.committed_offsets("early").await.unwrap(), position("orders", 4));
+}
