@@ -116,7 +116,7 @@ impl Balancer {
             partition: planned.partition,
             replicas: Some(planned.replicas),
         });
-        let request = ReassignRequest { reassignments: moves.collect() };
+        let request = ReassignRequest { reassignments: moves.collect(), dry_run: false };
         if request.reassignments.is_empty() {
             return Ok(false);
         }

@@ -12,6 +12,9 @@ use crate::PartitionChangeResult;
 pub struct ReassignRequest {
     /// The reassignments.
     pub reassignments: Vec<ReassignmentRequest>,
+    /// Whether to return the results without changing anything. Default: `false`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub dry_run: bool,
 }
 
 /// A reassignment of one partition.

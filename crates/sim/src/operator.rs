@@ -112,7 +112,10 @@ impl Operator {
                 replicas: target(),
             }));
         }
-        self.metadata.call(&api::reassign_partitions(&ReassignRequest { reassignments })).await.map(drop)
+        self.metadata
+            .call(&api::reassign_partitions(&ReassignRequest { reassignments, dry_run: false }))
+            .await
+            .map(drop)
     }
 
     /// Returns other brokers in random order.

@@ -198,15 +198,24 @@ async fn reassign(
     connection: &ConnectionArgs,
     reassignments: Vec<ReassignmentRequest>,
 ) -> Result<(), Failure> {
-    let response = client.call(&api::reassign_partitions(&ReassignRequest { reassignments })).await?;
-    let requested = response.results.len();
+    let requested = reassignments.len();
+    // The controller applies each move independently, as Kafka does.
+    let plan = ReassignRequest { reassignments, dry_run: true };
+    let mut preview = client.call(&api::reassign_partitions(&plan)).await?;
+    preview.results.retain(|result| result.problem.is_some());
+    let (response, consequence) = if preview.results.is_empty() {
+        let request = ReassignRequest { dry_run: false, ..plan };
+        (client.call(&api::reassign_partitions(&request)).await?, "the others were applied")
+    } else {
+        (preview, "nothing was changed, so correct or omit them and repeat the command")
+    };
     let refused = response.results.iter().filter(|result| result.problem.is_some()).count();
     connection.output.emit(&ReassignView(response))?;
     match refused {
         0 => Ok(()),
         refused => Err(Failure::new(
             Exit::Failed,
-            format!("{refused} of {requested} moves were refused, for the reasons above"),
+            format!("{refused} of {requested} moves were refused, for the reasons above; {consequence}"),
         )),
     }
 }

@@ -211,7 +211,7 @@ impl DrillRun<'_> {
             partition: partition.id,
             replicas: Some(random.choose_multiple(&online, REPLICAS).into_iter().copied().collect()),
         });
-        let request = ReassignRequest { reassignments: reassignments.collect() };
+        let request = ReassignRequest { reassignments: reassignments.collect(), dry_run: false };
         let response = patient_client(&self.observer).call(&api::reassign_partitions(&request)).await?;
         let problems = response.results.into_iter().filter_map(|result| result.problem);
         // A broker may have become OFFLINE in the meantime. The affected partition then stays where

@@ -39,7 +39,7 @@ pub(super) async fn handle(
             }
         }
     }
-    let reassign = ReassignRequest { reassignments };
+    let reassign = ReassignRequest { reassignments, dry_run: false };
     let mut results = Vec::new();
     if !reassign.reassignments.is_empty() {
         match context.call_controller(api::reassign_partitions(&reassign)).await {

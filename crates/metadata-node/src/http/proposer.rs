@@ -179,6 +179,14 @@ impl Proposer {
         self.finish(decided.map_err(|error| ProblemResponse::from_propose_error(self.api.node_id, &error))?)
     }
 
+    /// Returns the outcome that `command` would have now, and the unchanged metadata version.
+    pub(crate) async fn preview(&self, command: &Command) -> ApiResult<(CommandOutcome, MetadataVersion)> {
+        Box::pin(self.api.consensus.linearizable()).await?;
+        let state = self.api.consensus.read(Clone::clone);
+        let (outcome, _) = state.decide(MetadataVersion(state.version().0.saturating_add(1)), command)?;
+        Ok((outcome, state.version()))
+    }
+
     fn finish(&self, decided: CommandResult) -> ApiResult<(CommandOutcome, MetadataVersion)> {
         let result = decided.result.inspect_err(|rejection| self.api.pools.count_rejection(rejection));
         Ok((result?, decided.version))

@@ -9,7 +9,7 @@ use http_api::{
     reassignments::{ReassignRequest, ReassignResponse, ReassignmentInfo},
 };
 use metadata_core::{Command, CommandOutcome, command::ReplicaMove};
-use runtime::http::JsonBody;
+use runtime::http::{AuditNote, JsonBody};
 
 use super::{
     api::Api,
@@ -23,6 +23,7 @@ use super::{
 ///
 /// The new replicas copy the data. After all of them are in sync, the old replicas are removed.
 /// `"replicas": null` cancels a reassignment. Each reassignment succeeds or fails independently.
+/// To check a whole plan first, send it with `dryRun`.
 #[utoipa::path(
     post, operation_id = "reassignPartitions", path = paths::REASSIGNMENTS, tag = "topics",
     params(WriteQuery),
@@ -31,6 +32,7 @@ use super::{
 )]
 pub(super) async fn post(
     proposer: Proposer,
+    audit: AuditNote,
     JsonBody(request): JsonBody<ReassignRequest>,
 ) -> ApiResult<Json<ReassignResponse>> {
     let moves = request.reassignments.into_iter().map(|reassignment| ReplicaMove {
@@ -38,7 +40,11 @@ pub(super) async fn post(
         partition: reassignment.partition,
         replicas: reassignment.replicas,
     });
-    match proposer.propose(Command::ReassignPartitions { moves: moves.collect() }).await? {
+    let command = Command::ReassignPartitions { moves: moves.collect() };
+    audit.omit_if(request.dry_run);
+    let decided =
+        if request.dry_run { proposer.preview(&command).await } else { proposer.propose(command).await };
+    match decided? {
         (CommandOutcome::Reassignments { results }, metadata_version) => {
             let results = results.into_iter().map(Into::into).collect();
             Ok(Json(ReassignResponse { metadata_version, results }))

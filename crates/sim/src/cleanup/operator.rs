@@ -129,7 +129,9 @@ impl CheckedTopic<'_> {
             partition: PARTITION,
             replicas: Some(replicas),
         };
-        metadata.call(&api::reassign_partitions(&ReassignRequest { reassignments: vec![order] })).await?;
+        metadata
+            .call(&api::reassign_partitions(&ReassignRequest { reassignments: vec![order], dry_run: false }))
+            .await?;
         let partitions = vec![PartitionRef { topic_name, partition: PARTITION }];
         metadata.call(&api::elect_leaders(&ElectLeadersRequest { partitions, unclean: false })).await?;
         sleep_ms(APPLY_MS).await;

@@ -30,7 +30,12 @@ async fn move_topic(cluster: &SimCluster, name: &str, replicas: &[i32]) {
         partition: PartitionId(partition),
         replicas: Some(replicas.clone()),
     });
-    cluster.call(api::reassign_partitions(&ReassignRequest { reassignments: reassignments.collect() })).await;
+    cluster
+        .call(api::reassign_partitions(&ReassignRequest {
+            reassignments: reassignments.collect(),
+            dry_run: false,
+        }))
+        .await;
     eventually("the move is complete", async || {
         partitions().await.iter().all(|it| it.replicas == replicas && it.isr.len() == replicas.len())
     })

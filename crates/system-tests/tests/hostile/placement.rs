@@ -107,7 +107,7 @@ async fn create_without(cluster: &Cluster, absent: BrokerId) -> Vec<String> {
         partition: PartitionId(0),
         replicas: Some(vec![present[0], present[1], absent]),
     };
-    let moves = ReassignRequest { reassignments: vec![moved] };
+    let moves = ReassignRequest { reassignments: vec![moved], dry_run: false };
     let moving = client.call(&api::reassign_partitions(&moves)).await.unwrap();
     assert!(moving.results.iter().all(|result| result.problem.is_none()), "{moving:?}");
     // The replication factor is the default.

@@ -176,6 +176,10 @@ async fn leaders_and_replicas(metadata: &str) {
     assert!(fewer.exit == 1 && fewer.stderr.contains("replicas to 1"), "{}", fewer.stderr);
     replicas.rotate_left(1);
     let ids = replicas.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
+    let partly = run(metadata, &["topic", "reassign", &format!("orders:0={ids}"), "orders:99=101"]).await;
+    assert!(partly.exit == 1 && partly.stderr.contains("nothing was changed"), "{}", partly.stderr);
+    let unchanged = run(metadata, &["topic", "describe", "orders", "-o", "json"]).await.json();
+    assert_eq!(unchanged["partitions"][0]["replicas"][1], replicas[0]);
     let moved = run(metadata, &["topic", "reassign", &format!("orders:0={ids}"), "-o", "json"]).await.json();
     assert_eq!(moved["results"][0]["state"]["replicas"], json!(replicas));
     assert_eq!(run(metadata, &["topic", "reassignments", "-o", "json"]).await.json(), json!([]));

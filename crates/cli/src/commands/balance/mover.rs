@@ -90,7 +90,7 @@ impl Mover<'_> {
             partition: planned.partition,
             replicas: Some(planned.replicas.clone()),
         });
-        let request = ReassignRequest { reassignments: reassignments.collect() };
+        let request = ReassignRequest { reassignments: reassignments.collect(), dry_run: false };
         let response = self.client.call(&api::reassign_partitions(&request)).await?;
         let mut started = BTreeSet::new();
         for result in response.results {

@@ -53,7 +53,9 @@ pub(crate) async fn reassign(cluster: &SimCluster, name: &str, replicas: &[i32])
         partition: PartitionId(0),
         replicas: Some(broker_ids(replicas)),
     };
-    cluster.call(api::reassign_partitions(&ReassignRequest { reassignments: vec![target] })).await;
+    cluster
+        .call(api::reassign_partitions(&ReassignRequest { reassignments: vec![target], dry_run: false }))
+        .await;
     eventually("the move is complete", async || {
         let partition = cluster.call(api::topic(name)).await.partitions.remove(0);
         partition.replicas == broker_ids(replicas) && partition.isr.len() == replicas.len()
