@@ -58,6 +58,10 @@ const ATTEMPTS: usize = 3;
 /// The delay between attempts. Most elections finish within this time.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
+/// How long to repeat a cut while a broker or a leader is unavailable. It covers the default
+/// session timeout of a broker and the election after it.
+const FAILOVER_TIMEOUT: Duration = Duration::from_secs(10);
+
 /// How long to wait for the leaders to report their offsets.
 pub(crate) const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -251,12 +255,23 @@ impl Source {
         only: &BTreeSet<String>,
         allow_missing_groups: bool,
     ) -> Result<Cut, BackupError> {
-        for _ in 1..ATTEMPTS {
-            if let (cut, false) = Box::pin(self.try_cut(only, allow_missing_groups)).await? {
+        let (deadline, mut late_cuts) = (Instant::now() + FAILOVER_TIMEOUT, 0);
+        loop {
+            let result = Box::pin(self.try_cut(only, allow_missing_groups)).await;
+            let is_unavailable = match &result {
+                Ok((cut, _)) => cut.topics.iter().any(|topic| topic.partitions.contains(&None)),
+                Err(error) => matches!(error, BackupError::Cluster(error) if error.is_retriable()),
+            };
+            if is_unavailable && Instant::now() < deadline {
+                sleep(RETRY_PAUSE).await;
+                continue;
+            }
+            let (cut, is_late) = result?;
+            late_cuts += usize::from(is_late);
+            if !is_late || late_cuts == ATTEMPTS {
                 return Ok(cut);
             }
         }
-        Ok(Box::pin(self.try_cut(only, allow_missing_groups)).await?.0)
     }
 
     async fn select(&self, only: &BTreeSet<String>) -> Result<Selection, BackupError> {

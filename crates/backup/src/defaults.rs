@@ -76,7 +76,11 @@ impl BrokerDefaults {
             }
         }
         if defaults.brokers.is_empty() {
-            return Err(BackupError::Request("no broker has reported its default retention".to_owned()));
+            return Err(BackupError::Cluster(ClusterError::Refused {
+                action: "reading the default retention".to_owned(),
+                code: ErrorCode::REQUEST_TIMED_OUT,
+                message: Some("no broker responds".to_owned()),
+            }));
         }
         Ok(defaults)
     }

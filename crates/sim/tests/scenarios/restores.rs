@@ -538,3 +538,33 @@ fn a_backup_of_many_groups_has_whole_transactions() {
         assert!(created.manifest.has_whole_transactions);
     });
 }
+
+#[test]
+fn a_backup_waits_for_a_failover_or_a_restart() {
+    for brokers in [&[101, 102, 103][..], &[101]] {
+        scenario(async move |cluster| {
+            cluster.start_brokers(brokers, &[]).await;
+            let replicas: Vec<i32> = brokers.iter().copied().map(i32::from).collect();
+            for delay_ms in (0..90).step_by(2) {
+                let topic = format!("orders-{delay_ms}");
+                create_topic(cluster, &topic, 1, &replicas).await;
+                sleep_ms(500).await;
+                let (path, records) =
+                    (format!("/api/v1/topics/{topic}/records"), json!({"records": [{"value": "v"}]}));
+                assert!(BrokerFixture::of(cluster, 101).post(&path, &records).await.status.is_success());
+                let (source, storage) = (source(cluster).await, SimulatedStorage::new().into());
+                let options = CreateOptions { topics: [topic].into(), ..CreateOptions::default() };
+                let crash = async {
+                    sleep_ms(delay_ms).await;
+                    cluster.crash(101).await;
+                    sleep_ms(4_000).await;
+                    cluster.start(101).await;
+                    cluster.wait_until_ready(101).await;
+                };
+                let (created, ()) = tokio::join!(create(&source, &storage, &options), Box::pin(crash));
+                let is_complete = created.as_ref().is_ok_and(|created| created.manifest.is_complete());
+                assert!(is_complete, "{brokers:?}, crash after {delay_ms} ms: {created:?}");
+            }
+        });
+    }
+}
