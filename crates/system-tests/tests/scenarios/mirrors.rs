@@ -452,14 +452,14 @@ async fn groups_that_have_used_this_cluster_keep_their_offsets() {
     assert!(promoted.stderr.contains("group `billing` has already used this cluster"), "{}", promoted.stderr);
     assert_eq!(client(&new).committed_offsets(GROUP).await.unwrap(), position("orders", 4));
 
-    // On the way back, only a group that has used the source since the promotion keeps its offsets.
+    // Now `billing` has used the source since the promotion, and `both` is ahead there.
     client(&old).set_committed_offsets(GROUP, &position("orders", 3)).await.unwrap();
     client(&new).set_committed_offsets("other", &position("orders", 3)).await.unwrap();
     client(&new).set_share_offsets(SHARE_GROUP, &share_position("orders", 3)).await.unwrap();
     let back = run(&new_shell, &["mirror", "back", "old"]).await;
-    assert!(back.stderr.contains("group `billing` has used the source"), "{}", back.stderr);
+    assert!(back.stderr.contains("group `billing` has made its own progress"), "{}", back.stderr);
     assert_eq!(client(&old).share_offsets(SHARE_GROUP).await.unwrap(), share_position("orders", 3));
     assert_eq!(client(&old).committed_offsets(GROUP).await.unwrap(), position("orders", 3));
-    assert_eq!(client(&old).committed_offsets("both").await.unwrap()[&partition].offset, Offset(2));
+    assert_eq!(client(&old).committed_offsets("both").await.unwrap()[&partition].offset, Offset(3));
     assert_eq!(client(&old).committed_offsets("other").await.unwrap(), position("orders", 3));
 }
