@@ -1,9 +1,9 @@
 //! `dmq broker --id`: runs a broker in this process.
 
-use std::{path::Path, process::ExitCode};
+use std::{num::NonZero, path::Path, process::ExitCode, thread};
 
 use broker::Options;
-use runtime::telemetry::LogOptions;
+use runtime::{budget::memory_limit, telemetry::LogOptions};
 
 use super::up::{CLUSTER_DIRECTORY, SERVICES_FILE};
 use crate::{
@@ -11,8 +11,13 @@ use crate::{
     services::find_default_file,
 };
 
-/// Worker threads of the broker's runtime.
-const WORKER_THREADS: usize = 2;
+/// The part of the memory limit that allows one worker thread. Each builds a response at a time.
+const BYTES_PER_THREAD: usize = 256 << 20;
+
+/// Returns the number of worker threads. Two keep one slow task from stopping all others.
+fn worker_threads(cores: usize, memory_bytes: usize) -> usize {
+    cores.min(memory_bytes / BYTES_PER_THREAD).clamp(2, 8)
+}
 
 /// Runs the broker until it exits. Without `--services`, the broker joins the cluster that `dmq up`
 /// runs in the working directory, or the one described in `services.json`.
@@ -32,5 +37,18 @@ pub(crate) fn run(mut options: Options, log: &LogOptions, connection: &Connectio
         ))
         .report();
     }
-    runtime::executor::run_server(log, WORKER_THREADS, broker::run(options))
+    // This is the CPU limit of the cgroup, if it has one.
+    let cores = thread::available_parallelism().map_or(1, NonZero::get);
+    runtime::executor::run_server(log, worker_threads(cores, memory_limit()), broker::run(options))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn threads_follow_the_limits_of_the_cgroup() {
+        let limits = [(1, usize::MAX), (6, usize::MAX), (64, usize::MAX), (64, 512 << 20)];
+        assert_eq!(limits.map(|(cores, bytes)| worker_threads(cores, bytes)), [2, 6, 8, 2]);
+    }
 }
