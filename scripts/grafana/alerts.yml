@@ -72,6 +72,13 @@ groups:
           summary: "A user of {{ $labels.instance }} has reached its share of the pool {{ $labels.pool }}."
           next: dmq cluster status
 
+      - alert: CpuOverloaded
+        expr: rate(dmq_cpu_paced_seconds_total[5m]) > 0.5
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} slows down a heavy user, because its cores are overloaded. The log event cpu.paced names the user."
+          next: dmq quota list
+
       - alert: ConsumerGroupBehind
         expr: max by (consumergroup) (dmq_consumer_group_lag_seconds) > 300
         for: 5m

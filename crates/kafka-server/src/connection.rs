@@ -11,7 +11,7 @@ use bytes::Bytes;
 use common::ListenerName;
 use runtime::{
     ClientSession, ConnectionIdentity, StopSignal, budget::Class, client_session::CREDENTIAL_CHECK_INTERVAL,
-    connections::record_request,
+    connections::record_request, cpu,
 };
 use tokio::{
     sync::{mpsc, watch},
@@ -264,6 +264,7 @@ async fn read_requests(
                 return ended;
             }
         };
+        cpu::take_turn().await;
         match logins.process(server, &client, &request.bytes).await {
             Ok(None) => {}
             Ok(Some(SaslReply { outcome, effect })) => {

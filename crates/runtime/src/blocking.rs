@@ -19,6 +19,8 @@ use tokio::{
 };
 use transport::simulation;
 
+use crate::cpu;
+
 /// Runs `work` on the blocking thread pool.
 ///
 /// The work starts immediately and continues even if the returned future is dropped. While it runs,
@@ -47,6 +49,7 @@ type AnyResult = Box<dyn Any + Send>;
 
 #[expect(clippy::disallowed_methods, reason = "the owner of the task is the returned future")]
 fn start(work: Box<dyn FnOnce() -> AnyResult + Send>) -> JoinHandle<AnyResult> {
+    let work = cpu::charged(work);
     if has_threads() { tokio::task::spawn_blocking(work) } else { tokio::task::spawn(async move { work() }) }
 }
 

@@ -3,7 +3,7 @@
 use std::{future::Future, process::ExitCode};
 
 use crate::{
-    StartError, budget, open_files,
+    StartError, budget, cpu, open_files,
     telemetry::{self, LogOptions},
 };
 
@@ -15,9 +15,10 @@ use crate::{
 ///
 /// # Errors
 /// Returns an error if the system cannot provide threads or an event queue, or if
-/// `DMQ_MEMORY_LIMIT_BYTES` is invalid.
+/// `DMQ_MEMORY_LIMIT_BYTES` or `DMQ_CPU_PACING` is invalid.
 pub fn block_on<F: Future>(worker_threads: usize, main: F) -> std::io::Result<F::Output> {
     budget::configured_limit().map_err(std::io::Error::other)?;
+    cpu::is_pacing_enabled().map_err(std::io::Error::other)?;
     open_files::raise_limit();
     let workers = std::env::var("DMQ_WORKER_THREADS").ok().and_then(|value| value.parse().ok());
     let runtime = tokio::runtime::Builder::new_multi_thread()

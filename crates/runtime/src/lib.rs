@@ -7,6 +7,7 @@
 //! | [`executor`] | the `main` function of a server, with a tokio runtime |
 //! | [`blocking`] | run blocking work outside of async tasks |
 //! | [`budget`] | share memory fairly between clients |
+//! | [`cpu`] | share CPU time fairly between clients |
 //! | [`audit`] | collect logins and refused requests for the audit log |
 //! | [`authorizer`] | identify users and check their permissions |
 //! | [`quotas`] | enforce client quotas |
@@ -38,6 +39,7 @@ pub mod budget;
 pub mod client_session;
 pub mod clock;
 pub mod connections;
+pub mod cpu;
 pub mod executor;
 pub mod http;
 pub mod lock;

@@ -12,7 +12,7 @@ use prometheus_client::{
     registry::Registry,
 };
 
-use crate::{security::TlsCollector, spans::SpanMetrics};
+use crate::{cpu::CpuCollector, security::TlsCollector, spans::SpanMetrics};
 
 /// The `Content-Type` of the text that [`Metrics::encode`] returns.
 pub const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
@@ -30,6 +30,7 @@ impl Metrics {
         let mut registry = Registry::default();
         register(&mut registry);
         registry.register_collector(Box::new(ProcessCollector));
+        registry.register_collector(Box::new(CpuCollector));
         registry.register_collector(Box::new(TlsCollector));
         registry.register_collector(Box::new(SpanMetrics));
         Self { registry: Arc::new(registry) }
@@ -58,7 +59,7 @@ pub fn encode_gauge(
 }
 
 /// Clock ticks per second in `/proc/<pid>/stat`. Always 100 on Linux since 2.6.
-const TICKS_PER_SECOND: f64 = 100.0;
+pub(crate) const TICKS_PER_SECOND: f64 = 100.0;
 
 /// The unit of `VmRSS` in `/proc/<pid>/status`.
 const KIB: u64 = 1024;

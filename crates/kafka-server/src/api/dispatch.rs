@@ -10,6 +10,7 @@ use futures_util::FutureExt;
 use kafka_wire::{ApiKey, encode_response, header::IncomingRequest};
 use runtime::{
     budget::{Owner, Reservation},
+    cpu,
     quotas::{BROKER_CLIENT_IDS, measure},
     spans::{self, Span},
 };
@@ -269,6 +270,7 @@ where
         let connection = early_memory.is_some().then(|| Arc::clone(&context.client.memory));
         let context = Arc::new(context);
         let outcome = async move {
+            cpu::take_turn().await;
             drop(early_memory);
             if !R::IS_REPEATABLE {
                 return context.respond(run_checked(&context, request, handle).await);

@@ -46,7 +46,7 @@ use replica_manager::partition::{
 use runtime::{
     blocking,
     budget::{Class, Reservation},
-    spans,
+    cpu, spans,
 };
 use tokio::{
     sync::Notify,
@@ -132,6 +132,7 @@ async fn read_and_respond(fetch: Fetch, mut request: FetchRequest, session: Fetc
     let result = fetch.read_until_enough(&mut request, &session).await;
     session.set_idle(result.caught_up);
     if fetch.follower.is_none() {
+        cpu::credit_records(result.bytes);
         // As in Kafka, a response has either records or a throttle time.
         fetch.context.charge_silently(QuotaKey::ConsumerByteRate, result.bytes as f64);
     }
@@ -308,6 +309,7 @@ impl Fetch {
 
     /// Reads as many records as the user's memory allows. Keeps none while it waits for memory.
     async fn read_partitions(&self, request: &FetchRequest) -> FetchResult {
+        cpu::take_turn().await;
         let account = &self.context.accounts.responses;
         let mut memory = Reservation::default();
         let mut bytes_max = account.offer(self.bytes_max);

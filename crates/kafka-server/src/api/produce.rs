@@ -37,7 +37,7 @@ use record_batch::{BatchHeader, InvalidBatch, ProducerId};
 use replica::Acks;
 use replica_manager::partition::{Partition, PartitionError, PendingAck, ProducedBatch};
 use runtime::{
-    blocking,
+    blocking, cpu,
     quotas::BROKER_CLIENT_IDS,
     spans::{self, Span},
 };
@@ -242,6 +242,7 @@ async fn append(
         batch = Bytes::copy_from_slice(&batch);
     }
     let size_bytes = batch.len() as u64;
+    cpu::credit_records(batch.len());
     let mut span = spans::start_part("append");
     let produced = produce(context, &partition, batch, acks, guard.as_ref()).await;
     if let Some(span) = &mut span {

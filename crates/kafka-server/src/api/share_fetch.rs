@@ -24,7 +24,7 @@ use kafka_wire::{
         },
     },
 };
-use runtime::budget::Reservation;
+use runtime::{budget::Reservation, cpu};
 use settings::broker_config;
 use share::StateError;
 use tokio::time::{Instant, timeout_at};
@@ -114,6 +114,7 @@ async fn fetch(
             let fetch =
                 ShareFetch { context, key: &key, reader, options: options(context, &request), deadline };
             result = fetch.run(&partitions, !acknowledged.is_empty()).await;
+            cpu::credit_records(result.bytes);
             context.charge_silently(QuotaKey::ConsumerByteRate, result.bytes as f64);
         }
     }
@@ -288,6 +289,7 @@ impl ShareFetch<'_> {
         let mut must_release_memory = false;
         self.load(partitions).await;
         loop {
+            cpu::take_turn().await;
             let result = self.read(partitions, &mut waiter).await;
             let is_over = must_release_memory || stop.is_requested() || Instant::now() >= self.deadline;
             if is_urgent || result.is_urgent || result.records > 0 || is_over {

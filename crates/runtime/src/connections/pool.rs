@@ -17,7 +17,10 @@ use common::{
 use tokio::sync::Notify;
 
 use super::ranking::{Holder, Ranking, Standing};
-use crate::lock::abort_if_poisoned;
+use crate::{
+    cpu::{self, CpuScheduler},
+    lock::abort_if_poisoned,
+};
 
 /// The number of evicted connections that may still be open when the next one is accepted.
 const CLOSING_MAX: usize = 8;
@@ -103,8 +106,14 @@ pub fn current_client() -> (Owner, Class) {
 
 /// Records the client of a request on this task's connection.
 pub fn record_request(owner: &Owner, class: Class) {
+    record_request_with_turns(owner, class, class);
+}
+
+/// Like [`record_request`], for a request that takes its [turns](cpu) in another class.
+pub(crate) fn record_request_with_turns(owner: &Owner, class: Class, turns: Class) {
     // Tests call handlers without a connection.
     let _ = CURRENT.try_with(|connection| connection.record_request(owner, class));
+    cpu::charge_to(owner, turns);
 }
 
 /// Returns `true` once for this task's connection, so that a rate limit counts it once.
@@ -224,7 +233,7 @@ impl Connection {
 impl ConnectionSlot {
     /// Runs the future that serves the connection. Drops it if the connection is evicted.
     pub async fn serve(self, serving: impl Future<Output = ()> + Unpin) {
-        let serving = CURRENT.scope(Arc::clone(&self.0), serving);
+        let serving = CURRENT.scope(Arc::clone(&self.0), cpu::metered(CpuScheduler::of_process(), serving));
         tokio::select! {
             biased;
             () = self.0.evicted.notified() => {}

@@ -28,7 +28,8 @@ use super::{ProblemResponse, audit::AuditedRequest};
 use crate::{
     ClientSession,
     authorizer::{Authorizer, Login, Permissions},
-    connections,
+    budget::{Class, Owner},
+    connections, cpu,
 };
 
 /// Middleware that rejects unauthorized requests. Handlers receive the user's session and
@@ -147,8 +148,16 @@ async fn check(authorizer: &Arc<Authorizer>, parts: &mut Parts) -> Result<Permis
         .ok_or_else(|| Problem::new(ErrorCode::Internal, "no client session is attached to the request"))?;
     let session = identify(authorizer, &session, &mut parts.headers).await?;
     let permissions = authorizer.permissions(&session);
-    connections::record_request(&session.owner(), permissions.budget_class());
     let template = parts.extensions.get::<MatchedPath>().cloned();
+    let (owner, class) = (session.owner(), permissions.budget_class());
+    let is_vital = matches!(owner, Owner::Network(_))
+        && template.as_ref().is_some_and(|it| is_vital(it.as_str(), parts, &permissions));
+    connections::record_request_with_turns(
+        &owner,
+        class,
+        if is_vital { Class::Administrator } else { class },
+    );
+    cpu::take_turn().await;
     if let Some(template) = template.filter(|_| !permissions.is_unlimited()) {
         // Routes that are missing from the table, such as Raft's, are only for nodes.
         let right = rights::find(parts.method.as_str(), template.as_str()).unwrap_or(Right::Node);
@@ -162,6 +171,15 @@ async fn check(authorizer: &Arc<Authorizer>, parts: &mut Parts) -> Result<Permis
     parts.extensions.insert(session);
     parts.extensions.insert(permissions.clone());
     Ok(permissions)
+}
+
+/// Whether a request without a login is a health check, or comes from a node without a certificate.
+/// It must not wait behind the clients at the same address.
+fn is_vital(template: &str, parts: &Parts, permissions: &Permissions) -> bool {
+    matches!(template, paths::LIVEZ | paths::READYZ)
+        || (permissions.is_unlimited()
+            && (parts.headers.contains_key(headers::BROKER_PROOF)
+                || matches!(rights::find(parts.method.as_str(), template), None | Some(Right::Node))))
 }
 
 /// Returns the topic, group or key named in the path. In every route that has one, it is the first

@@ -12,6 +12,7 @@ use hyper::body::{Body, Frame, Incoming, SizeHint};
 use tokio::time::Sleep;
 
 use super::{connection::ActiveRequest, responses::ResponseCharge};
+use crate::cpu;
 
 /// A request body that fails if no data arrives for `timeout`. The timer runs only while a reader
 /// waits for data.
@@ -36,6 +37,7 @@ impl Body for StallTimeoutBody {
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Self::Error>>> {
         let this = &mut *self;
+        ready!(cpu::poll_turn(cx));
         if let Poll::Ready(frame) = Pin::new(&mut this.inner).poll_frame(cx) {
             this.timer = None;
             return Poll::Ready(frame.map(|frame| frame.map_err(Into::into)));

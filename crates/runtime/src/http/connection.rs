@@ -21,7 +21,10 @@ use std::{
 };
 
 use axum::{Router, body::Body, response::IntoResponse as _};
-use common::{ListenerName, NodeName};
+use common::{
+    ListenerName, NodeName, client_network,
+    pool::{Class, Owner},
+};
 use futures_util::FutureExt as _;
 use http::{
     HeaderMap, HeaderName, HeaderValue, Request, Response, StatusCode,
@@ -45,7 +48,7 @@ use super::{
     responses::{ResponseCharge, ResponseMemory},
 };
 use crate::{
-    ClientSession, ConnectionIdentity,
+    ClientSession, ConnectionIdentity, cpu,
     spans::{self, Span},
     tasks::{StopSignal, panic_message},
 };
@@ -154,12 +157,14 @@ async fn respond(
 ) -> Result<Response<ActiveBody>, Infallible> {
     if let Err(problem) = hosts.check(&request) {
         tracing::debug!(event = "http.cross_site", peer = %client.address, "{problem}");
+        take_turn_as_guest(client.address).await;
         return Ok(ProblemResponse::from(problem)
             .into_response()
             .map(|body| ActiveBody::new(body, ResponseCharge::None, active)));
     }
     let mut request = request.map(|body| Body::new(StallTimeoutBody::new(body, body_stall_timeout)));
     let session = session(&request, client.address, client.identity);
+    let is_node = session.node().is_some();
     request.extensions_mut().insert(Arc::new(session));
     request.extensions_mut().insert(client.name);
     let span = request_span::start(&request);
@@ -171,12 +176,22 @@ async fn respond(
         Ok(Err(never)) => match never {},
         Err(panic) => internal_error(panic.as_ref()),
     };
+    if !cpu::take_identified() && !is_node {
+        take_turn_as_guest(client.address).await;
+    }
     let charge = responses.charge(&method, &uri, &mut response);
     request_span::end(span, response.status());
     if client.is_encrypted {
         encrypt_urls(response.headers_mut());
     }
     Ok(response.map(|body| ActiveBody::new(body, charge, active)))
+}
+
+/// Charges a request without a known user, such as one for an unknown path, to its address.
+async fn take_turn_as_guest(peer: SocketAddr) {
+    cpu::charge_to(&Owner::Network(client_network(peer.ip().to_canonical())), Class::Guest);
+    cpu::take_identified();
+    cpu::take_turn().await;
 }
 
 /// Creates the session of the client that sent `request`.

@@ -19,7 +19,7 @@ use hyper::body::Frame;
 use tokio::time::{Sleep, sleep};
 
 use super::{ProblemResponse, long_reads::UNLIMITED_ROUTES};
-use crate::connections::current_client;
+use crate::{connections::current_client, cpu};
 
 /// Responses and frames up to this size count as the memory of their connection.
 const SMALL_BYTES: usize = 32 << 10;
@@ -116,6 +116,7 @@ impl ResponseCharge {
     /// Polls the response's body. Its frames keep their charge until they are sent.
     pub(super) fn poll_frame(&mut self, body: &mut Body, cx: &mut Context<'_>) -> PolledFrame {
         if let Self::Frames(stream) = self {
+            ready!(cpu::poll_turn(cx));
             ready!(stream.poll_room(cx));
         }
         Pin::new(body).poll_frame(cx).map_ok(|frame| {

@@ -1,0 +1,44 @@
+//! [`CpuTimes`]: the load of the cores that this process can use, see proc(5).
+
+use std::{fs, time::Duration};
+
+use nix::sys::{
+    resource::{UsageWho, getrusage},
+    time::TimeValLike as _,
+};
+
+use crate::metrics::TICKS_PER_SECOND;
+
+/// Counters of CPU time, in seconds.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct CpuTimes {
+    pub(super) of_process: f64,
+    /// The idle time of the machine, for each of its cores. `None` without `/proc`.
+    pub(super) idle: Option<f64>,
+}
+
+impl CpuTimes {
+    pub(super) fn read() -> Self {
+        let usage = getrusage(UsageWho::RUSAGE_SELF);
+        let micros = usage.map_or(0, |it| (it.user_time() + it.system_time()).num_microseconds());
+        let idle = fs::read_to_string("/proc/stat").ok().and_then(|stat| idle_seconds(&stat));
+        Self { of_process: micros as f64 / 1e6, idle }
+    }
+
+    /// Returns the utilization of the machine, or that of the process's `cores` if it is higher.
+    /// A cgroup can be at its limit on an idle machine.
+    pub(super) fn utilization_since(self, earlier: Self, elapsed: Duration, cores: f64) -> f64 {
+        let seconds = elapsed.as_secs_f64();
+        let of_machine = self.idle.zip(earlier.idle).map_or(0.0, |(now, then)| 1.0 - (now - then) / seconds);
+        of_machine.max((self.of_process - earlier.of_process) / seconds / cores)
+    }
+}
+
+pub(super) fn idle_seconds(stat: &str) -> Option<f64> {
+    let mut lines = stat.lines().take_while(|line| line.starts_with("cpu"));
+    let mut fields = lines.next()?.split_whitespace().skip(4).map(|field| field.parse::<u64>().ok());
+    let (idle, waiting_for_disks) = (fields.next()??, fields.next()??);
+    let seconds = (idle as f64 + waiting_for_disks as f64) / TICKS_PER_SECOND / lines.count().max(1) as f64;
+    // Some sandboxes report only zeros.
+    (seconds > 0.0).then_some(seconds)
+}
