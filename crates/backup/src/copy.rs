@@ -170,6 +170,10 @@ impl PartitionCopy<'_> {
 /// Returns the objects that contain records in a range, stopping at the first missing record that
 /// may still be in the log.
 fn objects_within(previous: &PartitionBackup, (start, end): (Offset, Offset)) -> Vec<ObjectRef> {
+    // The start can move back, for example after an unclean election.
+    if start < previous.start {
+        return Vec::new();
+    }
     let missing = previous.missing.iter().filter(|missing| missing.end > start);
     let limit = missing.map(|missing| missing.start).min().unwrap_or(Offset(i64::MAX));
     let is_needed = |object: &&ObjectRef| {
@@ -417,6 +421,21 @@ mod tests {
         assert!(objects[0].read_batches(&storage).await.unwrap_err().is_damage());
         assert!(read_footer(&storage, &objects[0]).await.unwrap_err().is_damage());
         assert!(add(&storage, &objects, 1..2).await.unwrap_err().is_damage());
+    }
+
+    #[tokio::test]
+    async fn a_log_that_starts_earlier_than_before_is_copied_again() {
+        let storage = ObjectStorage::from(testkit::simulated_storage());
+        let previous = PartitionBackup {
+            partition: PartitionId(0),
+            start: Offset(5),
+            end: Offset(8),
+            copied_since_ms: 0,
+            objects: add(&storage, &[], 5..8).await.unwrap(),
+            missing: Vec::new(),
+        };
+        assert_eq!(objects_within(&previous, (Offset(5), Offset(9))).len(), 1);
+        assert!(objects_within(&previous, (Offset(4), Offset(9))).is_empty());
     }
 
     #[test]

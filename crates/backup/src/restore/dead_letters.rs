@@ -1,19 +1,20 @@
 //! Finds dead letters that a redrive would write to an unrelated topic. A redrive uses the name of
 //! the topic if this cluster does not know its id.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use http_api::TopicInfo;
 use metadata_core::Record;
 use object_storage::ObjectStorage;
 use settings::TopicConfig;
 
-use super::{RestoreOptions, plan::RestorePlan};
-use crate::{BackupError, create::GroupOffset, manifest::Manifest};
+use super::{RestoreOptions, marks, plan::RestorePlan};
+use crate::{BackupError, create::GroupOffset, cut::Controllers, manifest::Manifest};
 
 /// Adds a conflict if the plan has dead letters, and this cluster has another topic with the name
 /// of one that a share group of the backup reads.
 pub(super) async fn plan(
+    controllers: &Controllers,
     storage: &ObjectStorage,
     manifest: &Manifest,
     options: &RestoreOptions,
@@ -31,14 +32,19 @@ pub(super) async fn plan(
     // read, no topic counts as their original.
     let metadata = manifest.metadata(storage, options.key.as_ref()).await.unwrap_or_default();
     let originals = metadata.iter().filter_map(|record| match record {
-        Record::Topic { topic } => Some(topic.topic_id.0),
+        Record::Topic { topic } => Some((topic.topic_id.0, topic.topic_name.as_str())),
         _ => None,
     });
-    let originals: BTreeSet<_> = originals.chain(manifest.topics.iter().map(|topic| topic.id)).collect();
+    let originals: BTreeMap<_, _> =
+        originals.chain(manifest.topics.iter().map(|topic| (topic.id, topic.name.as_str()))).collect();
+    let origins = marks::read_origins(controllers).await?;
     let others = existing.iter().filter(|topic| {
         let name = topic.topic_name.as_str();
+        let restored_from =
+            origins.get(&topic.topic_id.0).and_then(|origin| originals.get(&origin.original_id));
         consumed.contains(name)
-            && !originals.contains(&topic.topic_id.0)
+            && restored_from.copied() != Some(name)
+            && !originals.contains_key(&topic.topic_id.0)
             && !plan.topics.iter().any(|planned| planned.name == name)
     });
     let others: Vec<_> = others.map(|topic| format!("`{}`", topic.topic_name)).collect();

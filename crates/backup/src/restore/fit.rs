@@ -1,16 +1,21 @@
 //! Adapts a restore to a cluster that is smaller than the original one, has no object storage, or
 //! already has queues.
 
-use common::BrokerStatus;
-use http_api::BrokerInfo;
+use common::{BrokerCapacity, BrokerId, BrokerStatus};
+use http_api::{BrokerInfo, TopicInfo};
 use metadata_client::api;
+use metadata_core::{DeletedTopic, state::topic_image_bytes};
 use settings::{Configs, TopicConfig, topic_config};
 
 use super::{
     RestoreOptions,
     plan::{PlannedTopic, RestorePlan},
 };
-use crate::{BackupError, cut::Controllers, manifest::Manifest};
+use crate::{
+    BackupError,
+    cut::{Controllers, is_internal_topic},
+    manifest::Manifest,
+};
 
 const MIN_INSYNC: &str = "min.insync.replicas";
 
@@ -19,6 +24,7 @@ pub(super) async fn plan(
     controllers: &Controllers,
     manifest: &Manifest,
     options: &RestoreOptions,
+    existing: &[TopicInfo],
     plan: &mut RestorePlan,
 ) -> Result<(), BackupError> {
     let brokers = controllers.metadata.call(&api::brokers()).await?;
@@ -40,7 +46,48 @@ pub(super) async fn plan(
             ));
         }
     }
+    // A user may be allowed to restore a topic, but not to list the deleted ones.
+    let deleted = controllers.metadata.call(&api::deleted_topics()).await.unwrap_or_default();
+    let capacities: Vec<_> = brokers.iter().map(|broker| (broker.broker_id, broker.capacity)).collect();
+    plan.conflicts.extend(memory_conflicts(&capacities, existing, &deleted, &plan.topics));
     Ok(())
+}
+
+/// Returns a conflict for each broker that has no memory for an even share of the new replicas.
+pub(super) fn memory_conflicts(
+    brokers: &[(BrokerId, Option<BrokerCapacity>)],
+    existing: &[TopicInfo],
+    deleted: &[DeletedTopic],
+    planned: &[PlannedTopic],
+) -> Vec<String> {
+    let new: Vec<_> = planned.iter().filter(|topic| !topic.exists).collect();
+    // Internal topics count, but are never refused.
+    if new.iter().all(|topic| is_internal_topic(&topic.name)) {
+        return Vec::new();
+    }
+    let image_bytes: usize = existing
+        .iter()
+        .map(|it| topic_image_bytes(it.num_partitions, &it.configs))
+        .chain(deleted.iter().map(|it| topic_image_bytes(it.topic.partitions.len(), &it.topic.configs)))
+        .chain(new.iter().map(|it| topic_image_bytes(it.partitions.len(), &it.configs)))
+        .sum();
+    let new_replicas: usize =
+        new.iter().map(|it| it.partitions.len() * it.replication_factor.min(brokers.len())).sum();
+    let mut conflicts = Vec::new();
+    for (id, capacity) in brokers {
+        let Some(BrokerCapacity { memory_bytes, replica_bytes, .. }) = *capacity else { continue };
+        let partitions = existing.iter().flat_map(|topic| &topic.partitions);
+        let held = partitions.filter(|partition| partition.replicas.contains(id)).count();
+        let replicas = held + new_replicas.div_ceil(brokers.len());
+        let needed = replicas.saturating_mul(replica_bytes).saturating_add(image_bytes);
+        if needed > memory_bytes {
+            conflicts.push(format!(
+                "broker {id} has no memory for the restored partitions; raise `partition.memory.max.bytes` \
+                 from {memory_bytes} to at least {needed}, or select topics with --topic"
+            ));
+        }
+    }
+    conflicts
 }
 
 /// Changes the settings that would be refused, or would prevent all writes to `replicas` replicas.

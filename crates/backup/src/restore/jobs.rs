@@ -14,11 +14,7 @@ use record_batch::{Batch, BatchBuilder};
 use settings::{TopicConfig, topic_config::is_read_only};
 use uuid::Uuid;
 
-use super::{
-    marks::{self, TopicOwners},
-    plan::RestorePlan,
-    reader::BatchReader,
-};
+use super::{marks::TopicOwners, plan::RestorePlan, reader::BatchReader};
 use crate::{
     BackupError,
     copy::name_of,
@@ -44,16 +40,14 @@ impl DelayTopics {
     /// A topic that a client has created under an old name gets no position, because its queue
     /// would skip its first records.
     pub(super) async fn find(controllers: &Controllers, manifest: &Manifest) -> Result<Self, BackupError> {
-        let origins = marks::read_origins(controllers).await?;
+        let owners = TopicOwners::read(controllers).await?;
         let existing = controllers.metadata.call(&api::latest_topics()).await?;
         let existing: BTreeMap<_, _> =
             existing.iter().map(|topic| (topic.topic_name.as_str(), topic)).collect();
         let mut ids = BTreeMap::new();
         for topic in &manifest.topics {
             if let Some(found) = existing.get(&*topic.name)
-                && (found.topic_id.0 == topic.id
-                    || is_read_only(&found.configs)
-                    || origins.get(&found.topic_id.0).is_some_and(|origin| origin.original_id == topic.id))
+                && owners.has_records_of(found, topic.id)
             {
                 ids.insert(topic.id, found.topic_id.0);
             }
@@ -96,7 +90,9 @@ impl DelayTopics {
                 Some(origin) if origin.backup == manifest.id || origin.original_id != topic.id => continue,
                 Some(origin) => format!("was restored from backup {}", origin.backup),
                 None if owners.restoration(found).is_some() => "was not completely restored".to_owned(),
-                None if owners.promoted.contains(name) => "was copied by a mirror".to_owned(),
+                None if owners.promoted.contains(name) || owners.mirrored.contains(name) => {
+                    "was copied by a mirror".to_owned()
+                }
                 None => continue,
             };
             if Self::any_read(storage, manifest, [(topic.id, topic.id)].into()).await? {

@@ -100,6 +100,13 @@ impl TopicOwners {
         let is_same = mark.topic_id.is_none_or(|id| id == topic.topic_id);
         (is_same && !self.mirrored.contains(name)).then_some(mark)
     }
+
+    /// Whether `topic` is the topic with `original_id`, was restored from it, or is being restored.
+    pub(super) fn has_records_of(&self, topic: &TopicInfo, original_id: Uuid) -> bool {
+        topic.topic_id.0 == original_id
+            || (self.restoration(topic).is_some() && is_read_only(&topic.configs))
+            || self.origins.get(&topic.topic_id.0).is_some_and(|origin| origin.original_id == original_id)
+    }
 }
 
 /// Marks a topic as being restored from a backup.

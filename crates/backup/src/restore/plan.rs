@@ -106,8 +106,8 @@ impl RestorePlan {
         let known = target.cluster.refresh_all().await?;
         let defaults = BrokerDefaults::read(&target.cluster, &known).await?;
         plan.keep_retention(manifest, defaults, current, restores_settings);
-        Box::pin(fit::plan(controllers, manifest, options, &mut plan)).await?;
-        Box::pin(dead_letters::plan(storage, manifest, options, &existing, &mut plan)).await?;
+        Box::pin(fit::plan(controllers, manifest, options, &existing, &mut plan)).await?;
+        Box::pin(dead_letters::plan(controllers, storage, manifest, options, &existing, &mut plan)).await?;
         if options.resume && plan.topics.iter().any(|topic| topic.name == JOBS_TOPIC) {
             let conflicts = DelayTopics::conflicts(storage, manifest, &existing, &owners);
             plan.conflicts.extend(Box::pin(conflicts).await?);

@@ -290,7 +290,7 @@ fn a_resumed_restore_refuses_a_dead_letter_topic_that_a_broker_has_created() {
         assert!(find_topic(cluster, "other").await.is_none());
 
         let new_name = Some("dlq.old".to_owned());
-        recovery.restore(RestoreOptions { new_name, accepts_dead_letters: true, ..only("dlq.g") }).await;
+        recovery.restore(RestoreOptions { new_name, ..only("dlq.g") }).await;
         recovery.restore(resume_without("dlq.g")).await;
         assert_eq!(count_records(&recovery.broker, "other").await, 2);
         assert_eq!(count_letters(&recovery.broker).await, 1);

@@ -95,9 +95,8 @@ async fn a_simpler_cluster_accepts_the_backup_and_repeats_no_finished_work() {
     produce(&shell, "later", "writable\n").await;
 
     let letters = format!("backup restore {url} --topic dlq.g --as letters");
-    let refused = shell.run(&letters.split(' ').collect::<Vec<_>>()).await;
-    assert!(refused.exit == 1 && refused.stderr.contains("original: `mails`"), "{}", refused.stderr);
-    command(&shell, &format!("{letters} --accept-dead-letters")).await;
+    command(&shell, &letters).await;
+    Box::pin(restore_letters_beside_an_unrelated_topic(&letters)).await;
 
     command(&shell, "kv delete revoked").await;
     run(&shell, &["backup", "restore", url, "--resume"]).await;
@@ -177,4 +176,13 @@ async fn a_restore_into_the_original_cluster_revives_only_what_is_named() {
         ];
         assert_eq!(found, expected, "{options}");
     }
+}
+
+async fn restore_letters_beside_an_unrelated_topic(letters: &str) {
+    let mut cluster = start(&[]).await;
+    let shell = Shell::new(&mut cluster);
+    command(&shell, "topic create mails -p 1").await;
+    let refused = shell.run(&letters.split(' ').collect::<Vec<_>>()).await;
+    assert!(refused.exit == 1 && refused.stderr.contains("original: `mails`"), "{}", refused.stderr);
+    command(&shell, &format!("{letters} --accept-dead-letters")).await;
 }

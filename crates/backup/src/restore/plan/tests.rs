@@ -213,3 +213,27 @@ fn an_override_must_not_remove_records_of_a_protected_topic() {
         assert_eq!(plan.conflicts.len(), conflicts, "{retention_ms}");
     }
 }
+
+#[test]
+fn topics_that_exceed_the_memory_of_a_broker_are_a_conflict() {
+    let options = RestoreOptions::default();
+    let plan = RestorePlan::of(&manifest(), &options, &[], &TopicOwners::default(), 2).unwrap();
+    let conflicts = |memory_bytes: usize, planned: &[PlannedTopic]| {
+        let capacity = common::BrokerCapacity { memory_bytes, replica_bytes: 100, user_replicas: 0 };
+        let brokers = [(common::BrokerId(1), Some(capacity)), (common::BrokerId(2), None)];
+        fit::memory_conflicts(&brokers, &[existing("c", false)], &[], planned)
+    };
+    let needed = 3 * metadata_core::state::topic_image_bytes(1, &Configs::new()) + 2 * 100;
+    assert!(conflicts(needed, &plan.topics).is_empty());
+    assert!(conflicts(needed - 1, &plan.topics)[0].contains(&format!("at least {needed},")));
+    assert!(conflicts(0, &[]).is_empty(), "a restore that creates no topic needs no room");
+}
+
+#[test]
+fn a_foreign_read_only_topic_does_not_count_as_restored() {
+    let (topic, original_id) = (existing("a", true), Uuid::from_u128(5));
+    assert!(owners("1", "a", 0).has_records_of(&topic, original_id));
+    for foreign in [TopicOwners::default(), owners("1", "a", 7)] {
+        assert!(!foreign.has_records_of(&topic, original_id), "{foreign:?}");
+    }
+}
