@@ -2,6 +2,7 @@
 //!
 //! Users have a share of each broker, because a manual assignment can fill a single one. Internal
 //! topics and moves of replicas count, but are never refused: groups and drains depend on them.
+//! Neither is an administrator's undo of a deletion, because the topic would expire.
 
 use std::collections::BTreeMap;
 
@@ -97,8 +98,13 @@ fn image_bytes(topics: usize, partitions: usize) -> usize {
     topics * TOPIC_BYTES + partitions * PARTITION_BYTES
 }
 
+/// Returns the memory of a topic on every broker, without its replicas, in bytes.
+pub fn topic_image_bytes(partitions: usize, configs: &Configs) -> usize {
+    image_bytes(1, partitions) + settings_bytes(configs)
+}
+
 /// Brokers keep each value as text and in parsed form, which is larger for lists.
-fn settings_bytes(configs: &Configs) -> usize {
+pub(super) fn settings_bytes(configs: &Configs) -> usize {
     let bytes: usize = configs.iter().map(|(name, value)| 64 + name.len() + 4 * value.len()).sum();
     bytes.saturating_sub(INCLUDED_SETTINGS_BYTES)
 }
@@ -142,7 +148,7 @@ impl State {
 
     /// Checks that all brokers have room for the topics, partitions and settings that `events` add.
     pub(crate) fn check_capacity(&self, sender: &Sender, events: &[Event]) -> Result<(), Rejection> {
-        let additions: Vec<_> = events.iter().filter_map(|event| self.addition(event)).collect();
+        let additions: Vec<_> = events.iter().filter_map(|event| self.addition(sender, event)).collect();
         if additions.is_empty() {
             return Ok(());
         }
@@ -162,12 +168,9 @@ impl State {
                     (BrokerPool::Replicas, _) => continue,
                 };
                 if growth > room {
-                    return Err(pool.rejection(
-                        sender,
-                        id,
-                        before.saturating_add(growth),
-                        before.saturating_add(room),
-                    ));
+                    let bound =
+                        if sender.allowance == Allowance::Share { before.saturating_add(room) } else { max };
+                    return Err(pool.rejection(sender, id, before.saturating_add(growth), bound));
                 }
             }
         }
@@ -175,16 +178,15 @@ impl State {
     }
 
     /// Returns the bytes that an event adds to each broker's image, and the partitions it starts.
-    fn addition<'a>(&self, event: &'a Event) -> Option<(usize, &'a [Partition])> {
+    fn addition<'a>(&self, sender: &Sender, event: &'a Event) -> Option<(usize, &'a [Partition])> {
         match event {
             Event::TopicCreated { topic } if topic.topic_name.is_internal() => None,
             Event::TopicCreated { topic } if self.deleted_topics.get(topic.topic_id).is_some() => {
-                Some((0, &topic.partitions))
+                (sender.allowance == Allowance::Share).then_some((0, &topic.partitions[..]))
             }
-            Event::TopicCreated { topic } => Some((
-                image_bytes(1, topic.partitions.len()) + settings_bytes(&topic.configs),
-                &topic.partitions,
-            )),
+            Event::TopicCreated { topic } => {
+                Some((topic_image_bytes(topic.partitions.len(), &topic.configs), &topic.partitions))
+            }
             Event::PartitionsAdded { partitions, .. } => Some((image_bytes(0, partitions.len()), partitions)),
             Event::TopicConfigsChanged { topic_id, configs, .. } => {
                 let before = settings_bytes(&self.topic_by_id(*topic_id)?.configs);

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     State,
-    capacity::{image_amounts, replica_amounts},
+    capacity::{image_amounts, replica_amounts, settings_bytes},
 };
 use crate::{
     Allowance, Event, Rejection, Sender,
@@ -270,6 +270,13 @@ impl State {
                 let before = self.topic_by_id(*topic_id)?.partitions.len();
                 (*topic_id, topic_amounts(before + partitions.len()))
             }
+            Event::TopicConfigsChanged { topic_id, configs, .. } => {
+                let topic = self.topic_by_id(*topic_id)?;
+                if settings_bytes(configs) <= settings_bytes(&topic.configs) {
+                    return None;
+                }
+                (*topic_id, topic_amounts(topic.partitions.len()))
+            }
             Event::TopicDeleted { topic_id, .. } | Event::TopicPurged { topic_id, .. } => {
                 (*topic_id, Vec::new())
             }
@@ -287,6 +294,9 @@ impl State {
     /// Returns the object whose size or owner an event changes, with its next owner. The event must
     /// not have been applied yet.
     pub(crate) fn owner_change(&self, sender: &Sender, event: &Event) -> Option<(OwnedObject, Owner)> {
+        if let Some((object, _)) = self.claim(event) {
+            return Some((object, sender.owner.clone()));
+        }
         let resized = match event {
             Event::TopicConfigsChanged { topic_id, .. } => *topic_id,
             Event::PartitionsChanged { topic_id, partitions, .. } => {
@@ -298,7 +308,7 @@ impl State {
                 };
                 partitions.iter().any(has_moved).then_some(*topic_id)?
             }
-            _ => return self.claim(event).map(|(object, _)| (object, sender.owner.clone())),
+            _ => return None,
         };
         Some((OwnedObject::Topic(resized), self.owners.of_topic(resized)))
     }

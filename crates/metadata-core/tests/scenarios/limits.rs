@@ -408,3 +408,36 @@ fn deleted_topics_take_memory_until_they_are_purged() {
     cluster.send("admin", Command::PurgeTopics { topic_ids }).unwrap();
     cluster.create("eve", 100).unwrap();
 }
+
+#[test]
+fn an_administrator_can_undo_a_deletion_on_a_full_broker() {
+    let mut cluster = SharedCluster::new();
+    cluster.set_capacity(1, 1 << 20, usize::MAX);
+    let topic_id = cluster.create_and_delete("admin", 80).unwrap();
+    cluster.create("eve", 50).unwrap();
+    let restore = Command::RestoreTopic { topic_id, topic_name: TopicName::new("again").unwrap() };
+    cluster.send("admin", restore).unwrap();
+    assert_eq!(value_and_limit(Err(cluster.create("admin", 1).unwrap_err())).1, 1 << 20);
+}
+
+#[test]
+fn large_settings_count_against_their_sender() {
+    let mut cluster = SharedCluster::new();
+    cluster.set_capacity(1, 4 << 20, usize::MAX);
+    let (topic_name, _) = cluster.create("alice", 1).unwrap();
+    cluster.create("eve", 1).unwrap();
+    for (user, throttled, eve_owns_all) in [("eve", 1, false), ("eve", 1_000, true), ("alice", 500, true)] {
+        let value = Some(vec!["0:1"; throttled].join(","));
+        let alter = Command::AlterTopic {
+            topic_name: topic_name.clone(),
+            num_partitions: None,
+            configs: [("leader.replication.throttled.replicas".to_owned(), value)].into(),
+            assignments: None,
+            placement_seed: 0,
+        };
+        cluster.send(user, alter).unwrap();
+        let usage = cluster.state.broker_pool_usage(BrokerPool::Memory);
+        assert_eq!(usage.largest_share_bytes == usage.bytes, eve_owns_all, "{user}, {throttled}");
+    }
+    cluster.restart();
+}
