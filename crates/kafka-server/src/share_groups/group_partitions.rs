@@ -340,7 +340,7 @@ fn reset_after_loss(
 
 /// Returns the offset at which a new group starts.
 async fn first_offset(
-    partition: &Partition,
+    partition: &Arc<Partition>,
     reset: OffsetReset,
     epoch: LeaderEpoch,
 ) -> Result<Offset, PartitionError> {
@@ -358,7 +358,7 @@ async fn first_offset(
 }
 
 /// Returns the first or the last offset of a partition, which needs no search.
-fn find(partition: &Partition, spec: OffsetSpec, epoch: LeaderEpoch) -> Result<Offset, PartitionError> {
+fn find(partition: &Arc<Partition>, spec: OffsetSpec, epoch: LeaderEpoch) -> Result<Offset, PartitionError> {
     match partition.offset(spec, Isolation::ReadUncommitted, Some(epoch))? {
         OffsetLookup::Known(offset, _) => Ok(offset),
         OffsetLookup::Search(_) => Err(PartitionError::OffsetNotAvailable),

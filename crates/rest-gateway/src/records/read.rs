@@ -332,7 +332,7 @@ async fn read_batches(
 }
 
 async fn start_offset(
-    replica: &Partition,
+    replica: &Arc<Partition>,
     offset: StartOffset,
     isolation: replica::Isolation,
 ) -> Result<Offset, PartitionError> {

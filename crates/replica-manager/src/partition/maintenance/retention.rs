@@ -23,6 +23,9 @@ impl Partition {
         let now = self.services.now();
         let expiration = i64::from(self.services.config.get(broker_config::PRODUCER_ID_EXPIRATION_MS));
         let mut state = self.lock();
+        if self.awaits_tier_search(&mut state) {
+            return false;
+        }
         let tier = TierRange::of(&state.desired).with_storage(self.services.tier_reader().is_some());
         // Without copies in object storage, the local log holds all records of the partition.
         let config = &state.desired.config;

@@ -63,7 +63,7 @@ impl Partition {
     /// # Errors
     /// Returns [`PartitionError`].
     pub fn offset(
-        &self,
+        self: &Arc<Self>,
         spec: OffsetSpec,
         isolation: Isolation,
         leader_epoch: Option<LeaderEpoch>,
@@ -71,10 +71,14 @@ impl Partition {
         let now = self.services.now();
         let mut state = self.lock();
         let tier = TierRange::of(&state.desired);
+        let is_start_unknown = self.awaits_tier_search(&mut state);
         let running = state.running()?;
         running.replica.check_epoch(leader_epoch)?;
         let (log, leader) = running.serving_leader(&self.services, now)?;
         let spec = match spec {
+            OffsetSpec::Earliest | OffsetSpec::Since(_) | OffsetSpec::MaxTimestamp if is_start_unknown => {
+                return Err(PartitionError::OffsetNotAvailable);
+            }
             OffsetSpec::Earliest => {
                 let start = tier.log_start(log.log_start());
                 return Ok(OffsetLookup::Known(start, log.epoch_at(start)));
@@ -106,7 +110,7 @@ impl Partition {
     /// # Errors
     /// Returns [`PartitionError`].
     pub async fn find_since(
-        &self,
+        self: &Arc<Self>,
         timestamp_ms: i64,
         isolation: Isolation,
         leader_epoch: Option<LeaderEpoch>,
@@ -204,6 +208,7 @@ impl Partition {
             return Err(PartitionError::DeletionDisabled);
         }
         let tier = TierRange::of(&state.desired).with_storage(self.services.tier_reader().is_some());
+        let is_start_unknown = self.awaits_tier_search(&mut state);
         let running = state.running()?;
         let (log, leader) = running.serving_leader(&self.services, now)?;
         let high_watermark = leader.high_watermark();
@@ -222,6 +227,9 @@ impl Partition {
             running.delete_before = running.delete_before.max(Some(before));
             self.services.tier_requests.add(self);
             return Ok((before, log_start));
+        }
+        if is_start_unknown {
+            return Ok((before, Offset(0)));
         }
         if before > log.log_start() {
             let job = log.plan_log_start(before);

@@ -187,7 +187,7 @@ mod tests {
         TransactionMarker { producer, producer_epoch, result, coordinator_epoch: 1, version: V2 }
     }
 
-    fn latest(partition: &Partition, isolation: Isolation) -> Offset {
+    fn latest(partition: &Arc<Partition>, isolation: Isolation) -> Offset {
         match partition.offset(OffsetSpec::Latest, isolation, None).unwrap() {
             OffsetLookup::Known(offset, _) => offset,
             OffsetLookup::Search(_) => panic!("the end of the log needs no search"),

@@ -5,6 +5,7 @@ use std::{ops::Range, sync::Arc};
 use bytes::Bytes;
 use commit_log::{AbortedTransaction, Log, LogError, ReadPlan, RetentionOptions};
 use common::{LeaderEpoch, Offset, TierRecovery};
+use replica::Replica;
 use runtime::blocking;
 use tiered_storage::{LocalLog, OBJECT_BYTES, TierError, TierRetention};
 
@@ -12,7 +13,7 @@ use super::{copy::TierProgress, range::TierRange};
 use crate::partition::{
     Partition, PartitionError, ReadRecords,
     options::total_retention,
-    state::{LogView, PartitionState},
+    state::{LogView, PartitionState, Running},
 };
 
 /// The number of bytes to read at a time.
@@ -62,9 +63,27 @@ impl Partition {
     /// Whether the metadata may be older than the records in object storage, and this leader has
     /// not searched for them yet. The metadata may not even know that the topic is tiered.
     pub(in crate::partition) fn may_have_unlisted_copies(&self, state: &mut PartitionState) -> bool {
-        let config = &state.desired.config;
-        config.is_cleanup_paused
-            && !config.cleanup_policy.compact
+        (state.desired.config.is_cleanup_paused || has_recovery_gap(state)) && self.is_unsearched(state)
+    }
+
+    /// Whether the start of the log is unknown after a recovery of the metadata. It must then be
+    /// neither reported nor moved, and this requests the search in object storage.
+    pub(in crate::partition) fn awaits_tier_search(self: &Arc<Self>, state: &mut PartitionState) -> bool {
+        // After a loss, the operator must be able to trim the records that cannot be read.
+        let can_succeed = |it: &mut Running| {
+            matches!(it.replica, Replica::Leader(_)) && !it.copy_error.as_ref().is_some_and(|it| it.is_loss())
+        };
+        let awaits =
+            has_recovery_gap(state) && self.is_unsearched(state) && state.running().is_ok_and(can_succeed);
+        if awaits {
+            self.services.tier_requests.add(self);
+        }
+        awaits
+    }
+
+    fn is_unsearched(&self, state: &mut PartitionState) -> bool {
+        !state.desired.config.cleanup_policy.compact
+            && !self.name().topic.is_internal()
             && self.services.tier_reader().is_some()
             && state.running().is_ok_and(|it| it.log.log_start() > Offset(0) && it.copied_bytes.is_none())
     }
@@ -127,6 +146,15 @@ impl Partition {
             now_ms: now.wall.ms,
         })
     }
+}
+
+/// Whether a recovery has found no place for the records before the local log. Once that log starts
+/// later, they count as deleted.
+fn has_recovery_gap(state: &mut PartitionState) -> bool {
+    let Some(recovery) = state.desired.metadata.partition.tier_recovery.as_deref().copied() else {
+        return false;
+    };
+    state.running().is_ok_and(|it| recovery.log_start.is_none_or(|start| it.log.log_start() <= start))
 }
 
 /// Plans a read of the records that are not copied yet. A read never exceeds its limit, so the

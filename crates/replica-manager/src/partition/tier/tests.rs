@@ -4,7 +4,7 @@ use std::{future::ready, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use commit_log::disk::sim::SimDisk;
-use common::{BrokerId, LeaderEpoch, Offset, TierPointer};
+use common::{BrokerId, LeaderEpoch, Offset, TierPointer, TierRecovery};
 use object_storage::{Fault, SimulatedStorage};
 use record_batch::{Batch, BatchBuilder};
 use replica::{Acks, Isolation, LeaderResponse};
@@ -95,7 +95,7 @@ async fn retain(partition: &Arc<Partition>) {
     while partition.apply_retention() {}
 }
 
-fn offset(partition: &Partition, spec: OffsetSpec) -> i64 {
+fn offset(partition: &Arc<Partition>, spec: OffsetSpec) -> i64 {
     match partition.offset(spec, Isolation::ReadUncommitted, None).unwrap() {
         OffsetLookup::Known(offset, _) => offset.0,
         OffsetLookup::Search(_) => panic!("the offset is known"),
@@ -536,4 +536,30 @@ async fn followers_and_new_replicas_skip_only_records_that_are_in_their_store() 
             assert_eq!(start(), expected, "{response:?}");
         }
     }
+}
+
+#[tokio::test]
+async fn the_start_of_a_recovered_log_is_unknown_until_the_store_is_searched() {
+    let partition = leader_with_old_records(&[("retention.ms", "1000"), ("segment.bytes", "1000")]);
+    partition.delete_records(Some(Offset(10))).unwrap();
+    let _writer = tier_writer(&partition, testkit::simulated_storage());
+    let mut desired = partition.lock().desired.clone();
+    let (epoch, log_start) = (LeaderEpoch(0), Some(Offset(10)));
+    let recovery = TierRecovery { first_epoch: epoch, end_epoch: epoch, log_start };
+    desired.metadata.partition.tier_recovery = Some(Box::new(recovery));
+    partition.assign(desired);
+
+    for spec in [OffsetSpec::Earliest, OffsetSpec::Since(1), OffsetSpec::MaxTimestamp] {
+        let found = partition.offset(spec, Isolation::ReadUncommitted, None);
+        assert_eq!(found.err(), Some(PartitionError::OffsetNotAvailable));
+    }
+    assert_eq!(read(&partition, 0).await, Err(PartitionError::OffsetNotAvailable));
+    assert_eq!(partition.delete_records(Some(Offset(5))), Ok((Offset(5), Offset(0))), "not confirmed");
+    retain(&partition).await;
+    assert!(partition.plan_tiering(&TierProgress::default()).is_some());
+
+    partition.set_copied_bytes(0);
+    assert_eq!(offset(&partition, OffsetSpec::Earliest), 10);
+    retain(&partition).await;
+    assert_eq!(offset(&partition, OffsetSpec::Earliest), END);
 }
