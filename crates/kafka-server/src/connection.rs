@@ -240,6 +240,7 @@ async fn read_requests(
     let mut client = Arc::new(client);
     let mut logins = LoginGuard::new(server, &client);
     let pause = Arc::<ConnectionPause>::default();
+    cpu::credit_login();
     loop {
         // Reserve a slot for the outcome first. If the client does not read responses, the server
         // stops reading requests.

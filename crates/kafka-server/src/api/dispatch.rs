@@ -63,6 +63,9 @@ pub(crate) async fn start(
             return Ok(std::future::ready(RequestOutcome::Response(join_pieces(&frame, Vec::new()))).boxed());
         }
     };
+    if !matches!(header.key, ApiKey::Produce | ApiKey::Fetch | ApiKey::ShareFetch | ApiKey::ApiVersions) {
+        cpu::forfeit_credit();
+    }
     let context = RequestContext {
         server: Arc::clone(server),
         client: Arc::clone(client),

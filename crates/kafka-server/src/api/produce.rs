@@ -242,7 +242,6 @@ async fn append(
         batch = Bytes::copy_from_slice(&batch);
     }
     let size_bytes = batch.len() as u64;
-    cpu::credit_records(batch.len());
     let mut span = spans::start_part("append");
     let produced = produce(context, &partition, batch, acks, guard.as_ref()).await;
     if let Some(span) = &mut span {
@@ -252,6 +251,7 @@ async fn append(
     let produced = produced.map_err(|error| (errors::from_partition_error(&error), Some(error)))?;
     let appended = produced.appended;
     if !appended.duplicate {
+        cpu::credit_records(size_bytes as usize);
         let records = appended.last_offset - appended.base_offset + 1;
         let topic = partition.name().topic.as_str();
         context.server.metrics.messages_in.add(topic, records.unsigned_abs());

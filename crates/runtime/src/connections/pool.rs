@@ -233,7 +233,9 @@ impl Connection {
 impl ConnectionSlot {
     /// Runs the future that serves the connection. Drops it if the connection is evicted.
     pub async fn serve(self, serving: impl Future<Output = ()> + Unpin) {
-        let serving = CURRENT.scope(Arc::clone(&self.0), cpu::metered(CpuScheduler::of_process(), serving));
+        let network = Owner::Network(client_network(self.0.address));
+        let serving =
+            CURRENT.scope(Arc::clone(&self.0), cpu::metered(CpuScheduler::of_process(), network, serving));
         tokio::select! {
             biased;
             () = self.0.evicted.notified() => {}

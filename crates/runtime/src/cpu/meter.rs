@@ -24,13 +24,16 @@ const CREDIT_PER_BYTE: Duration = Duration::from_nanos(50);
 /// Keeps a connection from saving its credit for other requests.
 const CREDIT_MAX: Duration = Duration::from_millis(10);
 
+/// The time for the requests of a login, without the hash of a password.
+const LOGIN_CREDIT: Duration = Duration::from_millis(2);
+
 tokio::task_local! {
     static METER: RefCell<Meter>;
 }
 
 struct Meter {
     scheduler: Arc<CpuScheduler>,
-    /// `None` before the first request, and for nodes.
+    /// `None` for nodes.
     share: Option<Arc<CpuShare>>,
     is_identified: bool,
     has_new_share: bool,
@@ -81,17 +84,20 @@ fn with_meter<T>(change: impl FnOnce(&mut Meter) -> T) -> Option<T> {
 }
 
 /// Runs the future that serves a connection, and charges its time to the user of [`charge_to`].
+/// Until the first request, `network` is charged.
 ///
 /// The task itself waits in the queue of the user. A future inside it might not be polled when its
 /// turn comes, and would then stop the user's other connections.
 pub(crate) async fn metered(
     scheduler: Option<Arc<CpuScheduler>>,
+    network: Owner,
     mut serving: impl Future<Output = ()> + Unpin,
 ) {
     let Some(scheduler) = scheduler else { return serving.await };
     let meter = Meter {
+        // A handshake cannot be paced, but the limit of paced users depends on all such work.
+        share: scheduler.share_of(&network, Class::Administrator),
         scheduler,
-        share: None,
         is_identified: false,
         has_new_share: false,
         charged_until: Instant::now(),
@@ -136,6 +142,16 @@ pub(crate) fn take_identified() -> bool {
 pub fn credit_records(bytes: usize) {
     let credit = CREDIT_PER_BYTE * u32::try_from(bytes).unwrap_or(u32::MAX);
     with_meter(|meter| meter.credit = (meter.credit + credit).min(CREDIT_MAX));
+}
+
+/// Exempts a login from pacing, so that it does not wait behind the guests at its address.
+pub fn credit_login() {
+    with_meter(|meter| meter.credit = LOGIN_CREDIT);
+}
+
+/// Ends the exemption from pacing, which would otherwise admit a request of any cost.
+pub fn forfeit_credit() {
+    with_meter(|meter| meter.credit = Duration::ZERO);
 }
 
 /// Waits until the client of this task's connection may compute. Call it before each step of work

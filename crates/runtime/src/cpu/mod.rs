@@ -25,5 +25,5 @@ mod tests;
 mod utilization;
 
 pub(crate) use meter::{charge_to, charged, metered, poll_turn, take_identified};
-pub use meter::{credit_records, take_turn};
+pub use meter::{credit_login, credit_records, forfeit_credit, take_turn};
 pub(crate) use scheduler::{CpuCollector, CpuScheduler, is_pacing_enabled};

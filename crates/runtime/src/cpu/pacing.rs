@@ -10,6 +10,9 @@ pub(super) const PERIOD: Duration = Duration::from_millis(100);
 /// Above this utilization of the cores, threads wait much longer than they run.
 const OVERLOADED: f64 = 0.85;
 
+/// Below this average utilization, an overloaded period is a burst, which anyone can cause.
+const BUSY: f64 = 0.65;
+
 /// The utilization of cores without idle time. Only this starts the pacing.
 const SATURATED: f64 = 0.95;
 
@@ -26,11 +29,21 @@ const STEADY_PERIODS: u32 = 10;
 /// The lowest limit, for each core.
 const LIMIT_MIN_PER_CORE: f64 = 0.02;
 
-/// If the cores stay saturated for this many periods, the load has another source.
-const FUTILE_PERIODS: u16 = 15;
+/// If the cores stay overloaded for this many periods, the load has another source.
+const FUTILE_PERIODS: u16 = 30;
 
 /// The number of periods without pacing that follow.
 const SUSPENDED_PERIODS: u16 = 300;
+
+/// The work of a user in one period.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct PeriodWork {
+    pub(super) total: Duration,
+    /// The part that is subject to pacing.
+    pub(super) paced: Duration,
+    /// Whether a request had to pause.
+    pub(super) has_paused: bool,
+}
 
 /// The recent work of a user.
 #[derive(Debug, Default)]
@@ -39,7 +52,10 @@ pub(super) struct UserLoad {
     is_guest: bool,
     is_exempt: bool,
     latest: f64,
+    /// Unlike `latest`, this includes the work that is exempt from pacing.
     average: f64,
+    /// The exempt part of `average`.
+    exempt_average: f64,
     /// One bit for each recent period with work.
     activity: u16,
     heavy_periods: u8,
@@ -53,13 +69,14 @@ impl UserLoad {
         Self { has_login, is_guest, is_exempt, ..Self::default() }
     }
 
-    /// Adds a period. `load` is `None` if the user was idle.
-    pub(super) fn record(&mut self, load: Option<f64>, has_paused: bool) {
-        self.activity = self.activity << 1 | u16::from(load.is_some());
-        let load = load.unwrap_or(0.0);
-        let is_heavy = has_paused || load.min(self.latest).max(load / 2.0) > HEAVY_LOAD;
+    pub(super) fn record(&mut self, work: PeriodWork, length: Duration) {
+        self.activity = self.activity << 1 | u16::from(!work.total.is_zero());
+        let load = work.paced.div_duration_f64(length);
+        let is_heavy = work.has_paused || load.min(self.latest).max(load / 2.0) > HEAVY_LOAD;
         self.heavy_periods = if is_heavy { HEAVY_PERIODS } else { self.heavy_periods.saturating_sub(1) };
-        self.average += (load - self.average) / 16.0;
+        let total = work.total.div_duration_f64(length);
+        self.average += (total - self.average) / 16.0;
+        self.exempt_average += (total - load - self.exempt_average) / 16.0;
         self.latest = load;
     }
 
@@ -75,7 +92,7 @@ impl UserLoad {
     /// Whether others are slowed down for this user.
     pub(super) fn is_light(&self) -> bool {
         let is_steady = self.activity.count_ones() >= STEADY_PERIODS;
-        self.has_login && !self.is_guest && self.heavy_periods == 0 && is_steady
+        self.has_login && !self.is_guest && self.heavy_periods == 0 && self.average < HEAVY_LOAD && is_steady
     }
 
     pub(super) fn is_idle(&self) -> bool {
@@ -87,7 +104,8 @@ impl UserLoad {
 #[derive(Debug, Default)]
 pub(super) struct Pacer {
     limit: Option<f64>,
-    saturated_periods: u16,
+    average_utilization: f64,
+    futile_periods: u16,
     suspended_periods: u16,
 }
 
@@ -100,26 +118,28 @@ impl Pacer {
         cores: f64,
     ) -> Option<f64> {
         let previous = self.limit.take();
-        let is_saturated = utilization >= SATURATED;
-        self.saturated_periods =
-            if is_saturated && previous.is_some() { self.saturated_periods + 1 } else { 0 };
-        self.suspended_periods = match self.saturated_periods {
+        self.average_utilization += (utilization - self.average_utilization) / 8.0;
+        let is_futile = previous.is_some() && self.average_utilization > OVERLOADED;
+        self.futile_periods = if is_futile { self.futile_periods + 1 } else { 0 };
+        self.suspended_periods = match self.futile_periods {
             FUTILE_PERIODS.. => SUSPENDED_PERIODS,
             _ => self.suspended_periods.saturating_sub(1),
         };
-        if self.suspended_periods > 0 || !users.clone().any(UserLoad::is_heavy) {
+        let has_conflict = users.clone().any(UserLoad::is_heavy) && users.clone().any(UserLoad::is_light);
+        if self.suspended_periods > 0 || !has_conflict {
             return None;
         }
-        let light_load = users.filter(|it| it.is_light()).map(|it| it.average).reduce(f64::max)?;
         let limit = match previous {
             // Queues have already formed, and only a deep cut drains them.
-            None if is_saturated => 0.0,
+            None if utilization >= SATURATED => 0.0,
             None => return None,
-            Some(limit) if utilization > OVERLOADED => limit * 0.7,
+            Some(limit) if utilization > OVERLOADED && self.average_utilization > BUSY => limit * 0.7,
             Some(limit) => limit * 1.04,
         };
-        // A heavy user never gets less than a light one.
-        self.limit = Some(limit.max(light_load).max(LIMIT_MIN_PER_CORE * cores)).filter(|it| *it < cores);
+        // Otherwise, a client with exempt work could push a paced user out.
+        let unpaced: f64 = users.map(|it| if it.is_paced() { it.exempt_average } else { it.average }).sum();
+        let limit_min = unpaced.max(LIMIT_MIN_PER_CORE * cores);
+        self.limit = Some(limit.max(limit_min)).filter(|it| *it < cores);
         self.limit
     }
 }

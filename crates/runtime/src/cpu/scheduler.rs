@@ -21,7 +21,7 @@ use prometheus_client::{
 use tokio::{runtime::Handle, time::Instant};
 
 use super::{
-    pacing::{PERIOD, Pacer, UserLoad},
+    pacing::{PERIOD, Pacer, PeriodWork, UserLoad},
     share::CpuShare,
     utilization::CpuTimes,
 };
@@ -112,10 +112,10 @@ impl CpuScheduler {
         let idle_periods = (elapsed.div_duration_f64(PERIOD) as u32).saturating_sub(1).min(32);
         let mut paused_user = None;
         state.users.retain(|(owner, _), (share, load)| {
-            let (spent, has_paused) = share.end_period();
-            (0..idle_periods).for_each(|_| load.record(None, false));
-            load.record(spent.map(|spent| spent.div_duration_f64(elapsed)), has_paused);
-            if has_paused {
+            let work = share.end_period();
+            (0..idle_periods).for_each(|_| load.record(PeriodWork::default(), PERIOD));
+            load.record(work, elapsed);
+            if work.has_paused {
                 paused_user.get_or_insert_with(|| owner.clone());
             }
             Arc::strong_count(share) > 1 || !load.is_idle()

@@ -12,7 +12,7 @@ use tokio::{
     time::{Instant, sleep_until},
 };
 
-use super::pacing::PERIOD;
+use super::pacing::{PERIOD, PeriodWork};
 use crate::lock::abort_if_poisoned;
 
 /// The time that a user computes on each thread before the other tasks run.
@@ -39,10 +39,7 @@ pub(super) struct CpuShare {
 #[derive(Debug, Default)]
 struct ChargedTime {
     of_turn: Duration,
-    /// The time of this period that is subject to pacing. `None` if nothing was charged.
-    of_period: Option<Duration>,
-    /// Whether a request of this period had to pause.
-    has_paused: bool,
+    of_period: PeriodWork,
     /// The number of threads that the user may keep busy, and the end of its pause.
     pace: Option<(f64, Instant)>,
 }
@@ -50,7 +47,7 @@ struct ChargedTime {
 impl ChargedTime {
     fn pause_end(&mut self, now: Instant) -> Option<Instant> {
         let end = self.pace.map(|(_, end)| end).filter(|end| *end > now + PAUSE_MIN);
-        self.has_paused |= end.is_some();
+        self.of_period.has_paused |= end.is_some();
         end
     }
 }
@@ -75,7 +72,8 @@ impl CpuShare {
     pub(super) fn charge(&self, spent: Duration, exempt: Duration, now: Instant) {
         let (mut time, paced) = (self.lock(), spent.saturating_sub(exempt));
         time.of_turn += spent;
-        *time.of_period.get_or_insert_default() += paced;
+        time.of_period.total += spent;
+        time.of_period.paced += paced;
         if let Some((threads, end)) = &mut time.pace {
             let start = now.checked_sub(spent).map_or(*end, |start| start.max(*end));
             *end = (start + paced.div_f64(*threads)).min(now + PAUSE_MAX);
@@ -106,10 +104,8 @@ impl CpuShare {
         }
     }
 
-    /// Returns the time of the period that is subject to pacing, and whether a request paused.
-    pub(super) fn end_period(&self) -> (Option<Duration>, bool) {
-        let mut time = self.lock();
-        (time.of_period.take(), std::mem::take(&mut time.has_paused))
+    pub(super) fn end_period(&self) -> PeriodWork {
+        std::mem::take(&mut self.lock().of_period)
     }
 
     /// Sets the number of threads that the user may keep busy.

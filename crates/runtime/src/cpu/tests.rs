@@ -17,7 +17,7 @@ use tokio::{
 };
 
 use super::{
-    pacing::{Pacer, UserLoad},
+    pacing::{PERIOD, Pacer, PeriodWork, UserLoad},
     share::CpuShare,
     utilization::{CpuTimes, idle_seconds},
     *,
@@ -43,7 +43,7 @@ fn connection<F: Future<Output = ()>>(
         charge_to(&user(name), Class::Ordinary);
         serve.await;
     };
-    metered(Some(Arc::clone(scheduler)), Box::pin(serving))
+    metered(Some(Arc::clone(scheduler)), Owner::Cluster, Box::pin(serving))
 }
 
 #[tokio::test(start_paused = true)]
@@ -112,6 +112,10 @@ async fn an_expensive_request_causes_a_pause_of_at_most_a_second() {
     assert_eq!(started.elapsed(), 1_000 * MS);
 }
 
+fn work(load: f64, has_paused: bool) -> PeriodWork {
+    PeriodWork { total: PERIOD.mul_f64(load), paced: PERIOD.mul_f64(load), has_paused }
+}
+
 /// Returns the loads that a user who wants one thread gets in 400 periods. Each of its threads adds
 /// `weight` to the utilization `base`. `other` returns the load of a second user in a period.
 fn granted(class: Class, base: f64, weight: f64, other: fn(usize) -> Option<f64>) -> Vec<f64> {
@@ -119,8 +123,8 @@ fn granted(class: Class, base: f64, weight: f64, other: fn(usize) -> Option<f64>
     let mut users = [UserLoad::new(&user("heavy"), class), UserLoad::new(&user("other"), Class::Ordinary)];
     let period = |number| {
         let load = limit.filter(|_| users[0].is_paced()).map_or(1.0, |limit| limit.min(1.0));
-        users[0].record(Some(load), load < 1.0);
-        users[1].record(other(number), false);
+        users[0].record(work(load, load < 1.0), PERIOD);
+        users[1].record(work(other(number).unwrap_or(0.0), false), PERIOD);
         limit = pacer.next_limit(users.iter(), (base + weight * load).min(1.0), 2.0);
         load
     };
@@ -149,7 +153,23 @@ fn pacing_needs_saturation_and_a_steady_light_user() {
 #[test]
 fn pacing_gives_up_if_the_load_has_another_source() {
     let loads = granted(Class::Ordinary, 1.0, 0.1, |_| Some(0.01));
-    assert_eq!(loads.iter().filter(|load| **load < 1.0).count(), 30);
+    assert!(loads[20] < 1.0 && loads[50..330].iter().all(|load| *load == 1.0), "{loads:?}");
+}
+
+#[test]
+fn bursts_and_exempt_work_of_others_do_not_push_a_heavy_user_out() {
+    for (exempt_load, usual_utilization) in [(0.0, 0.3), (0.6, 0.75)] {
+        let mut users = ["heavy", "light", "other"].map(|name| UserLoad::new(&user(name), Class::Ordinary));
+        let (mut pacer, mut limit) = (Pacer::default(), None);
+        for number in 0..80 {
+            users[0].record(work(0.1, true), PERIOD);
+            users[1].record(work(0.01, false), PERIOD);
+            users[2].record(PeriodWork { paced: Duration::ZERO, ..work(exempt_load, false) }, PERIOD);
+            limit =
+                pacer.next_limit(users.iter(), if number % 5 == 0 { 1.0 } else { usual_utilization }, 2.0);
+        }
+        assert!(limit > Some(0.5), "{limit:?}");
+    }
 }
 
 #[test]
