@@ -128,8 +128,7 @@ impl DataPlane {
         self.groups.report_pools(pools);
         self.transactions.report_pools(pools);
         self.jobs.report_pools(pools);
-        self.partitions.services().decompression().report_pools(pools);
-        self.partitions.services().producers().report_pools(pools);
+        self.partitions.services().report_pools(pools);
     }
 
     /// The ports of the Kafka listeners.

@@ -34,6 +34,9 @@ pub struct LogOptions {
     /// Maximum random reduction of `segment_ms`, in ms (`segment.jitter.ms`). It keeps many logs
     /// from rolling their segments at the same time.
     pub segment_jitter_ms: i64,
+    /// With this many [stored segments](crate::Log::stored_segment_count), the log ignores lower
+    /// limits until its last segment has 16 MiB, and deletes files without a delay.
+    pub small_segments_max: usize,
     /// How long the files of deleted segments remain on disk, in ms (`file.delete.delay.ms`).
     pub file_delete_delay_ms: i64,
     /// When batches are acknowledged and synced.
@@ -61,6 +64,7 @@ impl Default for LogOptions {
             index_bytes: 10 << 20,
             segment_ms: 7 * 24 * 3_600_000,
             segment_jitter_ms: 0,
+            small_segments_max: usize::MAX,
             file_delete_delay_ms: 0,
             flush: FlushPolicy::default(),
             unsynced_bytes_max: 4 << 20,

@@ -321,9 +321,7 @@ impl Log {
         bytes: &Bytes,
     ) -> Result<(), LogError> {
         let header = &applied.header;
-        let LogOptions { segment_bytes, index_bytes, .. } = self.options;
-        let has_room = |segment: &Segment| segment.has_room(header, segment_bytes, index_bytes);
-        if !(self.fits_time_limit(header) && self.segments.last().is_some_and(has_room)) {
+        if !self.fits_last_segment(header) {
             self.write(std::mem::take(staged))?;
             self.roll(self.next_base(header))?;
         }
@@ -357,6 +355,14 @@ impl Log {
     fn next_base(&self, header: &BatchHeader) -> Offset {
         let end = self.end_of_segments();
         if i32::try_from(header.last_offset() - end).is_ok() { end } else { header.base_offset }
+    }
+
+    fn fits_last_segment(&self, header: &BatchHeader) -> bool {
+        const SMALL_BYTES: u32 = 16 << 20;
+        let Some(last) = self.segments.last() else { return false };
+        let LogOptions { segment_bytes, index_bytes, .. } = self.options;
+        (self.fits_time_limit(header) && last.has_room(header, segment_bytes, index_bytes))
+            || (self.has_many_segments() && last.has_room(header, SMALL_BYTES, SMALL_BYTES))
     }
 
     /// Whether the last segment can take the batch without exceeding `segment.ms`.

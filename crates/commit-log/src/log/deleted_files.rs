@@ -17,9 +17,18 @@ pub(super) const DELETED_SUFFIX: &str = ".deleted";
 pub(super) type DeletedFiles = VecDeque<(PathBuf, Option<i64>)>;
 
 impl Log {
+    /// Returns the number of segments, including deleted ones whose two files remain.
+    pub fn stored_segment_count(&self) -> usize {
+        self.segments.len() + self.deleted.len() / 2
+    }
+
+    pub(super) fn has_many_segments(&self) -> bool {
+        self.stored_segment_count() >= self.options.small_segments_max
+    }
+
     /// Removes or renames the files of a segment. Returns the renamed files.
     pub(super) fn delete_files(&self, segment: &Segment) -> Result<Vec<PathBuf>, DiskError> {
-        if self.options.file_delete_delay_ms == 0 {
+        if self.options.file_delete_delay_ms == 0 || self.has_many_segments() {
             segment.remove_files(&self.files)?;
             return Ok(Vec::new());
         }

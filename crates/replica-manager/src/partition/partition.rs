@@ -230,7 +230,8 @@ impl Partition {
         }
         state.desired = desired.clone();
         let Ok(running) = state.running() else { return };
-        let options = log_options(&desired.config, running.log.options().tail_bytes);
+        let mut options = log_options(&desired.config, running.log.options().tail_bytes);
+        options.small_segments_max = running.log.options().small_segments_max;
         if *running.log.options() != options {
             running.log.set_options(options);
         }

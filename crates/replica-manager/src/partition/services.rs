@@ -17,6 +17,7 @@ use commit_log::{OpenFiles, disk::Disk};
 use common::{BrokerId, MetadataVersion, PartitionId, TopicId};
 use replica::PartitionMetadata;
 use runtime::{
+    budget::PoolCollector,
     clock::{self, MonotonicClock},
     lock::abort_if_poisoned,
 };
@@ -31,7 +32,8 @@ use crate::{
 
 use super::{
     CleanupHolds, CompactionPauses, Decompression, IntegrityMetrics, Partition, Peers, ProducerPools,
-    Throttles, durability::sync_threads::SyncThreads, serve::confirmations::Confirmations,
+    Throttles, durability::sync_threads::SyncThreads, maintenance::segment_limit::SegmentPool,
+    serve::confirmations::Confirmations,
 };
 
 /// Settings that apply to all partitions on a broker.
@@ -90,6 +92,7 @@ pub struct Services {
     pub(super) role_changes: PartitionQueue,
     pub(super) repairs: PartitionQueue,
     pub(super) age_checks: PartitionQueue,
+    pub(super) segments: SegmentPool,
     /// Partitions whose records in object storage have to be deleted.
     pub(super) tier_requests: PartitionQueue,
     /// Partitions whose objects have to be confirmed before local records are deleted.
@@ -145,6 +148,7 @@ impl Services {
             role_changes: PartitionQueue::default(),
             repairs: PartitionQueue::default(),
             age_checks: PartitionQueue::default(),
+            segments: SegmentPool::default(),
             tier_requests: PartitionQueue::default(),
             tier_confirmations: PartitionQueue::default(),
             tier_store_error: Mutex::default(),
@@ -192,14 +196,16 @@ impl Services {
         &self.config
     }
 
+    /// Adds the pools of all partitions to the metrics.
+    pub fn report_pools(&self, pools: &mut PoolCollector) {
+        self.decompression.report_pools(pools);
+        self.producers.report_pools(pools);
+        self.segments.report(pools);
+    }
+
     /// Returns the limits for decompression.
     pub fn decompression(&self) -> &Decompression {
         &self.decompression
-    }
-
-    /// Returns the memory of producers.
-    pub fn producers(&self) -> &ProducerPools {
-        &self.producers
     }
 
     /// Returns the bandwidth limits of throttled replicas.

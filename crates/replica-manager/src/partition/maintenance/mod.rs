@@ -3,7 +3,7 @@
 //! - [`task`] visits every partition each second. It starts most of the work below.
 //! - [`retention`] deletes old records. [`segment_age`] finds the age of segments whose header
 //!   timestamps are wrong.
-//! - [`eviction`] frees the memory of producers.
+//! - [`eviction`] frees the memory of producers, and [`segment_limit`] bounds that of segments.
 //! - [`compaction`] keeps the newest record of each key.
 //! - [`compaction_pauses`] delays it during backups.
 //! - [`holds`] delays both for records that share groups and delay topics still need.
@@ -31,4 +31,5 @@ mod repair;
 mod retention;
 pub(super) mod scrub;
 pub(super) mod segment_age;
+pub(super) mod segment_limit;
 pub(super) mod task;

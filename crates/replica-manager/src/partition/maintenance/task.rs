@@ -103,6 +103,7 @@ impl MaintenanceTask {
         self.clock_was_unconfirmed = now_ms.is_none();
         let few = partitions.len() <= FEW_PARTITIONS;
         let tail_bytes = (self.services.settings.cache_bytes / partitions.len().max(1)).min(TAIL_BYTES_MAX);
+        self.services.segments.update(&partitions);
         for partition in partitions {
             partition.run_periodic(tail_bytes);
             if let Some(now_ms) = clock_corrected_ms {
