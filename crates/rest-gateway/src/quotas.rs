@@ -67,9 +67,6 @@ fn quota_keys(path: &str, method: &Method) -> &'static [QuotaKey] {
 
 /// A middleware that limits clients to their quotas.
 pub(super) async fn limit(State(context): State<Arc<Context>>, request: Request, next: Next) -> Response {
-    if context.kafka.quotas().limited_keys().is_empty() {
-        return next.run(request).await;
-    }
     let path = request.extensions().get::<MatchedPath>().cloned();
     let path = path.as_ref().map_or("", MatchedPath::as_str);
     let keys = quota_keys(path, request.method());

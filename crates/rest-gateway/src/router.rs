@@ -6,15 +6,15 @@ use axum::{
     Extension, Router,
     extract::{Request, State},
     http::Uri,
-    middleware::{self, Next},
+    middleware::{Next, from_fn_with_state},
     response::Response,
     routing::any,
 };
 use http_api::{ErrorCode, Problem, ProcessRole, headers, paths, unknown_path_hint};
 use runtime::{
     http::{
-        JsonBytesMax, LongReads, ProblemResponse, RouteTable, authorize, limit_reads, method_not_allowed,
-        path_not_found, reserve_json_bodies,
+        JsonBytesMax, LongReads, ProblemResponse, RouteTable, authorize, has_large_body, is_long_read,
+        limit_reads, method_not_allowed, only_if, path_not_found, reserve_json_bodies,
     },
     routes,
 };
@@ -89,20 +89,33 @@ pub fn router(context: Arc<Context>, livez: Router) -> Router {
     let routes = KV_ROUTES.into_iter().fold(routes, |routes, path| routes.route(path, any(kv::forward)));
     let requests = context.gateway_metrics.requests.clone();
     let authorizer = Arc::clone(context.kafka.authorizer());
+    let limited = Arc::clone(&context);
+    // Adding each layer separately would make axum allocate more per request.
+    let of_known_routes = (
+        from_fn_with_state(authorizer, authorize),
+        only_if(
+            move |_| !limited.kafka.quotas().limited_keys().is_empty(),
+            from_fn_with_state(Arc::clone(&context), quotas::limit),
+        ),
+        only_if(is_long_read, from_fn_with_state(Arc::new(LongReads::default()), limit_reads)),
+        only_if(has_large_body, from_fn_with_state(context.kafka.body_memory().clone(), reserve_json_bodies)),
+    );
+    let of_all_requests = (
+        Extension(JsonBytesMax(BODY_BYTES_MAX)),
+        from_fn_with_state(requests, metrics::observe),
+        only_if(
+            |request| request.headers().contains_key(headers::CLUSTER_ID),
+            from_fn_with_state(Arc::clone(&context), check_cluster),
+        ),
+    );
     routes
-        .with_state(Arc::clone(&context))
+        .with_state(context)
         .merge(livez)
-        // These three run after the fourth layer, which identifies the user.
-        .layer(middleware::from_fn_with_state(context.kafka.body_memory().clone(), reserve_json_bodies))
-        .layer(middleware::from_fn_with_state(Arc::new(LongReads::default()), limit_reads))
-        .layer(middleware::from_fn_with_state(Arc::clone(&context), quotas::limit))
-        .layer(middleware::from_fn_with_state(authorizer, authorize))
+        .layer(of_known_routes)
         // Added after the layer, because unknown paths and methods need no permission.
         .fallback(async |uri: Uri| path_not_found(&uri, &unknown_path_hint(uri.path(), ProcessRole::Broker)))
         .method_not_allowed_fallback(method_not_allowed)
-        .layer(middleware::from_fn_with_state(context, check_cluster))
-        .layer(middleware::from_fn_with_state(requests, metrics::observe))
-        .layer(Extension(JsonBytesMax(BODY_BYTES_MAX)))
+        .layer(of_all_requests)
 }
 
 /// Rejects requests that are meant for another cluster.

@@ -34,6 +34,13 @@ pub(super) async fn check(State(api): State<Arc<Api>>, request: Request, next: N
     Ok(next.run(request).await)
 }
 
+/// Whether a request has a header that [`check`] reads.
+pub(super) fn is_claimed(request: &Request) -> bool {
+    [headers::QUORUM_ID, headers::METADATA_POSITION]
+        .into_iter()
+        .any(|name| request.headers().contains_key(name))
+}
+
 fn check_quorum(api: &Api, meant_for: &str) -> ApiResult<()> {
     let reason = match api.consensus.read(metadata_core::State::quorum_id) {
         Some(own) if meant_for.parse().ok() == Some(own) => return Ok(()),

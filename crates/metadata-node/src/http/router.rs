@@ -20,8 +20,8 @@ use futures_util::future::BoxFuture;
 use http_api::{ErrorCode, Livez, Problem, ProcessRole, headers, paths, unknown_path_hint};
 use runtime::{
     http::{
-        JsonBytesMax, LongReads, Resource, RouteTable, authorize, limit_reads, method_not_allowed,
-        path_not_found,
+        JsonBytesMax, LongReads, Resource, RouteTable, authorize, has_large_body, is_long_read, limit_reads,
+        method_not_allowed, only_if, path_not_found,
     },
     routes,
 };
@@ -100,13 +100,17 @@ pub(crate) fn router(api: Arc<Api>) -> Router {
         .merge(raft_rpc::kv_router(api.kv.clone(), api.pools.raft_bodies.clone()));
     let large = LargeBodies::of_clients(&api, BODY_BYTES_MAX);
     let authorized = from_fn_with_state(Arc::clone(&api.authorizer), authorize);
+    let limited = Arc::clone(&api);
     // Adding each layer separately would make axum allocate more per request.
     let layers = (
-        from_fn_with_state(Arc::clone(&api), lineage::check),
+        only_if(lineage::is_claimed, from_fn_with_state(Arc::clone(&api), lineage::check)),
         authorized.clone(),
-        from_fn_with_state(Arc::clone(&api), kv::limit_to_quotas),
-        from_fn_with_state(large, large_bodies::limit),
-        from_fn_with_state(Arc::new(LongReads::default()), limit_reads),
+        only_if(
+            move |request| kv::has_quotas(&limited, request),
+            from_fn_with_state(Arc::clone(&api), kv::limit_to_quotas),
+        ),
+        only_if(has_large_body, from_fn_with_state(large, large_bodies::limit)),
+        only_if(is_long_read, from_fn_with_state(Arc::new(LongReads::default()), limit_reads)),
         Extension(JsonBytesMax(BODY_BYTES_MAX)),
     );
     router

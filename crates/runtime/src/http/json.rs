@@ -54,11 +54,15 @@ struct JsonMemory {
     reservation: Arc<OnceLock<Reservation>>,
 }
 
+/// Whether the body can exceed [`BodyReader::SMALL_BYTES`].
+pub fn has_large_body(request: &Request) -> bool {
+    request.body().size_hint().upper().is_none_or(|it| it > BodyReader::SMALL_BYTES as u64)
+}
+
 /// Middleware that makes the JSON extractors of all routes reserve large bodies in `budget`. A
 /// reservation lasts until the response begins, because the handler keeps the parsed body.
 pub async fn reserve_json_bodies(State(budget): State<Budget>, mut request: Request, next: Next) -> Response {
-    let is_large = request.body().size_hint().upper().is_none_or(|it| it > BodyReader::SMALL_BYTES as u64);
-    let memory = is_large.then(|| JsonMemory { budget, reservation: Arc::default() });
+    let memory = has_large_body(&request).then(|| JsonMemory { budget, reservation: Arc::default() });
     if let Some(memory) = &memory {
         request.extensions_mut().insert(memory.clone());
     }

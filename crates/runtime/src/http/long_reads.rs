@@ -62,6 +62,11 @@ pub async fn limit_reads(State(reads): State<Arc<LongReads>>, request: Request, 
     reads.threads.thread_of(&owner).run_in_steps(Box::pin(next.run(request))).await
 }
 
+/// Whether [`limit_reads`] applies to a request.
+pub fn is_long_read(request: &Request) -> bool {
+    limited_reader(request).is_some()
+}
+
 /// Returns the user of a read that is limited. Nodes must not wait for clients.
 fn limited_reader(request: &Request) -> Option<Owner> {
     let extensions = request.extensions();

@@ -5,6 +5,7 @@
 //! - [`RouteTable`]: the routes of a server and its OpenAPI document.
 //! - [`authorize`]: identifies users and checks their permissions.
 //! - [`limit_reads`]: keeps listings away from the threads that serve connections.
+//! - [`only_if`]: lets most requests bypass a middleware.
 //! - [`KnownHosts`]: rejects requests from web pages of other sites.
 //! - [`JsonBody`], [`PathParams`], [`QueryParams`], [`NoQueryParams`]: strict extractors. Their
 //!   errors name the field, its value and the allowed values.
@@ -17,6 +18,7 @@ mod audit;
 mod authorize;
 mod body;
 mod body_reader;
+mod conditional;
 mod connection;
 mod fallback;
 mod hosts;
@@ -36,13 +38,14 @@ mod route_table;
 pub use audit::AuditNote;
 pub use authorize::authorize;
 pub use body_reader::{BodyReader, BodyTransfer, read_body};
+pub use conditional::{ConditionalLayer, ConditionalService, only_if};
 pub use fallback::{method_not_allowed, path_not_found};
 pub use hosts::{HostPattern, KnownHosts};
-pub use json::{JsonBody, JsonBytesMax, OptionalJsonBody, reserve_json_bodies};
+pub use json::{JsonBody, JsonBytesMax, OptionalJsonBody, has_large_body, reserve_json_bodies};
 pub use limits::HttpLimits;
 pub use listener::{BindError, HttpServer, bind, resolve, serve};
 pub use livez::livez;
-pub use long_reads::{LongReads, limit_reads};
+pub use long_reads::{LongReads, is_long_read, limit_reads};
 pub use params::{NoQueryParams, PathParams, QueryParams, parse_query};
 #[doc(hidden)]
 pub use pastey::paste;

@@ -30,7 +30,7 @@ pub(super) use keys::{
     __path_add, __path_delete, __path_get, __path_list, __path_put, __path_status, add, delete, get, list,
     put, status,
 };
-pub(super) use quotas::limit_to_quotas;
+pub(super) use quotas::{has_quotas, limit_to_quotas};
 pub(super) use response_memory::MEMORY_WAIT_MAX;
 pub(super) use sessions::{
     __path_end_session, __path_renew_session, __path_start_session, end_session, renew_session, start_session,

@@ -25,9 +25,6 @@ pub(crate) async fn limit_to_quotas(State(api): State<Arc<Api>>, request: Reques
     let path = request.extensions().get::<MatchedPath>().cloned();
     let path = path.as_ref().map_or("", MatchedPath::as_str);
     let keys = kv_quota_keys(path, request.method());
-    if keys.is_empty() || api.quotas().limited_keys().is_empty() {
-        return next.run(request).await;
-    }
     let (mut parts, body) = request.into_parts();
     // The handler reports an invalid author.
     let author = Author::from_request_parts(&mut parts, &api).await.ok();
@@ -36,6 +33,12 @@ pub(crate) async fn limit_to_quotas(State(api): State<Arc<Api>>, request: Reques
     let Some(Author::User(session)) = author else { return next.run(request).await };
     let charge = move |key, units| api.quotas().charge(key, &session, "", units);
     run_within_quotas(path, keys, charge, request, next).await
+}
+
+/// Whether a request needs [`limit_to_quotas`].
+pub(crate) fn has_quotas(api: &Api, request: &Request) -> bool {
+    let path = request.extensions().get::<MatchedPath>().map_or("", MatchedPath::as_str);
+    !kv_quota_keys(path, request.method()).is_empty() && !api.quotas().limited_keys().is_empty()
 }
 
 /// The parameters that show which keys a request is about.
