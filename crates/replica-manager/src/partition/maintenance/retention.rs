@@ -23,18 +23,15 @@ impl Partition {
         let now = self.services.now();
         let expiration = i64::from(self.services.config.get(broker_config::PRODUCER_ID_EXPIRATION_MS));
         let mut state = self.lock();
-        if self.awaits_tier_search(&mut state) {
-            return false;
-        }
+        let is_start_unknown = self.awaits_tier_search(&mut state);
         let tier = TierRange::of(&state.desired).with_storage(self.services.tier_reader().is_some());
         // Without copies in object storage, the local log holds all records of the partition.
-        let config = &state.desired.config;
-        let total = if tier.is_used() { None } else { total_retention(config) };
+        let total = if tier.is_used() { None } else { total_retention(&state.desired.config) };
         let Ok(Running { log, replica, retention, deletion_guard, leader_log_start, .. }) = state.running()
         else {
             return false;
         };
-        if log.fence().is_some() {
+        if log.fence().is_some() || is_start_unknown {
             return false;
         }
         log.expire_producers(now.monotonic_ms, expiration);
