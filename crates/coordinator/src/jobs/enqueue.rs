@@ -208,9 +208,12 @@ impl Queue {
         if self.positions.get(&source.partition).copied() != source.from {
             return Err(JobsError::StalePosition);
         }
-        let bytes = jobs.iter().map(|job| job_memory_bytes(&job.id, &job.body)).sum();
-        self.check_owner(context)?;
-        context.admit(&pool_owner(self.owner.as_deref()), bytes)?;
+        // A paused queue needs its first position, too, because holds follow the topic's id.
+        if source.from.is_some() || !jobs.is_empty() {
+            let bytes = jobs.iter().map(|job| job_memory_bytes(&job.id, &job.body)).sum();
+            self.check_owner(context)?;
+            context.admit(&pool_owner(self.owner.as_deref()), bytes)?;
+        }
         self.positions.insert(source.partition, source.to);
         context.record(JobRecord::Position(self.name.clone(), source.partition, Some(source.to)));
         Ok(())

@@ -23,22 +23,26 @@ use bytes::Bytes;
 use common::{Offset, PartitionId, TopicId, TopicName};
 use coordinator::jobs::{
     CountReadable, EnqueueJobs, FetchPositions, JobLease, JobStart, ListQueues, NewJob, PartitionCounts,
-    SourcePartition, SourceRange, TakeJobs, UnreadRecords,
+    SourcePartition, SourceRange, TakeJobs, TakenJob, UnreadRecords,
 };
 use futures_util::future::join_all;
 use http_api::{
     ErrorCode, Problem,
     records::{JsonBytes, NewRecord, ReadRecord, RecordHeader, RequestedFormat},
 };
-use runtime::{TaskHandle, TaskKind, Tasks, budget::Turn};
+use runtime::{
+    TaskHandle, TaskKind, Tasks,
+    budget::{Owner, Turn},
+};
 use tokio::{
     sync::Mutex,
-    time::{Instant, sleep},
+    time::{Instant, sleep, timeout},
 };
 use uuid::Uuid;
 
 use super::{
     delay_headers::{due_ms, in_due_order, is_time, job_id},
+    delay_turns::SMALL_BYTES,
     delayed_record::DelayedRecord,
     due_records::DueRecords,
     owners,
@@ -108,7 +112,7 @@ struct FetchedRecords {
     next: Offset,
     /// The reason why the batch before `next` cannot be decoded.
     undecodable: Option<String>,
-    /// Held while a large record is in memory.
+    /// Held while a large record or page is in memory.
     _turn: Option<Turn>,
 }
 
@@ -231,6 +235,23 @@ impl Delivery {
         }
     }
 
+    /// Gives a queue that cannot read yet its first position. Only a position links the queue to a
+    /// topic that gets another name.
+    async fn store_start_if_paused(&self, source: SourcePartition) -> Result<Option<Offset>, Problem> {
+        let (context, name) = (&self.context, &self.topic.name);
+        if requests::call(context, name, CountReadable { queue: name.clone() }).await.is_ok() {
+            return Ok(None);
+        }
+        let (partition, query) = (PartitionId(source.partition), "offset=latest&maxWaitMs=0");
+        self.check_topic_id()?;
+        let (page, _) = groups::fetch_page(context, name.as_str(), partition, query, READ_TIMEOUT).await?;
+        self.check_topic_id()?;
+        let source = Some(SourceRange { partition: source, from: None, to: page.log_start_offset });
+        let request = EnqueueJobs { queue: name.clone(), creates_queue: false, jobs: Vec::new(), source };
+        requests::call(context, name, request).await?;
+        Ok(Some(page.log_start_offset))
+    }
+
     /// Enqueues the next records of a partition. Waits if there are none. A page is at most 8 MiB,
     /// so its jobs and the new position fit into one batch.
     async fn read_records(&self, partition: i32) -> Result<(), Problem> {
@@ -238,6 +259,9 @@ impl Delivery {
         let source = SourcePartition { topic_id: *id, partition };
         let positions = requests::call(&self.context, name, FetchPositions { queue: name.clone() }).await?;
         let mut from = positions.into_iter().find(|known| known.source == source).map(|known| known.next);
+        if from.is_none() {
+            from = self.store_start_if_paused(source).await?;
+        }
         loop {
             let records_max = self.wait_for_room().await?;
             let page = self.fetch(partition, from, records_max).await.or_else(|problem| {
@@ -303,14 +327,15 @@ impl Delivery {
         offset: &str,
         records_max: usize,
     ) -> Result<FetchedRecords, Problem> {
-        let DelayTopic { name, id, .. } = &self.topic;
-        let check_id = || {
-            let current = self.context.image.read(|state| Some(state.topic(name.as_str())?.topic_id));
-            if current == Some(*id) { Ok(()) } else { Err(records::replaced_topic(name.as_str())) }
-        };
-        check_id()?;
+        self.check_topic_id()?;
         let fetched = self.fetch_by_name(partition, offset, records_max).await;
-        check_id().and(fetched)
+        self.check_topic_id().and(fetched)
+    }
+
+    fn check_topic_id(&self) -> Result<(), Problem> {
+        let DelayTopic { name, id, .. } = &self.topic;
+        let current = self.context.image.read(|state| Some(state.topic(name.as_str())?.topic_id));
+        if current == Some(*id) { Ok(()) } else { Err(records::replaced_topic(name.as_str())) }
     }
 
     async fn fetch_by_name(
@@ -319,20 +344,9 @@ impl Delivery {
         offset: &str,
         records_max: usize,
     ) -> Result<FetchedRecords, Problem> {
-        let query = format!(
-            "offset={offset}&maxRecords={records_max}&maxWaitMs={READ_WAIT_MS}&isolation=readCommitted\
-             &format=base64"
-        );
         let (topic, partition) = (self.topic.name.as_str(), PartitionId(partition));
-        let problem = match groups::fetch_page(&self.context, topic, partition, &query, READ_TIMEOUT).await {
-            Ok((page, _)) => {
-                return Ok(FetchedRecords {
-                    records: page.records,
-                    next: page.next_offset,
-                    undecodable: None,
-                    _turn: None,
-                });
-            }
+        let problem = match self.next_page(partition, offset, records_max).await {
+            Ok(page) => return Ok(page),
             Err(problem) => problem,
         };
         // Read an oversized record separately; otherwise it would block the partition.
@@ -345,6 +359,34 @@ impl Delivery {
             undecodable: None,
             _turn: Some(turn),
         })
+    }
+
+    /// Reads a page. An empty one is returned after a wait, during which no turn for reads is held.
+    async fn next_page(
+        &self,
+        partition: PartitionId,
+        offset: &str,
+        records_max: usize,
+    ) -> Result<FetchedRecords, Problem> {
+        let (context, topic, owner) = (&self.context, self.topic.name.as_str(), self.pool_owner());
+        let query = format!(
+            "offset={offset}&maxRecords={records_max}&maxWaitMs=0&isolation=readCommitted&format=base64"
+        );
+        let turn = context.jobs.delay_turns.reads.take(&owner).await;
+        let (page, bytes) = groups::fetch_page(context, topic, partition, &query, READ_TIMEOUT).await?;
+        let (turn, next) = ((bytes > SMALL_BYTES).then_some(turn), page.next_offset);
+        if page.records.is_empty()
+            && let Ok(_waiting) = timeout(CHECK_INTERVAL, context.jobs.delay_turns.waits.take(&owner)).await
+        {
+            let query =
+                format!("offset={next}&maxRecords=0&maxWaitMs={READ_WAIT_MS}&isolation=readCommitted");
+            groups::fetch_page(context, topic, partition, &query, READ_TIMEOUT).await?;
+        }
+        Ok(FetchedRecords { records: page.records, next, undecodable: None, _turn: turn })
+    }
+
+    fn pool_owner(&self) -> Owner {
+        self.topic.owner.as_deref().map(WorkOwner::pool_owner).unwrap_or_default()
     }
 
     async fn new_job(&self, record: ReadRecord) -> Result<NewJob, Problem> {
@@ -434,7 +476,7 @@ impl Delivery {
             };
             let deadline = Instant::now() + READ_TIMEOUT;
             let delivered = match wait_for_jobs(&self.context, None, &self.topic.name, take, deadline).await {
-                Ok(jobs) => due.deliver(&jobs).await,
+                Ok(jobs) => self.deliver_in_turn(&due, &jobs).await,
                 Err(problem) => Err(problem),
             };
             if delivered.is_err() {
@@ -442,6 +484,20 @@ impl Delivery {
             }
             self.pause_if_stopping().await;
         }
+    }
+
+    /// Delivers jobs once their bodies may be loaded. If that takes too long, they keep their lease
+    /// and the next take returns them again.
+    async fn deliver_in_turn(&self, due: &DueRecords<'_>, jobs: &[TakenJob]) -> Result<(), Problem> {
+        let bytes: u64 = jobs.iter().map(|job| job.body.size_bytes()).sum();
+        let _turn = if bytes > SMALL_BYTES as u64 {
+            let (turns, owner) = (&self.context.jobs.delay_turns.deliveries, self.pool_owner());
+            let Ok(turn) = timeout(MEMORY_PAUSE, turns.take(&owner)).await else { return Ok(()) };
+            Some(turn)
+        } else {
+            None
+        };
+        due.deliver(jobs).await
     }
 
     /// While the broker transfers its leaderships, requests no longer wait for records or jobs. A

@@ -1,7 +1,7 @@
 //! Keeps the records of a delay topic until its queue has read them. Unreadable records stay as
-//! long as their dead job, also if their topic gets another name.
+//! long as their dead job. Both also apply if the topic gets another name.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use common::{Offset, PartitionId, TopicName};
 use coordinator::jobs::{FetchPositions, ListQueues, SourcePosition};
@@ -28,15 +28,19 @@ pub(crate) async fn add_holds(context: &Context, report: &mut HoldReport) {
 fn holds_of(context: &Context, queue: &TopicName, positions: &[SourcePosition]) -> Vec<CleanupHold> {
     let mut offsets = BTreeMap::new();
     context.image.read(|state| {
-        if let Some(topic) = state.topic(queue.as_str()) {
-            // Without a position, all records are held.
-            offsets.extend(topic.partitions.iter().map(|it| ((topic.topic_id, it.id), Offset(0))));
+        let current = state.topic(queue.as_str()).map(|topic| topic.topic_id);
+        let ids: BTreeSet<_> = positions.iter().map(|it| it.source.topic_id).chain(current).collect();
+        for id in ids {
+            // A deletion can be undone before the next report.
+            let deleted = || state.deleted_topics().get(id).map(|deleted| &deleted.topic);
+            if let Some(topic) = state.topic_by_id(id).or_else(deleted) {
+                // Without a position, all records are held.
+                offsets.extend(topic.partitions.iter().map(|it| ((id, it.id), Offset(0))));
+            }
         }
         for SourcePosition { source, next, first_unread } in positions {
             let key = (source.topic_id, PartitionId(source.partition));
-            // A deletion can be undone before the next report.
-            let can_continue =
-                offsets.contains_key(&key) || state.deleted_topics().get(source.topic_id).is_some();
+            let can_continue = offsets.contains_key(&key);
             offsets.extend(first_unread.or(can_continue.then_some(*next)).map(|offset| (key, offset)));
         }
     });

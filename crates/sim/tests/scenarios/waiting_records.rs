@@ -1,5 +1,6 @@
 //! Retention and compaction keep the records that share groups and delay topics still need.
 
+use access::quota::QuotaKey;
 use http_api::{AlterTopicRequest, broker_configs::AlterBrokerConfigsRequest, topics::RestoreTopicRequest};
 use metadata_client::api;
 use serde_json::{Value, json};
@@ -7,6 +8,7 @@ use sim::{SimCluster, eventually, scenario, sleep_ms};
 
 use crate::{
     dead_letters::dead_letters,
+    quotas::{all_client_ids, set_quota},
     support::{
         BrokerFixture,
         groups::{post_to_group, set_group_config},
@@ -257,6 +259,35 @@ fn a_delay_topic_keeps_an_unreadable_record_while_its_dead_job_exists() {
         assert_eq!(log_start("old").await, 0, "the hold follows the id of the topic");
         assert!(broker.delete(&job).await.status.is_success());
         eventually("the record is removed", async || log_start("old").await > 0).await;
+    });
+}
+
+#[test]
+fn a_renamed_delay_topic_keeps_the_records_that_its_queue_has_not_reached() {
+    scenario(async |cluster| {
+        let broker = BrokerFixture::start(cluster, SETTINGS).await;
+        for topic in ["first", "orders", "due"] {
+            create(cluster, topic, &[101]).await;
+        }
+        broker.post("/api/v1/topics/first/records", &json!({"records": [{"value": "v"}]})).await;
+        write(&broker, 3).await;
+        // The first queue exhausts the quota, so the second one reads nothing.
+        set_quota(cluster, &all_client_ids(), QuotaKey::ConsumerByteRate, Some(0.001)).await;
+        for queue in ["/api/v1/queues/first", "/api/v1/queues/orders"] {
+            assert_eq!(broker.put(queue, br#"{"deliverTo": "due"}"#.to_vec()).await.status, 200);
+            sleep_ms(ROUNDS_MS).await;
+        }
+        configure(cluster, "orders", ("retention.ms", "1")).await;
+        let id = cluster.call(api::topic("orders")).await.topic_id;
+        for (from, to, delivered) in [("orders", "old", 1), ("old", "orders", 4)] {
+            cluster.call(api::delete_topic(from)).await;
+            cluster.call(api::restore_topic(id, &RestoreTopicRequest { topic_name: Some(to.into()) })).await;
+            set_quota(cluster, &all_client_ids(), QuotaKey::ConsumerByteRate, None).await;
+            sleep_ms(2 * ROUNDS_MS).await;
+            let page = broker.get("/api/v1/topics/due/partitions/0/records?offset=0").await;
+            assert_eq!(page.json::<Value>().unwrap()["highWatermark"], delivered, "as `{to}`");
+        }
+        wait_for_cleanup(&broker).await;
     });
 }
 

@@ -95,6 +95,20 @@ fn delivery() -> TakeJobs {
 }
 
 #[test]
+fn a_queue_of_a_deleted_user_stores_only_its_first_position() {
+    let (mut partition, rules) = start();
+    partition.put_delivery().unwrap();
+    rules.change(|eve| eve.is_deleted = true);
+    assert!(read_record(&mut partition, 0, new_job("a")).is_err());
+    let source = SourcePartition { topic_id: TopicId(Uuid::nil()), partition: 0 };
+    for (from, to) in [(None, Offset(3)), (Some(Offset(3)), Offset(4))] {
+        let source = Some(SourceRange { partition: source, from, to });
+        let request = EnqueueJobs { queue: queue(), creates_queue: false, jobs: Vec::new(), source };
+        assert_eq!(partition.call(request).is_ok(), from.is_none());
+    }
+}
+
+#[test]
 fn a_schedule_of_a_deleted_user_writes_nothing_until_it_is_taken_over() {
     let (mut partition, rules) = start();
     put_schedule(&mut partition).unwrap();
