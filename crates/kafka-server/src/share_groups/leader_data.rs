@@ -9,7 +9,7 @@ use sha2::Sha256;
 use share::OffsetRange;
 use uuid::Uuid;
 
-/// The part of a stored state that only the leaders of the partition interpret.
+/// The part of a stored state that only the leaders of the partition write.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct LeaderData {
@@ -18,6 +18,9 @@ pub(super) struct LeaderData {
     /// The reader who has caused the dead letters. `None` for a node, and until the first delivery.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) reader: Option<Arc<WorkOwner>>,
+    /// Whether a redrive has finished records. The state must then outlive its group.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) has_redrive_marks: bool,
     /// Whether the next leader knows the key.
     #[serde(skip)]
     pub(super) is_stored: bool,
@@ -28,7 +31,9 @@ impl LeaderData {
     pub(super) fn load(stored: &[u8]) -> Self {
         match serde_json::from_slice(stored) {
             Ok(data) => Self { is_stored: true, ..data },
-            Err(_) => Self { lease_key: Uuid::new_v4(), reader: None, is_stored: false },
+            Err(_) => {
+                Self { lease_key: Uuid::new_v4(), reader: None, has_redrive_marks: false, is_stored: false }
+            }
         }
     }
 

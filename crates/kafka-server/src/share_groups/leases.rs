@@ -175,6 +175,11 @@ impl SharedPartition {
         Ok(result)
     }
 
+    /// Keeps the state even without a group. The next acknowledgement stores this fact.
+    pub fn note_redrive(&self) {
+        self.state.lock().leader_data.has_redrive_marks = true;
+    }
+
     /// Restores delivery counts and pending dead letters, and waits until they are stored. Returns
     /// whether the state has room for all of them.
     ///

@@ -9,12 +9,14 @@ use std::{
     time::Duration,
 };
 
+use common::PartitionId;
 use futures_util::{StreamExt as _, stream};
 use kafka_wire::{ErrorCode, messages::ShareGroupDescribeRequest};
 use settings::TopicConfig;
 use share::StateKey;
 use tokio::time::{Instant, sleep};
 
+use super::leader_data::LeaderData;
 use crate::Server;
 
 /// The time between two searches.
@@ -42,7 +44,7 @@ impl Server {
     /// missing before, because a group may be in the middle of its creation.
     async fn search_orphans(&self, missing_before: &BTreeSet<Arc<str>>) -> BTreeSet<Arc<str>> {
         let mut groups: BTreeMap<Arc<str>, Vec<StateKey>> = BTreeMap::new();
-        for key in self.share_states.keys().await.into_iter().filter(|key| !self.has_redrive_marks(key)) {
+        for key in self.share_states.keys().await {
             groups.entry(Arc::clone(&key.group_id)).or_default().push(key);
         }
         // A group needs its states to know which of its dead letters were redriven.
@@ -55,7 +57,9 @@ impl Server {
                 return None;
             }
             // After an error, the next search tries again.
+            let keys = self.without_redrive_marks(keys).await;
             let is_deleted = missing_before.contains(&group_id)
+                && !keys.is_empty()
                 && matches!(self.find_pending_letter(keys.clone(), Instant::now()).await, Ok(None))
                 && self.delete_states_by_key(keys, Instant::now()).await.is_ok();
             Some((group_id, is_deleted))
@@ -73,8 +77,28 @@ impl Server {
         remaining.into_iter().map(|(group_id, _)| group_id).collect()
     }
 
+    /// Returns the states that certainly have no marks of a redrive.
+    async fn without_redrive_marks(&self, keys: Vec<StateKey>) -> Vec<StateKey> {
+        let mut unmarked = Vec::new();
+        for key in keys {
+            if self.has_redrive_marks(&key).await == Ok(false) {
+                unmarked.push(key);
+            }
+        }
+        unmarked
+    }
+
+    async fn has_redrive_marks(&self, key: &StateKey) -> Result<bool, ErrorCode> {
+        if !self.is_in_dead_letter_topic(key) {
+            return Ok(false);
+        }
+        let state =
+            self.share_state(&key.group_id, key.topic_id, PartitionId(key.partition), Instant::now()).await?;
+        Ok(state.is_some_and(|state| LeaderData::load(&state.leader_data).has_redrive_marks))
+    }
+
     /// Whether a state belongs to a dead letter topic, which may be renamed or can be restored.
-    fn has_redrive_marks(&self, key: &StateKey) -> bool {
+    fn is_in_dead_letter_topic(&self, key: &StateKey) -> bool {
         self.image.read(|state| {
             let deleted = || state.deleted_topics().get(key.topic_id).map(|deleted| &deleted.topic);
             let topic = state.topic_by_id(key.topic_id).or_else(deleted);

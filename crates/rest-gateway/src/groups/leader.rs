@@ -531,6 +531,9 @@ pub(super) async fn finish_records(sender: &GroupSender, finished: &FinishedReco
     }
     let shared = context.kafka.shared_partition(reader, group_id, topic.topic_id, id, is_first).await;
     let shared = shared.map_err(|code| from_share_code(group_id, id, code))?;
+    if has_letters && !finished.ranges.is_empty() {
+        shared.note_redrive();
+    }
     let unfinished = finished.unfinished.iter().map(|range| StateBatch {
         first: range.first,
         last: range.last,

@@ -1,7 +1,7 @@
 //! More groups, transactional ids and share states than the limits allow: new work still succeeds,
 //! and the monitoring still shows the worst cases.
 
-use std::time::Duration;
+use std::{cell::RefCell, time::Duration};
 
 use common::Offset;
 use futures_util::future::join_all;
@@ -31,6 +31,7 @@ use crate::{
         kafka::{Client, batch, produce_batch},
         metadata::id_of_topic,
     },
+    waiting_records::configure,
 };
 
 const LITTLE_MEMORY: &[&str] = &[
@@ -94,15 +95,14 @@ fn metrics_and_lists_show_the_lag_of_more_groups_than_the_limit() {
         assert_eq!(listed.iter().map(|group| group["lag"].as_i64()).sum::<Option<i64>>(), Some(total));
         assert!(listed.iter().all(|group| group["lagMs"].is_i64()));
 
-        let mut next = Some(GroupsQuery { limit: Some(1_000), ..GroupsQuery::FIRST_WITH_LAG });
-        let mut pages = Vec::new();
-        while let Some(query) = next {
-            let page = api::groups(&query).send(&HttpClient::default(), &broker.url()).await.unwrap();
-            next = query.next(&page);
-            pages.push(page);
-        }
-        assert_eq!(Vec::from_iter(pages.iter().map(Vec::len)), [1_000, 1_000, 100]);
-        for (paged, whole) in pages.iter().flatten().zip(&listed) {
+        let first = GroupsQuery { limit: Some(1_000), ..GroupsQuery::FIRST_WITH_LAG };
+        let (url, sizes) = (&broker.url(), &RefCell::new(Vec::new()));
+        let all = api::all_groups(first, |call| async move {
+            call.send(&HttpClient::default(), url).await.inspect(|page| sizes.borrow_mut().push(page.len()))
+        });
+        let all = all.await.unwrap();
+        assert_eq!((sizes.take(), all.len()), (vec![1_000, 1_000, 100], listed.len()));
+        for (paged, whole) in all.iter().zip(&listed) {
             assert_eq!(json!([paged.summary.group_id, paged.lag]), json!([whole["groupId"], whole["lag"]]));
         }
         broker.stop().await;
@@ -205,7 +205,16 @@ fn the_redrive_marks_in_a_deleted_topic_are_not_orphans() {
 
 #[test]
 fn share_states_without_a_group_are_limited_and_make_room() {
-    scenario(async |cluster| {
+    check_orphaned_states("false");
+}
+
+#[test]
+fn orphaned_states_in_a_dead_letter_topic_make_room() {
+    check_orphaned_states("true");
+}
+
+fn check_orphaned_states(accepts_dead_letters: &'static str) {
+    scenario(async move |cluster| {
         let broker = start_coordinator(cluster, LITTLE_MEMORY).await;
         produce_batch(&mut Client::new(&broker).await, batch(&["v"])).await;
         post_to_group(&broker, "poll", json!({"topics": ["orders"], "maxWaitMs": 5_000})).await;
@@ -234,6 +243,7 @@ fn share_states_without_a_group_are_limited_and_make_room() {
         let refused: Value = broker.post(&path, &json!({"topics": ["orders"]})).await.json().unwrap();
         assert!(refused.to_string().contains("group.coordinator.memory.max.bytes"), "{refused}");
         assert!(used().await <= 524_288.0);
+        configure(cluster, "orders", ("errors.deadletterqueue.group.enable", accepts_dead_letters)).await;
         // The states are deleted by the second search.
         sleep(Duration::from_secs(25)).await;
         assert_eq!(used().await, of_real_group);
