@@ -180,6 +180,9 @@ error_codes! {
     GroupNotEmpty = 409, "Group has members", Never;
     /// A reset or deletion of the share group would lose dead letters that are not written yet.
     DeadLettersPending = 409, "Dead letters are pending", Never;
+    /// A redrive has left some of the selected dead letters, and has sent the others. The problem
+    /// also has all members of a successful response.
+    RedriveIncomplete = 409, "Redrive is incomplete", Never;
     /// The lease has expired, and other readers have received its records.
     LeaseExpired = 409, "Lease has ended", Never;
     /// A job with the same id but a different body already exists.

@@ -288,6 +288,10 @@ fn interpret(url: &str, response: HttpResponse) -> Result<CallResponse, CallErro
                 response.header(headers::CONTROLLER_URL).and_then(origin).map(|url| LeaderHint { id, url });
             CallError::NotController { url: url.to_owned(), leader }
         }
+        // The caller needs the result of each dead letter, and the next page.
+        ErrorCode::RedriveIncomplete => {
+            return Ok(CallResponse { url: url.to_owned(), status, body: response.body });
+        }
         ErrorCode::CommitUnknown => CallError::OutcomeUnknown { detail: problem.detail },
         _ => CallError::Problem(Box::new(problem)),
     })

@@ -65,6 +65,7 @@ const QUOTA_WAIT: Duration = Duration::from_secs(2);
     request_body = RedriveRequest,
     responses(
         (status = 200, body = RedriveResponse),
+        (status = 409, description = "Some dead letters remain; the problem also has the members of the result", body = Problem, content_type = "application/problem+json"),
         (status = 503, description = "A leader is not available; repeat the request", body = Problem, content_type = "application/problem+json"),
     ),
 )]
@@ -110,7 +111,27 @@ pub(crate) async fn redrive(
     // Gaps between dead letters that no longer exist must not take up room.
     trimmed.store(&sender, &queue).await?;
     let dead_letters = send_and_mark(&sender, &queue, letters, foreign).await?;
-    Ok(Json(RedriveResponse { dry_run, dead_letters, unreadable, next }))
+    audit.confirm();
+    Ok(Json(require_complete(RedriveResponse { dry_run, dead_letters, unreadable, next })?))
+}
+
+/// Fails if dead letters remain, because many scripts check only the status.
+fn require_complete(response: RedriveResponse) -> Result<RedriveResponse, Problem> {
+    let failed = response.dead_letters.iter().filter(|letter| letter.problem.is_some()).count();
+    if failed == 0 && response.unreadable.is_empty() {
+        return Ok(response);
+    }
+    let sent = response.dead_letters.len() - failed;
+    let unreadable = response.unreadable.iter().map(|letters| letters.count).fold(0, i64::saturating_add);
+    let detail = format!(
+        "some dead letters remain ({sent} sent, {failed} failed, {unreadable} unreadable); remove the causes \
+         in `deadLetters` and `unreadable`, then repeat the request"
+    );
+    let mut problem = Problem::new(ErrorCode::RedriveIncomplete, detail);
+    if let Ok(serde_json::Value::Object(members)) = serde_json::to_value(response) {
+        problem.fields.extend(members);
+    }
+    Err(problem)
 }
 
 /// Waits until the user has quota left. Fails at once if that would take until after `deadline`.

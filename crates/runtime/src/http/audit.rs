@@ -16,14 +16,28 @@ use crate::{Authorizer, ClientSession, lock::abort_if_poisoned};
 
 /// The text of a request's audit entry. Handlers extract it to add facts from the body.
 #[derive(Debug, Clone, Default)]
-pub struct AuditNote(Arc<Mutex<Option<String>>>);
+pub struct AuditNote(Arc<Mutex<Option<PendingEntry>>>);
+
+#[derive(Debug)]
+struct PendingEntry {
+    text: String,
+    /// Whether the request is known to have taken effect.
+    is_confirmed: bool,
+}
 
 impl AuditNote {
     /// Adds a fact. It must not contain records or values.
     pub fn add(&self, name: &str, value: impl fmt::Display) {
-        if let Some(text) = &mut *abort_if_poisoned(self.0.lock()) {
+        if let Some(PendingEntry { text, .. }) = &mut *abort_if_poisoned(self.0.lock()) {
             // Writing to a String cannot fail.
             let _ = write!(text, "; {name}: {value}");
+        }
+    }
+
+    /// Notes that the request has taken effect, so that it is recorded even with an error status.
+    pub fn confirm(&self) {
+        if let Some(entry) = &mut *abort_if_poisoned(self.0.lock()) {
+            entry.is_confirmed = true;
         }
     }
 
@@ -46,7 +60,6 @@ pub(super) struct AuditedRequest<'a> {
     authorizer: &'a Authorizer,
     session: Arc<ClientSession>,
     note: AuditNote,
-    is_confirmed: bool,
 }
 
 impl<'a> AuditedRequest<'a> {
@@ -59,23 +72,27 @@ impl<'a> AuditedRequest<'a> {
             && session.via().is_none()
             && is_audited(parts.method.as_str(), template.as_str());
         let session = is_needed.then(|| Arc::clone(session))?;
-        let note = AuditNote(Arc::new(Mutex::new(Some(format!("{} {}", parts.method, parts.uri.path())))));
+        let text = format!("{} {}", parts.method, parts.uri.path());
+        let note = AuditNote(Arc::new(Mutex::new(Some(PendingEntry { text, is_confirmed: false }))));
         parts.extensions.insert(note.clone());
-        Some(Self { authorizer, session, note, is_confirmed: false })
+        Some(Self { authorizer, session, note })
     }
 
     /// Records the request, unless it was refused.
-    pub(super) fn finish(mut self, status: StatusCode) {
-        self.is_confirmed = status.is_success();
-        self.note.omit_if(status.is_client_error() || status.is_redirection());
+    pub(super) fn finish(self, status: StatusCode) {
+        if status.is_success() {
+            self.note.confirm();
+        } else if status.is_client_error() || status.is_redirection() {
+            abort_if_poisoned(self.note.0.lock()).take_if(|entry| !entry.is_confirmed);
+        }
     }
 }
 
 impl Drop for AuditedRequest<'_> {
     fn drop(&mut self) {
-        let text = abort_if_poisoned(self.note.0.lock()).take();
-        if let Some(text) = text {
-            self.authorizer.record_change(&self.session, text, self.is_confirmed);
+        let entry = abort_if_poisoned(self.note.0.lock()).take();
+        if let Some(PendingEntry { text, is_confirmed }) = entry {
+            self.authorizer.record_change(&self.session, text, is_confirmed);
         }
     }
 }

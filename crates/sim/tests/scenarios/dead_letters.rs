@@ -10,7 +10,7 @@ use kafka_wire::{
     ErrorCode,
     messages::{DeleteGroupsRequest, MetadataRequest, metadata::MetadataRequestTopic},
 };
-use metadata_client::api;
+use metadata_client::{HttpClient, api};
 use record_batch::{BatchBuilder, Compression};
 use serde_json::{Value, json};
 use sim::{SimCluster, eventually, scenario, sleep_ms};
@@ -145,7 +145,7 @@ fn dead_letters_and_redrives_count_against_the_quotas_of_the_reader() {
         assert_eq!(reject_next(&broker).await, 3);
         wait_until_blocked(&broker, "g", "producer_byte_rate").await;
         dead_letters(&broker, 1).await;
-        let sent = post_to_group(&broker, "redrive", json!({"dryRun": false})).await;
+        let sent = try_redrive(&broker, json!({"dryRun": false})).await;
         assert_eq!(sent["deadLetters"][0]["problem"]["code"], "QUOTA_EXCEEDED", "{sent}");
         set_quota(cluster, &clients, bytes, None).await;
         dead_letters(&broker, 3).await;
@@ -381,16 +381,33 @@ fn lists_and_redrives_report_the_records_that_they_cannot_read() {
         produce_undecodable(&broker, "dlq.g").await;
         for page in [
             post_to_group(&broker, "redrive", json!({"errorContains": "other"})).await,
-            post_to_group(&broker, "redrive", json!({"ids": ["0:3"], "dryRun": false})).await,
-            post_to_group(&broker, "redrive", json!({"dryRun": false})).await,
+            try_redrive(&broker, json!({"ids": ["0:3"], "dryRun": false})).await,
+            try_redrive(&broker, json!({"dryRun": false})).await,
             broker.get("/api/v1/groups/g/dead").await.json().unwrap(),
         ] {
             let unreadable = &page["unreadable"][0];
             assert!(unreadable["id"] == "0:3" && unreadable["count"] == 1, "{page}");
             assert!(unreadable["reason"].as_str().unwrap().contains("dlq.g-0"), "{page}");
         }
+        let call = api::redrive("g", &serde_json::from_value(json!({"dryRun": false})).unwrap());
+        let result = call.send(&HttpClient::default(), &broker.url()).await.unwrap();
+        assert_eq!(result.unreadable.len(), 1, "`dmq` gets the result despite the status");
         dead_letters(&broker, 0).await;
     });
+}
+
+/// Sends a redrive, and checks that its status shows whether dead letters remain.
+async fn try_redrive(broker: &BrokerFixture, request: Value) -> Value {
+    let response = broker.post("/api/v1/groups/g/redrive", &request).await;
+    let body: Value = response.json().unwrap();
+    let has_failed = body["deadLetters"].as_array().unwrap().iter().any(|it| it["problem"].is_object());
+    let expected = if has_failed || body["unreadable"].is_array() {
+        (409, Some("REDRIVE_INCOMPLETE"))
+    } else {
+        (200, None)
+    };
+    assert_eq!((response.status.as_u16(), body["code"].as_str()), expected, "{body}");
+    body
 }
 
 /// Rejects the records of one poll, and returns their number.
@@ -457,7 +474,7 @@ fn a_redrive_with_failing_writes_marks_each_record_that_it_writes() {
 
         let before = end("orders").await;
         let ids: Vec<String> = (4_000..4_040).map(|offset| format!("0:{offset}")).collect();
-        post_to_group(&broker, "redrive", json!({"ids": ids, "dryRun": false})).await;
+        try_redrive(&broker, json!({"ids": ids, "dryRun": false})).await;
         let written = usize::try_from(end("orders").await - before).unwrap();
         assert!((1..20).contains(&written), "only some gaps fit, but {written} records are written");
         let unmarked = post_to_group(&broker, "redrive", json!({"ids": ids})).await;
@@ -499,7 +516,7 @@ async fn reject_and_replace_topic(cluster: &SimCluster, broker: &BrokerFixture) 
 /// Redrives all dead letters once the broker has the new metadata. Returns the first result.
 async fn redrive_all(broker: &BrokerFixture) -> Value {
     tokio::time::sleep(Duration::from_secs(2)).await;
-    post_to_group(broker, "redrive", json!({"dryRun": false})).await["deadLetters"][0].clone()
+    try_redrive(broker, json!({"dryRun": false})).await["deadLetters"][0].clone()
 }
 
 #[test]
@@ -547,7 +564,7 @@ async fn reject_backwards(broker: &BrokerFixture, records: Value) {
 
 /// Returns the offsets to which a redrive writes the dead letters.
 async fn redrive(broker: &BrokerFixture) -> Value {
-    let sent = post_to_group(broker, "redrive", json!({"dryRun": false})).await;
+    let sent = try_redrive(broker, json!({"dryRun": false})).await;
     sent["deadLetters"].as_array().unwrap().iter().map(|letter| letter["offset"].clone()).collect()
 }
 

@@ -22,6 +22,7 @@ use sim::{SimCluster, scenario, sleep_ms};
 use crate::support::{
     BrokerFixture,
     groups::set_group_config,
+    kafka::produce_undecodable,
     metadata::{PUSH_MS, create_topic},
 };
 
@@ -109,6 +110,18 @@ fn each_route_that_deletes_or_redirects_has_an_entry() {
                 assert_eq!(tested.contains(&(&method, template)), needs_entry, "{method} {template}");
             }
         }
+    });
+}
+
+#[test]
+fn an_incomplete_redrive_fails_and_has_an_entry() {
+    scenario(async |cluster| {
+        let broker = start(cluster).await;
+        create_topic(cluster, "dlq.g", 1, &[101]).await;
+        sleep_ms(PUSH_MS).await;
+        produce_undecodable(&broker, "dlq.g").await;
+        assert_eq!(broker.post("/api/v1/groups/g/redrive", &json!({"dryRun": false})).await.status, 409);
+        assert!(entries(&broker, "DATA_CHANGE").await.contains("POST /api/v1/groups/g/redrive"));
     });
 }
 

@@ -92,18 +92,18 @@ async fn redrive_a_forged_dead_letter(cluster: &SecureCluster, token: &Token) {
     let topic = json!({"topicName": DEAD_LETTERS, "numPartitions": 1, "replicationFactor": 1});
     let port = cluster.metadata_port();
     assert_eq!(cluster.send(port, Sender::Administrator, "POST", paths::TOPICS, Some(&topic)).await.0, 201);
-    let post = async |path: String, body: Value| {
+    let post = async |path: String, body: Value, expected: u16| {
         eventually("the broker accepts the request", DEADLINE, async || {
             let sent = cluster.send(cluster.broker_port(), Sender::User(token), "POST", &path, Some(&body));
             let (status, response) = sent.await;
-            if status == 200 { Ok(response) } else { Err(format!("{path}: {status} {response}")) }
+            if status == expected { Ok(response) } else { Err(format!("{path}: {status} {response}")) }
         })
         .await
     };
-    post(paths::records(EXISTING.topic), json!({"records": [{"value": "pay"}]})).await;
+    post(paths::records(EXISTING.topic), json!({"records": [{"value": "pay"}]}), 200).await;
     let headers = [("topic", EXISTING.topic), ("partition", "0"), ("offset", "0"), ("group", GROUP)];
     let headers = headers.map(|(name, value)| json!({"key": format!("__dlq.errors.{name}"), "value": value}));
-    post(paths::records(DEAD_LETTERS), json!({"records": [{"value": null, "headers": headers}]})).await;
-    let response = post(paths::group_redrive(GROUP), json!({"dryRun": false})).await;
+    post(paths::records(DEAD_LETTERS), json!({"records": [{"value": null, "headers": headers}]}), 200).await;
+    let response = post(paths::group_redrive(GROUP), json!({"dryRun": false}), 409).await;
     assert!(response.contains("you lack the permission for Read on topic `orders`"), "{response}");
 }
