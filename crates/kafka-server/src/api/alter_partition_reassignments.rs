@@ -2,7 +2,7 @@
 //! (KIP-455). A reassignment may change the replication factor, unless the request forbids it
 //! (KIP-860).
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use common::{BrokerId, Partition, PartitionId, TopicName};
 use http_api::reassignments::{ReassignRequest, ReassignmentRequest};
@@ -26,19 +26,21 @@ pub(super) async fn handle(
     request: AlterPartitionReassignmentsRequest,
 ) -> AlterPartitionReassignmentsResponse {
     let factor_may_change = request.allow_replication_factor_change;
-    let mut reassignments = Vec::new();
+    // As in Kafka, the last entry for a partition wins. The controller refuses repeated ones.
+    let mut reassignments = BTreeMap::new();
     let mut refusals = Vec::new();
     for topic in &request.topics {
         for partition in &topic.partitions {
             match parse_reassignment(&context.server, topic, partition, factor_may_change) {
                 Ok(reassignment) => {
-                    reassignments.push(reassignment);
+                    reassignments.insert((topic.name.as_str(), partition.partition_index), reassignment);
                     refusals.push(None);
                 }
                 Err(refusal) => refusals.push(Some(refusal)),
             }
         }
     }
+    let (keys, reassignments): (Vec<_>, Vec<_>) = reassignments.into_iter().unzip();
     let reassign = ReassignRequest { reassignments, dry_run: false };
     let mut results = Vec::new();
     if !reassign.reassignments.is_empty() {
@@ -53,16 +55,22 @@ pub(super) async fn handle(
             }
         }
     }
-    let (mut refusals, mut results) = (refusals.into_iter(), results.into_iter());
+    let mut results: BTreeMap<_, _> = keys.into_iter().zip(results).collect();
+    let mut refusals = refusals.into_iter();
     let mut response = AlterPartitionReassignmentsResponse {
         allow_replication_factor_change: factor_may_change,
         ..AlterPartitionReassignmentsResponse::default()
     };
-    for topic in request.topics {
+    for topic in &request.topics {
         let partitions = topic.partitions.iter().map(|partition| {
             let refusal = refusals.next().flatten().or_else(|| {
-                let problem = results.next()?.problem?;
-                Some(Refusal::new(errors::from_problem_code(problem.code), problem.detail))
+                let problem =
+                    results.get_mut(&(topic.name.as_str(), partition.partition_index))?.problem.as_mut()?;
+                // Repeated entries must not multiply the message.
+                Some(Refusal::new(
+                    errors::from_problem_code(problem.code),
+                    std::mem::take(&mut problem.detail),
+                ))
             });
             ReassignablePartitionResponse {
                 partition_index: partition.partition_index,
@@ -71,7 +79,7 @@ pub(super) async fn handle(
             }
         });
         let partitions = partitions.collect();
-        response.responses.push(ReassignableTopicResponse { name: topic.name, partitions });
+        response.responses.push(ReassignableTopicResponse { name: topic.name.clone(), partitions });
     }
     response
 }

@@ -1,10 +1,10 @@
 //! `/api/v1/metadata/reassignments`: moves of replicas to other brokers.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use axum::{Json, extract::State};
 use http_api::{
-    paths,
+    ErrorCode, Problem, paths,
     query::{ReadQuery, WriteQuery},
     reassignments::{ReassignRequest, ReassignResponse, ReassignmentInfo},
 };
@@ -23,7 +23,7 @@ use super::{
 ///
 /// The new replicas copy the data. After all of them are in sync, the old replicas are removed.
 /// `"replicas": null` cancels a reassignment. Each reassignment succeeds or fails independently.
-/// To check a whole plan first, send it with `dryRun`.
+/// To check a whole plan first, send it with `dryRun`. A plan must not name a partition twice.
 #[utoipa::path(
     post, operation_id = "reassignPartitions", path = paths::REASSIGNMENTS, tag = "topics",
     params(WriteQuery),
@@ -35,6 +35,7 @@ pub(super) async fn post(
     audit: AuditNote,
     JsonBody(request): JsonBody<ReassignRequest>,
 ) -> ApiResult<Json<ReassignResponse>> {
+    check_distinct(&request)?;
     let moves = request.reassignments.into_iter().map(|reassignment| ReplicaMove {
         topic_name: reassignment.topic_name,
         partition: reassignment.partition,
@@ -51,6 +52,18 @@ pub(super) async fn post(
         }
         (other, _) => Err(unexpected_outcome(&other)),
     }
+}
+
+/// Refuses a plan in which one move would silently replace another.
+fn check_distinct(request: &ReassignRequest) -> ApiResult<()> {
+    let mut seen = BTreeSet::new();
+    let mut partitions = request.reassignments.iter().map(|it| (&it.topic_name, it.partition));
+    let Some((topic, partition)) = partitions.find(|key| !seen.insert(*key)) else { return Ok(()) };
+    let detail = format!(
+        "the plan names partition {partition} of topic `{topic}` twice; nothing was changed, so keep one \
+         of the entries and repeat the request"
+    );
+    Err(Problem::new(ErrorCode::InvalidAssignment, detail).into())
 }
 
 /// List reassignments

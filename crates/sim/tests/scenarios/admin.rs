@@ -680,6 +680,19 @@ fn a_reassignment_keeps_the_replication_factor_unless_allowed() {
     });
 }
 
+#[test]
+fn the_last_reassignment_of_a_repeated_partition_wins() {
+    scenario(async |cluster| {
+        let cluster = TestCluster::new(cluster, &[]).await;
+        let partitions =
+            [999, 101].map(|id| ReassignablePartition { partition_index: 0, replicas: Some(vec![id]) });
+        let topics = vec![ReassignableTopic { name: "orders".to_owned(), partitions: partitions.into() }];
+        let response =
+            cluster.call(&AlterPartitionReassignmentsRequest { topics, ..Default::default() }).await;
+        assert_eq!(response.responses[0].partitions[1].error_code, ErrorCode::NONE);
+    });
+}
+
 /// The broker processes the topics of a request concurrently. The results still have the order of
 /// the request.
 #[test]

@@ -76,6 +76,11 @@ async fn reassignment_completes_when_the_new_replica_is_in_sync() {
     }
     let topic = create(&node, "orders", &[101, 102]).await;
     let reassign = |replicas: Value| json!({"reassignments": [{"topicName": "orders", "partition": 0, "replicas": replicas}]});
+    let twice = [[103, 102], [103, 101]].map(|target| reassign(json!(target))["reassignments"][0].clone());
+    node.post(REASSIGNMENTS, &json!({"reassignments": twice}))
+        .await
+        .expect_problem(ErrorCode::InvalidAssignment);
+    assert_eq!(node.get(REASSIGNMENTS).await.expect_status(200), json!([]));
     let begun = node.post(REASSIGNMENTS, &reassign(json!([103, 102]))).await.expect_status(200);
     let moving = json!({"target": [103, 102], "adding": [103], "removing": [101]});
     let state = &begun["results"][0]["state"];
