@@ -369,6 +369,26 @@ pub fn groups(query: &GroupsQuery) -> Call<Vec<GroupListEntry>> {
     Call::read(paths::GROUPS).query(query)
 }
 
+/// Returns the groups of all pages from `first` on. `send` sends the call for one page.
+///
+/// # Errors
+/// Returns the first error of `send`.
+pub async fn all_groups<E, F>(
+    first: GroupsQuery,
+    send: impl Fn(Call<Vec<GroupListEntry>>) -> F,
+) -> Result<Vec<GroupListEntry>, E>
+where
+    F: Future<Output = Result<Vec<GroupListEntry>, E>>,
+{
+    let (mut all, mut next) = (Vec::new(), Some(first));
+    while let Some(query) = next {
+        let page = send(groups(&query)).await?;
+        next = query.next(&page);
+        all.extend(page);
+    }
+    Ok(all)
+}
+
 /// Returns a consumer group with its members and offsets.
 pub fn group(id: &str) -> Call<GroupInfo> {
     Call::read(paths::group(id))

@@ -12,7 +12,7 @@ use std::{
 use common::{BrokerId, BrokerStatus};
 use explain::{ClusterObservation, ObservedGroups, Problem, Severity, groups::is_behind, text::shell_word};
 use futures_util::{StreamExt, future::join3, stream};
-use http_api::{BrokerInfo, ClusterImage, RaftStatus, Readiness, groups::GroupsQuery, paths};
+use http_api::{BrokerInfo, ClusterImage, RaftStatus, Readiness, paths};
 use metadata_client::{HttpClient, HttpRequest, api};
 use runtime::clock;
 use serde::Serialize;
@@ -83,18 +83,14 @@ async fn observe_readiness(
 async fn observe_groups(http: &HttpClient, brokers: &[BrokerInfo]) -> ObservedGroups {
     // Without an ONLINE broker, the lag of groups is unknown and not relevant.
     let Ok(brokers) = Brokers::online(http.clone(), brokers) else { return ObservedGroups::default() };
-    let (mut listed, mut next) = (Vec::new(), Some(GroupsQuery::FIRST_WITH_LAG));
-    while let Some(query) = next {
-        let page = match brokers.call(&api::groups(&query).timeout(GROUPS_TIMEOUT)).await {
-            Ok(page) => page,
-            Err(failure) => {
-                let error = failure.message.lines().next().map(str::to_owned);
-                return ObservedGroups { error, ..ObservedGroups::default() };
-            }
-        };
-        next = query.next(&page);
-        listed.extend(page.into_iter().filter(is_behind));
-    }
+    let mut listed = match brokers.list_groups(GROUPS_TIMEOUT).await {
+        Ok(listed) => listed,
+        Err(failure) => {
+            let error = failure.message.lines().next().map(str::to_owned);
+            return ObservedGroups { error, ..ObservedGroups::default() };
+        }
+    };
+    listed.retain(is_behind);
     listed.sort_by_key(|group| Reverse(group.lag_ms));
     let mut behind = Vec::new();
     for group in listed.iter().take(EXPLAINED_GROUPS_MAX) {

@@ -68,14 +68,10 @@ async fn read(upstream: &Upstream, login: &Login) -> Result<ListedGroups, Upstre
     let brokers = upstream.brokers(login).await?;
     // Only brokers know the groups. If none is ONLINE, the overview reports it.
     let Some(broker) = brokers.first() else { return Ok(ListedGroups::default()) };
-    let (mut all, mut next) = (Vec::new(), Some(GroupsQuery::FIRST_WITH_LAG));
-    while let Some(query) = next {
-        let call = api::groups(&query);
-        let listed = upstream.get::<Vec<GroupListEntry>>(login, broker, &call.path, LIST_TIMEOUT).await;
-        let page = listed.inspect_err(|_| upstream.avoid_broker(broker))?;
-        next = query.next(&page);
-        all.extend(page);
-    }
+    let listed = api::all_groups(GroupsQuery::FIRST_WITH_LAG, |call| async move {
+        upstream.get::<Vec<GroupListEntry>>(login, broker, &call.path, LIST_TIMEOUT).await
+    });
+    let mut all = listed.await.inspect_err(|_| upstream.avoid_broker(broker))?;
     all.sort_by_key(|group| Reverse((group.lag_ms, group.lag)));
     let mut behind = Vec::new();
     for group in all.iter().filter(|group| is_behind(group)).take(EXPLAINED_MAX) {

@@ -3,7 +3,10 @@
 use std::time::Duration;
 
 use common::{BackOff, BrokerStatus};
-use http_api::{BrokerInfo, Problem};
+use http_api::{
+    BrokerInfo, Problem,
+    groups::{GroupListEntry, GroupsQuery},
+};
 use metadata_client::{Call, CallError, HttpClient, HttpError, HttpRequest, api};
 use tokio::time::{Instant, sleep};
 
@@ -90,6 +93,18 @@ impl Brokers {
         }
     }
 
+    /// Returns all groups with their lag. `timeout` applies to each page.
+    pub(in crate::commands) async fn list_groups(
+        &self,
+        timeout: Duration,
+    ) -> Result<Vec<GroupListEntry>, Failure> {
+        api::all_groups(
+            GroupsQuery::FIRST_WITH_LAG,
+            |call| async move { self.call(&call.timeout(timeout)).await },
+        )
+        .await
+    }
+
     /// Requests a non-JSON response from each broker in turn until one responds.
     pub(in crate::commands) async fn get_bytes(
         &self,
@@ -149,7 +164,7 @@ fn is_temporary(error: &CallError) -> bool {
 mod tests {
     use std::future::pending;
 
-    use http_api::{ErrorCode, Problem, groups::GroupListEntry};
+    use http_api::{ErrorCode, Problem};
     use metadata_client::HttpOptions;
     use tokio::{
         io::{AsyncReadExt as _, AsyncWriteExt as _},
@@ -176,7 +191,7 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let urls = vec![format!("http://{}", listener.local_addr().unwrap())];
         let brokers = Brokers { http: HttpClient::new(HttpOptions::default()), urls, retry_time };
-        let call = api::groups(&http_api::groups::GroupsQuery::FIRST_WITH_LAG);
+        let call = api::groups(&GroupsQuery::FIRST_WITH_LAG);
         tokio::select! {
             listed = brokers.call(&call) => listed,
             () = respond(&listener, responses) => panic!("the broker does not end"),

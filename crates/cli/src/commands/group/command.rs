@@ -1,7 +1,7 @@
 //! Arguments and execution of `dmq group`.
 
 use clap::{Args, Subcommand};
-use http_api::groups::{GroupListEntry, GroupsQuery, ResetGroupRequest, ResetTo, ResetTopic};
+use http_api::groups::{GroupListEntry, ResetGroupRequest, ResetTo, ResetTopic};
 use metadata_client::api;
 
 use super::{
@@ -132,14 +132,13 @@ async fn list_groups(
     brokers: &mut Option<Brokers>,
     connection: &ConnectionArgs,
 ) -> Result<Vec<GroupListEntry>, Failure> {
-    let (mut groups, mut next) = (Vec::new(), Some(GroupsQuery::FIRST_WITH_LAG));
-    while let Some(query) = next {
-        // The broker queries the leaders of many partitions, so the usual timeout is too short.
-        let call = api::groups(&query).timeout(connection.retry_time());
-        let page = Brokers::find_and_call(brokers, connection, &call).await?;
-        next = query.next(&page);
-        groups.extend(page);
-    }
+    let online = match brokers.take() {
+        Some(online) => online,
+        None => Brokers::find(connection).await?,
+    };
+    // The broker queries the leaders of many partitions, so the usual timeout is too short.
+    let groups = online.list_groups(connection.retry_time()).await?;
+    *brokers = Some(online);
     Ok(groups)
 }
 
