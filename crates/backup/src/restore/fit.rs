@@ -4,7 +4,10 @@
 use common::{BrokerCapacity, BrokerId, BrokerStatus};
 use http_api::{BrokerInfo, TopicInfo};
 use metadata_client::api;
-use metadata_core::{DeletedTopic, state::topic_image_bytes};
+use metadata_core::{
+    DeletedTopic,
+    state::{BrokerLoad, topic_image_bytes},
+};
 use settings::{Configs, TopicConfig, topic_config};
 
 use super::{
@@ -48,14 +51,16 @@ pub(super) async fn plan(
     }
     // A user may be allowed to restore a topic, but not to list the deleted ones.
     let deleted = controllers.metadata.call(&api::deleted_topics()).await.unwrap_or_default();
-    let capacities: Vec<_> = brokers.iter().map(|broker| (broker.broker_id, broker.capacity)).collect();
+    let capacities: Vec<_> =
+        brokers.iter().map(|broker| (broker.broker_id, broker.capacity, broker.replica_partitions)).collect();
     plan.conflicts.extend(memory_conflicts(&capacities, existing, &deleted, &plan.topics));
     Ok(())
 }
 
 /// Returns a conflict for each broker that has no memory for an even share of the new replicas.
+/// `brokers` includes the current number of replicas of each.
 pub(super) fn memory_conflicts(
-    brokers: &[(BrokerId, Option<BrokerCapacity>)],
+    brokers: &[(BrokerId, Option<BrokerCapacity>, usize)],
     existing: &[TopicInfo],
     deleted: &[DeletedTopic],
     planned: &[PlannedTopic],
@@ -74,12 +79,10 @@ pub(super) fn memory_conflicts(
     let new_replicas: usize =
         new.iter().map(|it| it.partitions.len() * it.replication_factor.min(brokers.len())).sum();
     let mut conflicts = Vec::new();
-    for (id, capacity) in brokers {
-        let Some(BrokerCapacity { memory_bytes, replica_bytes, .. }) = *capacity else { continue };
-        let partitions = existing.iter().flat_map(|topic| &topic.partitions);
-        let held = partitions.filter(|partition| partition.replicas.contains(id)).count();
-        let replicas = held + new_replicas.div_ceil(brokers.len());
-        let needed = replicas.saturating_mul(replica_bytes).saturating_add(image_bytes);
+    for &(id, capacity, held) in brokers {
+        let Some(capacity) = capacity else { continue };
+        let load = BrokerLoad { image_bytes, replicas: held + new_replicas.div_ceil(brokers.len()) };
+        let (needed, memory_bytes) = (load.memory_bytes(capacity), capacity.memory_bytes);
         if needed > memory_bytes {
             conflicts.push(format!(
                 "broker {id} has no memory for the restored partitions; raise `partition.memory.max.bytes` \

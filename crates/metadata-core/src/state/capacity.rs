@@ -69,9 +69,7 @@ impl BrokerPool {
 
     fn amount(self, capacity: BrokerCapacity, load: BrokerLoad) -> usize {
         match self {
-            Self::Memory => {
-                load.replicas.saturating_mul(capacity.replica_bytes).saturating_add(load.image_bytes)
-            }
+            Self::Memory => load.memory_bytes(capacity),
             Self::Replicas => load.replicas,
         }
     }
@@ -88,10 +86,19 @@ impl BrokerPool {
 }
 
 /// The part of one broker that some topics take.
-#[derive(Clone, Copy)]
-struct BrokerLoad {
-    image_bytes: usize,
-    replicas: usize,
+#[derive(Debug, Clone, Copy)]
+pub struct BrokerLoad {
+    /// The sum of their [`topic_image_bytes`].
+    pub image_bytes: usize,
+    /// The number of their replicas on the broker.
+    pub replicas: usize,
+}
+
+impl BrokerLoad {
+    /// Returns the memory that the topics take on a broker, in bytes.
+    pub fn memory_bytes(self, capacity: BrokerCapacity) -> usize {
+        self.replicas.saturating_mul(capacity.replica_bytes).saturating_add(self.image_bytes)
+    }
 }
 
 fn image_bytes(topics: usize, partitions: usize) -> usize {

@@ -23,7 +23,7 @@ use common::{ClusterId, MetadataVersion, QuorumId};
 pub use self::{
     access::AccessControl,
     broker_configs::BrokerConfigs,
-    capacity::{BrokerPool, topic_image_bytes},
+    capacity::{BrokerLoad, BrokerPool, topic_image_bytes},
     deleted_topics::{DeletedTopic, DeletedTopics},
     group_configs::{GroupConfigConflict, GroupConfigs},
     owners::{MetadataPool, OwnedObject},

@@ -220,10 +220,10 @@ fn topics_that_exceed_the_memory_of_a_broker_are_a_conflict() {
     let plan = RestorePlan::of(&manifest(), &options, &[], &TopicOwners::default(), 2).unwrap();
     let conflicts = |memory_bytes: usize, planned: &[PlannedTopic]| {
         let capacity = common::BrokerCapacity { memory_bytes, replica_bytes: 100, user_replicas: 0 };
-        let brokers = [(common::BrokerId(1), Some(capacity)), (common::BrokerId(2), None)];
+        let brokers = [(common::BrokerId(1), Some(capacity), 5), (common::BrokerId(2), None, 0)];
         fit::memory_conflicts(&brokers, &[existing("c", false)], &[], planned)
     };
-    let needed = 3 * metadata_core::state::topic_image_bytes(1, &Configs::new()) + 2 * 100;
+    let needed = 3 * metadata_core::state::topic_image_bytes(1, &Configs::new()) + (5 + 2) * 100;
     assert!(conflicts(needed, &plan.topics).is_empty());
     assert!(conflicts(needed - 1, &plan.topics)[0].contains(&format!("at least {needed},")));
     assert!(conflicts(0, &[]).is_empty(), "a restore that creates no topic needs no room");
