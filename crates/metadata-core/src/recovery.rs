@@ -334,7 +334,7 @@ fn deletes_tier(topic: &Topic) -> bool {
     TopicConfig::new(&topic.configs).deletes_tier()
 }
 
-/// Returns `None` if the copy's tier and the local logs leave no gap.
+/// Returns `None` if the local logs have all records that the copy has not deleted.
 fn tier_recovery(
     partition: &Partition,
     logs: &[(BrokerId, &StoredLog)],
@@ -342,11 +342,11 @@ fn tier_recovery(
 ) -> Option<TierRecovery> {
     let has_all_logs = partition.replicas.iter().all(|id| logs.iter().any(|(broker, _)| broker == id));
     let log_start = logs.iter().map(|(_, log)| log.log_start).max().filter(|_| has_all_logs);
-    let copied_end = partition.tier.as_ref().map_or(Offset(0), |pointer| pointer.end);
+    let known_start = partition.tier.as_ref().map_or(Offset(0), |pointer| pointer.start);
     // The copy can itself follow a recovery whose manifests were not found yet.
     let first_epoch = partition.tier_recovery.as_ref().map_or(partition.leader_epoch, |it| it.first_epoch);
-    let may_have_gap = log_start.is_none_or(|start| start > copied_end);
-    may_have_gap.then_some(TierRecovery { first_epoch, end_epoch, log_start })
+    let needs_search = log_start.is_none_or(|start| start > known_start);
+    needs_search.then_some(TierRecovery { first_epoch, end_epoch, log_start })
 }
 
 /// Returns the partitions of a topic, including those that were added after the copy and have logs.

@@ -49,6 +49,7 @@ impl StoreIdentity {
 impl TierReader {
     /// Checks that the store has the manifest of `pointer`, and the footers of the objects with
     /// these offsets. The identity alone proves too little: an old copy of the store has it, too.
+    /// The pointer must be a published one.
     ///
     /// # Errors
     /// Returns [`TierError`].
@@ -72,6 +73,9 @@ impl TierReader {
                 })?;
             }
         }
-        Ok(())
+        if offsets.is_empty() {
+            return Ok(());
+        }
+        self.mark_published(partition, pointer, &manifest).await
     }
 }

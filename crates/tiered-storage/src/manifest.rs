@@ -5,6 +5,8 @@
 //!   JSON                             see TierManifest
 //! ```
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use common::{LeaderEpoch, Offset, TierPointer};
 use serde::{Deserialize, Serialize};
@@ -24,10 +26,17 @@ pub struct TierManifest {
     /// The id in the manifest's name. It reveals a manifest that was put in the place of another.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     id: Option<Uuid>,
-    /// The first offset that was not deleted, if it is inside the first object. Only a recovery
+    /// The first offset that was not deleted, unless the first object begins there. Only a recovery
     /// reads it, because the pointer has it too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) start: Option<Offset>,
+    /// Set in the first manifest of a tier until a broker has seen it published.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) provisional: bool,
+    /// The objects that the tier had before it was emptied. Only a manifest without objects has
+    /// them.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) deleted: BTreeSet<Uuid>,
     pub(crate) objects: Vec<TierObject>,
 }
 
@@ -82,12 +91,17 @@ pub struct TierRetention {
 impl TierManifest {
     /// Creates a manifest that lists these objects.
     pub const fn new(objects: Vec<TierObject>) -> Self {
-        Self { format: FORMAT, id: None, start: None, objects }
+        Self { format: FORMAT, id: None, start: None, provisional: false, deleted: BTreeSet::new(), objects }
     }
 
     pub(crate) fn with_pointer(self, pointer: &TierPointer) -> Self {
-        let is_trimmed = self.objects.first().is_some_and(|first| first.start < pointer.start);
+        let is_trimmed = self.objects.first().is_none_or(|first| first.start < pointer.start);
         Self { id: Some(pointer.manifest), start: is_trimmed.then_some(pointer.start), ..self }
+    }
+
+    /// Returns the first offset that was not deleted.
+    pub(crate) fn first_offset(&self) -> Offset {
+        self.start.or_else(|| self.objects.first().map(|first| first.start)).unwrap_or_default()
     }
 
     /// Like [`parse`](Self::parse), but also refuses a manifest with another id.

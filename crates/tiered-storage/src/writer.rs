@@ -131,6 +131,10 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
         let start = self.pointer.map_or(start, |pointer| pointer.start.max(start));
         let (deleted, kept): (Vec<_>, Vec<_>) =
             manifest.objects.iter().copied().partition(|object| object.end <= start);
+        if kept.is_empty() {
+            let notice = self.announce_deletion(&deleted, start).await?;
+            return self.delete_all(&deleted, start, notice).await;
+        }
         self.replace(kept, start).await?;
         let deleted = deleted.iter().map(|object| self.partition.log_object(object));
         self.discard(deleted.collect::<Vec<_>>()).await;
@@ -164,7 +168,10 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
         let Some(pointer) = self.pointer.filter(TierPointer::has_objects) else { return Ok(()) };
         let missing = match self.reader.download_manifest(self.partition, &pointer).await {
             Err(error @ TierError::Storage(StorageError::NotFound { .. })) => error,
-            result => return result.map(drop),
+            Err(error) => return Err(error),
+            Ok((manifest, _)) => {
+                return self.reader.mark_published(self.partition, &pointer, &manifest).await;
+            }
         };
         let cached = self.manifest().await?;
         let listed = self.storage().list(&self.partition.directory()).await?;
@@ -173,7 +180,7 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
             return Err(missing);
         }
         tracing::warn!(event = "tier.manifest_restored", topic = %self.topic, "{missing}; writing it again");
-        self.write_manifest(&pointer, cached.objects.clone()).await
+        self.write_manifest(&pointer, TierManifest::new(cached.objects.clone())).await
     }
 
     /// Deletes all copied records, even if the manifest is lost. `log` is the range of the local
@@ -183,16 +190,62 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
     /// Returns [`TierError`].
     pub async fn clear(&mut self, log: Range<Offset>) -> Result<(), TierError> {
         let deleted: Vec<_> = match self.manifest().await {
-            Ok(manifest) => manifest.objects.iter().map(|it| self.partition.log_object(it)).collect(),
+            Ok(manifest) => manifest.objects.clone(),
             // The next leader deletes the objects as orphans.
             Err(error) if error.is_loss() => Vec::new(),
             Err(error) => return Err(error),
         };
         let start = self.pointer.map(|pointer| pointer.start).filter(|start| *start <= log.end);
         let start = start.map_or(log.start, |start| start.max(log.start));
-        self.replace(Vec::new(), start).await?;
+        // Disabling the tier is the way out if the store is lost, so it must work without one.
+        let notice = self.announce_deletion(&deleted, start).await.ok().flatten();
+        self.delete_all(&deleted, start, notice).await?;
         self.reader.forget(self.partition);
-        self.discard(deleted).await;
+        Ok(())
+    }
+
+    /// Writes a manifest that lists `objects` as deleted. Returns its name. An empty pointer has
+    /// no manifest, so a recovery would otherwise adopt the objects if their deletion fails.
+    async fn announce_deletion(
+        &self,
+        objects: &[TierObject],
+        start: Offset,
+    ) -> Result<Option<String>, TierError> {
+        if objects.is_empty() {
+            return Ok(None);
+        }
+        let pointer = TierPointer {
+            manifest: Uuid::new_v4(),
+            manifest_epoch: self.leader_epoch,
+            ..TierPointer::empty(start)
+        };
+        let mut manifest = TierManifest::new(Vec::new());
+        manifest.deleted = objects.iter().map(|object| object.id).collect();
+        self.write_manifest(&pointer, manifest).await?;
+        Ok(Some(self.partition.manifest(&pointer)))
+    }
+
+    /// Publishes an empty pointer. Then deletes the objects, and last the notice of their deletion.
+    async fn delete_all(
+        &mut self,
+        objects: &[TierObject],
+        start: Offset,
+        notice: Option<String>,
+    ) -> Result<(), TierError> {
+        if let Err(error) = self.replace(Vec::new(), start).await {
+            if let Some(notice) = &notice {
+                self.keep_purgeable(notice).await;
+            }
+            return Err(error);
+        }
+        let names: Vec<_> = objects.iter().map(|object| self.partition.log_object(object)).collect();
+        self.discard(names).await;
+        let Some(notice) = notice else { return Ok(()) };
+        // Leftovers are deleted in the order of their names, so log objects precede the notice.
+        self.reader.add_leftover(notice);
+        if let Err(error) = self.reader.delete_leftovers().await {
+            tracing::warn!(event = "tier.not_deleted", "cannot delete an object: {error}");
+        }
         Ok(())
     }
 
@@ -246,7 +299,8 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
             !published.contains(name)
                 && ObjectName::parse(name).is_some_and(|name| name.leader_epoch < self.leader_epoch)
         };
-        let orphans: Vec<_> = listed.into_iter().map(|object| object.name).filter(is_orphan).collect();
+        // In this order, the notice of a deletion outlasts its log objects.
+        let orphans: BTreeSet<_> = listed.into_iter().map(|object| object.name).filter(is_orphan).collect();
         for name in &orphans {
             self.storage().delete(name).await?;
         }
@@ -268,6 +322,17 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
         self.storage().put(&topic_marker(self.partition.topic_id), name.into()).await
     }
 
+    /// Records the topic again after a failed publication. It may have been purged during the
+    /// upload. Then it has no next leader, and only another purge can delete the new objects.
+    async fn keep_purgeable(&self, manifest: &str) {
+        if let Err(error) = self.mark_topic().await {
+            tracing::warn!(
+                event = "tier.not_deleted", object = %manifest,
+                "unpublished objects remain if their topic was deleted: {error}",
+            );
+        }
+    }
+
     /// Publishes a new list of objects, and deletes the previous manifest. On failure, the new
     /// manifest remains until the next leader removes it.
     async fn replace(&mut self, objects: Vec<TierObject>, start: Offset) -> Result<(), TierError> {
@@ -281,18 +346,13 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
                 end: last.end,
                 end_epoch: last.last_epoch,
             };
-            self.write_manifest(&next, objects).await?;
+            let mut manifest = TierManifest::new(objects);
+            manifest.provisional = !previous.as_ref().is_some_and(TierPointer::has_objects);
+            self.write_manifest(&next, manifest).await?;
         }
         if let Err(error) = self.pointers.publish(previous, next).await {
-            // The topic may have been purged during the upload. Then it has no next leader, and
-            // only another purge can delete the new objects.
-            if next.has_objects()
-                && let Err(error) = self.mark_topic().await
-            {
-                tracing::warn!(
-                    event = "tier.not_deleted", object = %self.partition.manifest(&next),
-                    "unpublished objects remain if their topic was deleted: {error}",
-                );
+            if next.has_objects() {
+                self.keep_purgeable(&self.partition.manifest(&next)).await;
             }
             return Err(error.into());
         }
@@ -302,9 +362,9 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
         Ok(())
     }
 
-    async fn write_manifest(&self, pointer: &TierPointer, objects: Vec<TierObject>) -> Result<(), TierError> {
+    async fn write_manifest(&self, pointer: &TierPointer, manifest: TierManifest) -> Result<(), TierError> {
         let name = self.partition.manifest(pointer);
-        let bytes = TierManifest::new(objects).with_pointer(pointer).encode();
+        let bytes = manifest.with_pointer(pointer).encode();
         self.storage().put(&name, bytes.clone()).await?;
         if self.storage().get(&name).await? != bytes {
             self.discard([name.clone()]).await;

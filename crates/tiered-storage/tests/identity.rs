@@ -100,6 +100,7 @@ async fn a_lost_manifest_is_written_again_only_next_to_its_objects() {
     let (storage, writer) = copy(0).await;
     // This puts the manifest into the cache.
     writer.copied_bytes().await.unwrap();
+    writer.check_manifest().await.unwrap();
     let written = content(&storage, MANIFEST).await;
     storage.lose(&find(&storage, MANIFEST));
     writer.check_manifest().await.unwrap();

@@ -117,6 +117,25 @@ impl Fixture {
         }
     }
 
+    /// Elects a leader, which copies 20 records and then checks its manifest.
+    async fn elect_and_copy(&self) -> Writer {
+        let mut writer = self.elect();
+        writer.copy(Offset(0), Offset(20), 5_000).await.unwrap();
+        writer.check_manifest().await.unwrap();
+        writer
+    }
+
+    /// Recovers metadata with the pointer `known`. Returns the first offset that clients can read.
+    async fn recover(&self, known: Option<TierPointer>, local_start: i64) -> i64 {
+        self.quorum.0.lock().unwrap().1 = known;
+        let mut next = self.elect();
+        let recovery = TierRecovery { end_epoch: next.leader_epoch, log_start: None, ..RECOVERY };
+        next.recover_pointer(&(Offset(local_start)..Offset(LOG_END)), Some(recovery)).await.unwrap();
+        next.remove_orphans().await.unwrap();
+        self.check().await;
+        self.pointer().map_or(local_start, |pointer| pointer.start.0)
+    }
+
     /// Reads the batches at an offset, and waits until they are loaded.
     async fn read(&self, reader: &TierReader, offset: i64) -> Result<Bytes, TierError> {
         let position = position(self.pointer().unwrap(), offset);
@@ -531,17 +550,26 @@ async fn an_unpublished_manifest_does_not_revive_deleted_records() {
     let before_the_trim = TierRecovery { log_start: Some(Offset(5)), ..RECOVERY };
     let from_a_later_copy =
         TierRecovery { first_epoch: LeaderEpoch(2), end_epoch: LeaderEpoch(3), ..RECOVERY };
-    for recovery in [None, Some(before_the_upload), Some(before_the_trim), Some(from_a_later_copy)] {
+    for recovery in
+        [None, Some(RECOVERY), Some(before_the_upload), Some(before_the_trim), Some(from_a_later_copy)]
+    {
         for known in [None, Some(TierPointer::empty(Offset(5)))] {
             let fixture = Fixture::new();
             fixture.quorum.0.lock().unwrap().1 = known;
             let mut former = fixture.elect();
             fixture.elect();
             assert!(former.copy(Offset(5), Offset(20), 5_000).await.is_err());
+            if recovery != Some(RECOVERY) {
+                // These recoveries must also ignore a manifest that is not provisional.
+                former.pointers = Link(Quorum(Arc::new(Mutex::new((LeaderEpoch(1), known)))), LeaderEpoch(1));
+                former.copy(Offset(5), Offset(20), 5_000).await.unwrap();
+                former.check_manifest().await.unwrap();
+            }
             let mut next = fixture.elect();
             next.recover_pointer(&(Offset(15)..Offset(LOG_END)), recovery).await.unwrap();
             assert_eq!(fixture.pointer(), known, "{recovery:?}");
-            assert_eq!(next.remove_orphans().await, Ok(2));
+            next.remove_orphans().await.unwrap();
+            assert_eq!(fixture.storage.names(), [format!("tier-topics/{TOPIC}")]);
         }
     }
 }
@@ -561,11 +589,64 @@ async fn records_that_were_trimmed_after_the_recovered_copy_stay_deleted() {
     }
 }
 
+/// The leader stops right after the publication.
+#[tokio::test(start_paused = true)]
+async fn a_first_manifest_is_recovered_once_a_replica_has_confirmed_it() {
+    let fixture = Fixture::new();
+    fixture.elect().copy(Offset(0), Offset(20), 5_000).await.unwrap();
+    let pointer = fixture.pointer().unwrap();
+    fixture.reader().confirm_objects(PARTITION, &pointer, Offset(0)..Offset(15)).await.unwrap();
+    assert_eq!(fixture.recover(None, 15).await, 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn manifests_that_were_never_deleted_do_not_undo_a_deletion() {
+    // Without a trim, the tier is disabled, and the local log is trimmed later.
+    for (trim, local_start) in [(Some(7), 15), (Some(20), 20), (None, 15), (None, 25)] {
+        for has_pointer in [false, true] {
+            let fixture = Fixture::new();
+            let mut former = fixture.elect_and_copy().await;
+            let known = fixture.pointer().filter(|_| has_pointer);
+            let mut writer = fixture.elect();
+            assert!(former.copy(Offset(0), Offset(END), 5_000).await.is_err());
+            // The manifest is read, and the next one is written and verified. All deletions fail.
+            fixture.storage.fail_at(fixture.storage.requests() + 3, Fault::FromHere);
+            match trim {
+                Some(start) => writer.delete_before(Offset(start)).await.unwrap(),
+                None => writer.clear(Offset(5)..Offset(LOG_END)).await.unwrap(),
+            }
+            fixture.storage.recover();
+            let start = trim.unwrap_or(local_start);
+            assert_eq!(fixture.recover(known, local_start).await, start, "{trim:?}, {known:?}");
+            assert_eq!(fixture.recover(None, local_start).await, start, "a second recovery");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_notice_of_a_deletion_does_not_hide_later_copies() {
+    let fixture = Fixture::new();
+    let mut writer = fixture.elect_and_copy().await;
+    fixture.storage.fail_at(fixture.storage.requests() + 3, Fault::FromHere);
+    writer.clear(Offset(5)..Offset(LOG_END)).await.unwrap();
+    fixture.storage.recover();
+    writer.copy(Offset(5), Offset(15), 5_000).await.unwrap();
+    writer.check_manifest().await.unwrap();
+    assert_eq!(fixture.recover(None, 15).await, 5);
+
+    let fixture = Fixture::new();
+    let mut former = fixture.elect_and_copy().await;
+    let mut writer = fixture.elect();
+    assert!(former.clear(Offset(5)..Offset(LOG_END)).await.is_err());
+    writer.copy(Offset(5), Offset(END), 5_000).await.unwrap();
+    assert_eq!(fixture.recover(None, 15).await, 0);
+}
+
 /// At the time of the recovered metadata, all copies had expired.
 #[tokio::test(start_paused = true)]
 async fn records_are_found_again_if_the_metadata_only_has_their_start() {
     let fixture = Fixture::new();
-    fixture.elect().copy(Offset(0), Offset(20), 5_000).await.unwrap();
+    fixture.elect_and_copy().await;
     fixture.quorum.0.lock().unwrap().1 = Some(TierPointer::empty(Offset(5)));
     let mut next = fixture.elect();
     next.recover_pointer(&(Offset(15)..Offset(LOG_END)), Some(RECOVERY)).await.unwrap();
@@ -578,7 +659,7 @@ async fn records_are_found_again_if_the_metadata_only_has_their_start() {
 #[tokio::test(start_paused = true)]
 async fn incomplete_manifests_are_not_recovered() {
     let fixture = Fixture::new();
-    fixture.elect().copy(Offset(0), Offset(20), 5_000).await.unwrap();
+    fixture.elect_and_copy().await;
     fixture.quorum.0.lock().unwrap().1 = None;
     let is_log_object = |name: &String| name.starts_with("tier/") && !name.contains("manifest");
     let object = fixture.storage.names().into_iter().find(is_log_object).unwrap();
@@ -593,8 +674,8 @@ async fn failed_deletions_are_repeated() {
     let fixture = Fixture::new();
     let mut writer = fixture.elect();
     writer.copy(Offset(0), Offset(20), 5_000).await.unwrap();
-    // The manifest can still be read.
-    fixture.storage.fail_at(fixture.storage.requests() + 1, Fault::FromHere);
+    // The manifest can still be read, and the next one can be written and verified.
+    fixture.storage.fail_at(fixture.storage.requests() + 3, Fault::FromHere);
     writer.delete_before(Offset(20)).await.unwrap();
     assert!(writer.reader.delete_leftovers().await.is_err());
     fixture.storage.recover();
@@ -606,7 +687,7 @@ async fn failed_deletions_are_repeated() {
 #[tokio::test(start_paused = true)]
 async fn unpublished_records_that_the_log_still_has_are_not_recovered() {
     let fixture = Fixture::new();
-    fixture.elect().copy(Offset(0), Offset(20), 5_000).await.unwrap();
+    fixture.elect_and_copy().await;
     fixture.quorum.0.lock().unwrap().1 = None;
     let mut next = fixture.elect();
     next.recover_pointer(&(Offset(0)..Offset(LOG_END)), Some(RECOVERY)).await.unwrap();

@@ -233,6 +233,13 @@ fn manifests_are_searched_only_if_the_logs_may_lack_records() {
     assert_eq!(search(recover(copy(), &[10, 20])), Some((4, Some(Offset(20)))));
     assert_eq!(search(recover(copy(), &[0])), Some((4, None)), "a replica has not responded");
     assert_eq!(search(recover(recover(copy(), &[20, 20]), &[20, 20])), Some((4, Some(Offset(20)))));
+
+    let mut tiered = copy();
+    let mut topic = Topic::clone(tiered.topic("orders").unwrap());
+    let pointer = common::TierPointer { end: Offset(50), ..common::TierPointer::empty(Offset(0)) };
+    topic.partitions[0].tier = Some(Box::new(pointer));
+    tiered.evolve(MetadataVersion(9), &Event::TopicCreated { topic: Arc::new(topic) });
+    assert_eq!(search(recover(tiered, &[20, 20])), Some((4, Some(Offset(20)))), "it may have been trimmed");
 }
 
 #[test]

@@ -157,6 +157,7 @@ impl Partition {
         let mut state = self.lock();
         let tier = TierRange::of(&state.desired);
         let is_start_unknown = self.may_have_unlisted_copies(&mut state);
+        let may_be_trimmed = self.awaits_tier_search(&mut state);
         let running = state.running()?;
         running.replica.check_epoch(leader_epoch)?;
         let (log, leader) = running.serving_leader(&self.services, now)?;
@@ -170,12 +171,12 @@ impl Partition {
             let offsets = PartitionOffsets { diverged: Some(end), ..offsets };
             return Ok(PlannedRead::without_records(self, from, offsets));
         }
-        if is_start_unknown && from < log_start {
+        let local_start = positions.log_start();
+        if is_start_unknown && from < log_start || may_be_trimmed && from < local_start {
             // After OFFSET_OUT_OF_RANGE, the consumer would skip these records.
             self.services.tier_requests.add(self);
             return Err(PartitionError::OffsetNotAvailable);
         }
-        let local_start = positions.log_start();
         if log_start != local_start && from < log_start.max(local_start) {
             let epoch = leader.leader_epoch();
             return self.plan_tier_read(&tier, epoch, isolation, from, max_bytes, offsets);

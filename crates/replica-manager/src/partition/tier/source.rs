@@ -113,7 +113,8 @@ impl Partition {
         let is_continued = tier.is_continued_by(&range, |offset| log.epoch_at(offset));
         let limit = leader.positions(&LogView(log)).last_stable();
         let copied_end = tier.copied_end(range.start);
-        let total = total_retention(&config);
+        // Without a session, the limits may be outdated.
+        let total = total_retention(&config).filter(|_| self.services.has_session());
         let expired_end = |limits: Option<RetentionOptions>| match limits {
             Some(limits) => log.expired_end(&limits, confirmed_ms, limit).ok(),
             None => Some(range.start),
@@ -148,8 +149,8 @@ impl Partition {
     }
 }
 
-/// Whether a recovery has found no place for the records before the local log. Once that log starts
-/// later, they count as deleted.
+/// Whether a recovery has left open which records exist before the local log. Once that log starts
+/// later, the metadata decides again.
 fn has_recovery_gap(state: &mut PartitionState) -> bool {
     let Some(recovery) = state.desired.metadata.partition.tier_recovery.as_deref().copied() else {
         return false;

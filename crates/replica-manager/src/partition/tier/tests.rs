@@ -563,3 +563,17 @@ async fn the_start_of_a_recovered_log_is_unknown_until_the_store_is_searched() {
     retain(&partition).await;
     assert_eq!(offset(&partition, OffsetSpec::Earliest), END);
 }
+
+#[tokio::test]
+async fn recovered_copies_are_not_read_until_the_store_is_searched_for_trims() {
+    let (partition, mut writer) = tiered_leader();
+    writer.copy(Offset(0), Offset(END), 0).await.unwrap();
+    retain(&partition).await;
+    let mut desired = partition.lock().desired.clone();
+    let recovery = TierRecovery { first_epoch: LeaderEpoch(0), end_epoch: LeaderEpoch(0), log_start: None };
+    desired.metadata.partition.tier_recovery = Some(Box::new(recovery));
+    partition.assign(desired);
+    assert_eq!(read(&partition, 0).await, Err(PartitionError::OffsetNotAvailable));
+    partition.set_copied_bytes(1);
+    read(&partition, 0).await.unwrap();
+}
