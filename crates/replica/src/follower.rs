@@ -254,16 +254,21 @@ impl Follower {
         if self.loses_committed(to) {
             return LogAction::CommittedLost { to };
         }
+        if to < log.log_start() {
+            // Like a new replica, it then receives the earlier records or their producers.
+            self.high_watermark = Offset(0);
+            return LogAction::Reset { to: Offset(0) };
+        }
         self.high_watermark = self.high_watermark.min(to);
-        if to < log.log_start() { LogAction::Reset { to } } else { LogAction::Truncate { to } }
+        LogAction::Truncate { to }
     }
 
     /// Handles a fetch offset that the leader's log does not contain. The follower resets its log
-    /// only if the log ends before the leader's start, or is empty.
+    /// only if all its records are below the leader's start, or if it has none.
     fn reset(&mut self, to: Offset, log: &impl ReplicaLog) -> LogAction {
-        let is_behind = log.log_end() < to;
-        let is_empty = log.log_start() == log.log_end() && to != log.log_end();
-        if !is_behind && !is_empty {
+        let is_empty = log.log_start() == log.log_end();
+        let is_needed = if is_empty { to != log.log_end() } else { log.log_end() <= to };
+        if !is_needed {
             return LogAction::Ignore;
         }
         if self.loses_committed(to) {

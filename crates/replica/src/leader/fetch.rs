@@ -130,6 +130,13 @@ impl Leader {
             if end.epoch < epoch || end.end < requested {
                 return Ok(FetchDecision::Diverged(end));
             }
+            // The epoch may have ended anywhere below the log start. The follower can then have
+            // producers and transactions of replaced records, so it must take those of this log.
+            let is_deleted = epoch < log.epochs().first().map_or(self.leader_epoch, |(first, _)| *first);
+            let is_committed = fetch.high_watermark >= requested && !self.settings.committed_may_be_lost;
+            if requested == log_start && log_start > Offset(0) && is_deleted && !is_committed {
+                return Err(out_of_range);
+            }
         }
         if requested > log_end {
             return Err(out_of_range);

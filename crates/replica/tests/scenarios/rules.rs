@@ -2,9 +2,9 @@
 
 use common::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, Partition, PartitionEpoch, PartitionId};
 use replica::{
-    AckStatus, Acks, Effects, EpochEnd, FetchDecision, Follower, FollowerFetch, Isolation, IsrResult, Leader,
-    LeaderResponse, LogAction, PartitionMetadata, Positions, ProduceError, Replica, ReplicaLog,
-    ReplicaSettings, RoleChange, WrongEpoch,
+    AckStatus, Acks, Effects, EpochEnd, FetchDecision, FetchError, Follower, FollowerFetch, Isolation,
+    IsrResult, Leader, LeaderResponse, LogAction, PartitionMetadata, Positions, ProduceError, Replica,
+    ReplicaLog, ReplicaSettings, RoleChange, WrongEpoch,
 };
 
 use crate::support::MemoryLog;
@@ -437,6 +437,33 @@ fn responses_to_outdated_fetches_are_ignored() {
     assert!(!follower.update(&metadata(3, 7, 0, &[3])), "older metadata");
 }
 
+/// Only a reset brings the leader's producers, and removes those of the replaced record.
+#[test]
+fn a_follower_that_may_diverge_below_the_leaders_start_is_reset() {
+    let mut log = MemoryLog::with_epochs(&[0, 1, 1]);
+    log.advance_start(Offset(2));
+    let (mut leader, _) = leader(&[1], &log, 3);
+    let end = EpochEnd { epoch: LeaderEpoch(0), end: Offset(2) };
+    let first = leader.on_fetch(&fetch(2, 3, 0), &log, 0);
+    assert!(matches!(first, Ok(FetchDecision::Diverged(found)) if found == end));
+    assert!(matches!(leader.on_fetch(&fetch(2, 2, 0), &log, 0), Err(FetchError::OutOfRange { .. })));
+    let committed = FollowerFetch { high_watermark: Offset(2), ..fetch(2, 2, 0) };
+    for matching in [fetch(2, 2, -1), fetch(2, 2, 1), committed] {
+        assert!(matches!(leader.on_fetch(&matching, &log, 0), Ok(FetchDecision::Read { .. })));
+    }
+}
+
+#[test]
+fn a_follower_that_diverges_below_its_own_start_begins_like_a_new_replica() {
+    let mut log = MemoryLog::with_epochs(&[0, 0, 0]);
+    log.advance_start(Offset(2));
+    let mut follower = follower(3, &log);
+    follower.set_settings(ReplicaSettings { committed_may_be_lost: true, ..SETTINGS });
+    let requested = follower.next_fetch(&log).unwrap();
+    let response = LeaderResponse::Diverged(EpochEnd { epoch: LeaderEpoch(0), end: Offset(1) });
+    assert_eq!(follower.on_response(&requested, &response, &log), LogAction::Reset { to: Offset(0) });
+}
+
 #[test]
 fn a_follower_resets_only_if_it_is_too_far_behind_or_empty() {
     let log = MemoryLog::with_epochs(&[0, 0]);
@@ -446,7 +473,8 @@ fn a_follower_resets_only_if_it_is_too_far_behind_or_empty() {
         follower.on_response(&requested, &LeaderResponse::OutOfRange { log_start: Offset(start) }, &log)
     };
     assert_eq!(out_of_range(3), LogAction::Reset { to: Offset(3) });
-    assert_eq!(out_of_range(2), LogAction::Ignore);
+    assert_eq!(out_of_range(2), LogAction::Reset { to: Offset(2) });
+    assert_eq!(out_of_range(1), LogAction::Ignore);
     assert_eq!(out_of_range(0), LogAction::Ignore);
     let mut empty = MemoryLog::with_epochs(&[0, 0]);
     empty.advance_start(Offset(2));

@@ -116,7 +116,7 @@ impl Partition {
         };
         // A replica that can read the older records nowhere must not count as a copy of them.
         if let LeaderResponse::OutOfRange { log_start } = *response
-            && log_start > log.log_end()
+            && log_start >= log.log_end()
             && deletion_guard.limit(self, tier, log_start) < log_start
         {
             return Ok(FetchOutcome::NoProgress);
