@@ -3,6 +3,10 @@
 //! A snapshot is the current state without the batches that the new log will fetch, so it needs no
 //! read from disk. It lacks earlier batches that were displaced or evicted since, but the leader
 //! does not recognize their retries either.
+//!
+//! It needs no open transactions. The first batch that the new log fetches opens its transaction
+//! again. Earlier batches are deleted or tiered, and only ended transactions are tiered, with their
+//! outcome. If the log has no batch of a transaction, the coordinator verifies the next one.
 
 use bytes::Bytes;
 use common::Offset;

@@ -12,7 +12,7 @@ use record_batch::{
 
 use super::{
     repair::{damage_batch, fill_missing},
-    support::{Model, check, check_recovered, open, options},
+    support::{Model, check, check_recovered, open, options, read_all},
 };
 use crate::{
     CompactionOptions, Log, LogError, Origin, ProducerError, RejectedBatch, TransactionGuard,
@@ -95,6 +95,29 @@ fn a_transaction_begins_only_with_a_valid_guard() {
         end(&mut log, &marker(1, 2 * next_epoch, TransactionResult::Commit, version)).unwrap();
         let next = stamp(1, 2 * next_epoch, if version == V1 { 2 } else { 0 });
         assert_eq!(send(&mut log, next, None), unverified, "each transaction needs a guard");
+    }
+}
+
+#[test]
+fn a_log_that_starts_inside_a_transaction_hides_its_records_and_knows_its_retries() {
+    for version in [V1, V2] {
+        let mut leader = new_log();
+        begin(&mut leader, stamp(1, 0, 0), version);
+        begin(&mut leader, stamp(2, 0, 0), version);
+        let start = send(&mut leader, stamp(1, 0, 1), None).unwrap();
+        let mut log = new_log();
+        log.reset_with_producers(start, &leader.producer_snapshot(start)).unwrap();
+        log.append_replicated(&read_all(&leader, start, usize::MAX).unwrap().into()).unwrap();
+        assert_eq!(log.last_stable(log.log_end()), start);
+        assert_eq!(send(&mut log, stamp(1, 0, 0), None), Ok(Offset(0)));
+        let guard = log.transaction_guard(stamp(2, 0, 0), version);
+        assert_eq!(send(&mut log, stamp(2, 0, 0), Some(&guard)), Ok(Offset(1)));
+        let next = begin(&mut log, stamp(2, 0, 1), version);
+        for id in [1, 2] {
+            end(&mut log, &marker(id, i16::from(version == V2), TransactionResult::Abort, version)).unwrap();
+        }
+        let aborted = log.aborted_transactions(&(start..log.log_end()));
+        assert_eq!(aborted.iter().map(|it| it.first).collect::<Vec<_>>(), [start, next]);
     }
 }
 
