@@ -76,14 +76,20 @@ impl Partition {
         (latest.partition_epoch == known.partition_epoch).then_some(lowest)
     }
 
-    /// Plans a compaction if the topic requires one and there is enough to remove. Blocks.
-    fn plan_compaction(self: &Arc<Self>) -> Option<CompactionJob> {
-        let now = self.services.now();
-        let mut state = self.lock();
+    /// Returns the options with which the log may be compacted now. There are none without a
+    /// session, because `config` may then be outdated.
+    fn allowed_compaction(&self, config: &TopicConfig) -> Option<CompactionOptions> {
         let buffer_bytes = self.services.config.get(broker_config::LOG_CLEANER_DEDUPE_BUFFER_SIZE);
         // A smaller buffer only takes more rounds.
         let buffer_bytes = buffer_bytes.min((memory_limit() / 64).max(1 << 20));
-        let settings = compaction_options(&state.desired.config, buffer_bytes)?;
+        compaction_options(config, buffer_bytes).filter(|_| self.services.has_session())
+    }
+
+    /// Plans a compaction if the topic requires one and there is enough to remove. Blocks.
+    fn plan_compaction(self: &Arc<Self>) -> Option<(CompactionJob, CompactionOptions)> {
+        let now = self.services.now();
+        let mut state = self.lock();
+        let settings = self.allowed_compaction(&state.desired.config)?;
         // Without its tombstone, a key's older value in object storage would be the latest one.
         if TierRange::of(&state.desired).copied().is_some() {
             return None;
@@ -101,13 +107,13 @@ impl Partition {
             self.report_damage(damage);
         }
         // A fenced log does not change. The reason was logged when it was fenced.
-        planned.ok()?
+        planned.ok()?.map(|job| (job, settings))
     }
 
     /// Compacts the log if that is due. All other replicas are compacted up to `on_others`. Holds
     /// the lock only briefly. Blocks.
     pub(in crate::partition) fn compact(self: &Arc<Self>, on_others: Offset, stop: &StopSignal) {
-        let Some(mut job) = self.plan_compaction() else { return };
+        let Some((mut job, planned)) = self.plan_compaction() else { return };
         job.keep_for_replicas(on_others);
         let (mut read_bytes, mut kept_bytes) = (0, 0);
         while !stop.is_requested()
@@ -128,14 +134,16 @@ impl Partition {
             read_bytes += step.read_bytes;
             kept_bytes += step.kept_bytes;
             let permit = self.services.cleanup_holds().permit_swap(self.name(), job.end());
-            if permit.is_none() {
+            // A job can take minutes, in which an operator may revert a wrong setting.
+            let allowed = self.allowed_compaction(&self.lock_in_same_revision().desired.config);
+            if permit.is_none() || allowed != Some(planned) {
                 step.cancel();
             }
             let mut state = self.lock();
             let Ok(running) = state.running() else { return };
             let swap = match running.log.start_swap(step) {
                 Ok(Some(swap)) => swap,
-                // The log was truncated, or a group needs the records. The next round starts over.
+                // The log was truncated, or the step was canceled. The next round starts over.
                 Ok(None) => return,
                 Err(error) => return self.storage_failed(&mut state, &error),
             };
@@ -201,8 +209,8 @@ mod tests {
         assert_eq!(log.log_end(), Offset(200), "offsets do not change");
     }
 
-    #[test]
-    fn a_running_compaction_keeps_the_records_of_a_new_reader() {
+    /// Checks that a compaction removes nothing if `event` occurs while it runs.
+    fn assert_canceled_by(event: fn(&Arc<Partition>)) {
         let disk = SimDisk::new();
         let partition = leader(&disk, &[("cleanup.policy", "compact"), ("segment.bytes", "1024")]);
         for round in 0..100_u8 {
@@ -211,11 +219,26 @@ mod tests {
         while partition.flush() {}
         assert!(!partition.checkpoint());
         let size = || partition.lock().running().unwrap().log.size_bytes();
-        let (before, read) = (size(), Arc::clone(&partition));
-        disk.interrupt_after(1, move || read.services.cleanup_holds().hold_for_read(read.name(), Offset(0)));
+        let (before, other) = (size(), Arc::clone(&partition));
+        disk.interrupt_after(1, move || event(&other));
         partition.compact(Offset(i64::MAX), &StopSignal::never());
         assert!(!disk.cancel_interruption());
         assert_eq!(size(), before);
+    }
+
+    #[test]
+    fn a_running_compaction_keeps_the_records_of_a_new_reader() {
+        assert_canceled_by(|it| it.services.cleanup_holds().hold_for_read(it.name(), Offset(0)));
+    }
+
+    #[test]
+    fn compaction_removes_nothing_without_a_session() {
+        assert_canceled_by(|it| it.services.set_session(None));
+    }
+
+    #[test]
+    fn a_running_compaction_stops_when_the_cleanup_is_paused() {
+        assert_canceled_by(|it| Arc::make_mut(&mut it.lock().desired.config).is_cleanup_paused = true);
     }
 
     #[test]

@@ -19,6 +19,9 @@ const PASSES_MAX: usize = 8;
 impl Partition {
     /// Deletes some records that exceed the topic's retention limits. Returns whether there may be
     /// more. Nothing is deleted by age while the wall clock is unconfirmed. Blocks.
+    ///
+    /// A leader without a session deletes nothing, because it may have missed a longer retention.
+    /// A follower deletes only what its leader has deleted.
     pub(in crate::partition) fn apply_retention(self: &Arc<Self>) -> bool {
         let now = self.services.now();
         let expiration = i64::from(self.services.config.get(broker_config::PRODUCER_ID_EXPIRATION_MS));
@@ -35,8 +38,8 @@ impl Partition {
             return false;
         }
         log.expire_producers(now.monotonic_ms, expiration);
-        // A follower deletes only what its leader has deleted.
         let job = match &*replica {
+            Replica::Leader(_) if !self.services.has_session() => Ok(None),
             Replica::Leader(leader) => {
                 let range = log.log_start()..log.log_end();
                 let end = tier.deletable_end(&range, leader.high_watermark(), |offset| log.epoch_at(offset));
@@ -147,10 +150,13 @@ impl Partition {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use commit_log::disk::sim::SimDisk;
     use common::Offset;
     use record_batch::BatchBuilder;
     use replica::Acks;
+    use tokio::time::Instant;
 
     use super::*;
     use crate::partition::testing::leader;
@@ -159,6 +165,19 @@ mod tests {
         let batch = BatchBuilder::default().record(0, None, Some(&[7; 200])).build(Offset(0)).unwrap().into();
         partition.produce(batch, Acks::All).unwrap();
         while partition.flush() {}
+    }
+
+    #[test]
+    fn retention_waits_for_a_session() {
+        let partition = leader(&SimDisk::new(), &[("segment.bytes", "1024"), ("retention.bytes", "2000")]);
+        (0..40).for_each(|_| produce(&partition));
+        let start_after_retention = |session_ends| {
+            partition.services.set_session(session_ends);
+            partition.run_retention_passes();
+            partition.lock().running().unwrap().log.log_start()
+        };
+        assert_eq!(start_after_retention(None), Offset(0));
+        assert!(start_after_retention(Some(Instant::now() + Duration::from_secs(3_600))) > Offset(0));
     }
 
     #[test]
