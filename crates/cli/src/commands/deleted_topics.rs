@@ -1,20 +1,26 @@
 //! `dmq topic delete`, `dmq topic deleted` and `dmq topic restore`.
 
 use std::{
+    collections::BTreeSet,
     io::{self, Write},
     time::Duration,
 };
 
 use backup::cut::Controllers;
 use clap::Args;
-use common::{BrokerStatus, TopicId};
+use common::{BrokerStatus, Topic, TopicId};
 use http_api::{
-    ErrorCode, StorageStatus, paths,
-    query::{Consistency, ReadQuery},
+    ErrorCode,
+    broker_configs::AllBrokerConfigs,
+    query::ClusterQuery,
     topics::{DeletedTopic, RestoreTopicRequest},
 };
-use metadata_client::{Call, CallError, MetadataClient, api};
+use metadata_client::{CallError, MetadataClient, api};
 use serde::Serialize;
+use settings::{
+    Configs, TopicConfig,
+    broker_config::{LOG_CLEANUP_PAUSED, topic_defaults},
+};
 use tokio::time::{sleep, timeout};
 
 use super::{trim::is_unused, utc};
@@ -24,9 +30,9 @@ use crate::{
     output::{Render, Table, say},
 };
 
-/// How long to wait for the brokers to learn of a restored topic, and how often to ask them.
+/// How long to wait for the brokers to learn of a change, and how often to check.
 const BROKER_TIMEOUT: Duration = Duration::from_secs(5);
-const BROKER_PAUSE: Duration = Duration::from_millis(20);
+const BROKER_PAUSE: Duration = Duration::from_millis(50);
 
 /// The topic to delete.
 #[derive(Debug, Args)]
@@ -47,6 +53,9 @@ pub(crate) struct RestoreArgs {
     /// New name of the topic, if its old name is in use
     #[arg(long = "as", value_name = "NAME")]
     new_name: Option<String>,
+    /// Restore the topic even if its default retention or compaction has become stricter
+    #[arg(long)]
+    force: bool,
 }
 
 impl DeleteArgs {
@@ -56,6 +65,7 @@ impl DeleteArgs {
         let name = &self.name;
         if !self.purge {
             client.call(&api::delete_topic(name)).await?;
+            wait_for_brokers(client).await;
             say!("deleted topic `{name}`");
             return Ok(());
         }
@@ -82,6 +92,7 @@ impl DeleteArgs {
             Err(error) if error.code() == Some(ErrorCode::UnknownTopic) => {}
             purged => purged?,
         }
+        wait_for_brokers(client).await;
         say!("deleted topic `{name}` and its records");
         Ok(())
     }
@@ -140,6 +151,9 @@ impl RestoreArgs {
                 )));
             }
         }
+        if !self.force {
+            check_defaults(&client, found).await?;
+        }
         let request = RestoreTopicRequest { topic_name: self.new_name };
         let topic = match client.call(&api::restore_topic(found.topic.topic_id, &request)).await {
             Err(error) if error.code() == Some(ErrorCode::TopicAlreadyExists) => {
@@ -147,28 +161,73 @@ impl RestoreArgs {
             }
             restored => restored?,
         };
-        if !matches!(timeout(BROKER_TIMEOUT, wait_for_brokers(&client)).await, Ok(Ok(()))) {
-            say!(
-                "warning: not all brokers have confirmed; check `dmq cluster status` before you start consumers"
-            );
-        }
+        wait_for_brokers(&client).await;
         say!("restored topic `{}`", topic.topic_name);
         connection.output.emit(&topic)
     }
 }
 
-/// Waits until the brokers have the latest metadata. Until then, a coordinator can return the
-/// offsets of another topic with the same name.
-async fn wait_for_brokers(client: &MetadataClient) -> Result<(), CallError> {
-    let latest = api::quotas().query(&ReadQuery { consistency: Consistency::Linearizable });
-    let version = client.call(&latest).await?.metadata_version;
-    let status: Call<StorageStatus> = Call::read(paths::STORAGE_STATUS);
-    for broker in client.call(&api::brokers()).await?.iter().filter(|it| it.status != BrokerStatus::Offline) {
-        while status.send(client.http(), &broker.url()).await?.metadata_version < version {
-            sleep(BROKER_PAUSE).await;
+/// Refuses an undo after which stricter defaults would remove records. An operator who lowers a
+/// default can exempt live topics, but not deleted ones.
+async fn check_defaults(client: &MetadataClient, deleted: &DeletedTopic) -> Result<(), Failure> {
+    let query = ClusterQuery { version: Some(deleted.deleted_at), ..ClusterQuery::default() };
+    let images = (client.call(&api::cluster_image(&query)).await, client.call(&api::latest_cluster()).await);
+    let (before, now) = match images {
+        (Ok(before), Ok(now)) => (before.broker_configs, now.broker_configs),
+        // An undo must not depend on the history, or on the permission to read it.
+        (Err(error), _) | (_, Err(error)) => {
+            say!("warning: cannot check whether the default retention has changed: {error}");
+            return Ok(());
         }
+    };
+    let Some(setting) = stricter_default(&deleted.topic, &before, &now) else { return Ok(()) };
+    let name = &deleted.topic.topic_name;
+    Err(Failure::failed(format!(
+        "the default of `{setting}` has changed since topic `{name}` was deleted, and could remove its \
+         records; run `dmq cluster config -c log.cleanup.paused=true`, restore the topic, give it its own \
+         setting, and end the pause. To accept the default, add --force"
+    )))
+}
+
+/// Returns a setting with which the topic now loses records that it kept before.
+fn stricter_default(
+    topic: &Topic,
+    before: &AllBrokerConfigs,
+    now: &AllBrokerConfigs,
+) -> Option<&'static str> {
+    if LOG_CLEANUP_PAUSED.read(now.cluster.get(LOG_CLEANUP_PAUSED.name()).map(String::as_str)) {
+        return None;
     }
-    Ok(())
+    let none = Configs::new();
+    let brokers: BTreeSet<_> = topic.partitions.iter().flat_map(|it| it.replicas.iter().copied()).collect();
+    brokers.iter().find_map(|id| {
+        let config = |all: &AllBrokerConfigs| {
+            TopicConfig::of(topic, &topic_defaults(&[all.brokers.get(id).unwrap_or(&none), &all.cluster]))
+        };
+        config(before).stricter_setting_in(&config(now))
+    })
+}
+
+/// Waits until the brokers have the latest metadata, or warns. Until then, a broker can store
+/// records in a deleted topic, or return its offsets, although another topic has its name.
+pub(super) async fn wait_for_brokers(client: &MetadataClient) {
+    if !matches!(timeout(BROKER_TIMEOUT, wait_for_heartbeats(client)).await, Ok(Ok(()))) {
+        say!("warning: not all brokers have confirmed; check `dmq cluster status` before you start clients");
+    }
+}
+
+/// Asks the controller, because the status of a broker requires permissions on the cluster.
+async fn wait_for_heartbeats(client: &MetadataClient) -> Result<(), CallError> {
+    let version = client.call(&api::latest_feature_level()).await?.metadata_version;
+    let controller = client.discovery().find().await?;
+    loop {
+        let brokers = api::brokers().send(client.http(), &controller.url).await?;
+        if brokers.iter().all(|it| it.status == BrokerStatus::Offline || it.metadata_version >= Some(version))
+        {
+            return Ok(());
+        }
+        sleep(BROKER_PAUSE).await;
+    }
 }
 
 /// Lists the deleted topics.

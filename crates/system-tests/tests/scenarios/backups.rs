@@ -82,6 +82,33 @@ async fn a_deleted_topic_is_restored_with_its_records_and_positions() {
     .await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_deletion_ends_when_all_brokers_have_applied_it() {
+    let mut cluster = Cluster::start(dmq(), Storage::Sqlite, |spec| spec.nodes = 1).await;
+    let shell = Shell::new(&mut cluster);
+    run(&shell, &["topic", "create", "orders"]).await;
+    run(&shell, &["topic", "delete", "orders"]).await;
+    let brokers = cluster.client().call(&api::brokers()).await.unwrap();
+    let deleted = cluster.client().call(&api::deleted_topics()).await.unwrap();
+    assert!(brokers.iter().all(|it| it.metadata_version >= Some(deleted[0].deleted_at)), "{brokers:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_undo_refuses_a_default_that_has_become_stricter() {
+    let mut cluster = Cluster::start(dmq(), Storage::Sqlite, |spec| spec.nodes = 1).await;
+    let shell = Shell::new(&mut cluster);
+    for name in ["forced", "paused"] {
+        run(&shell, &["topic", "create", name]).await;
+        run(&shell, &["topic", "delete", name]).await;
+    }
+    run(&shell, &["cluster", "config", "-c", "log.retention.ms=1h"]).await;
+    let refused = shell.run(&["topic", "restore", "forced"]).await;
+    assert!(refused.exit == 1 && refused.stderr.contains("`retention.ms`"), "{}", refused.stderr);
+    run(&shell, &["topic", "restore", "forced", "--force"]).await;
+    run(&shell, &["cluster", "config", "-c", "log.cleanup.paused=true"]).await;
+    run(&shell, &["topic", "restore", "paused"]).await;
+}
+
 /// Creates the topic `state`. If its policy is `compact`, old records disappear at once.
 async fn create_state(shell: &Shell, policy: &str) {
     let policy = format!("cleanup.policy={policy}");

@@ -21,7 +21,10 @@ use super::{
     plan::{Action, Change, ListDifference, Plan, Subject, new_users},
 };
 use crate::{
-    commands::{acl::exactly, execution::DryRunArgs, topic::warn_about_min_insync_replicas},
+    commands::{
+        acl::exactly, deleted_topics::wait_for_brokers, execution::DryRunArgs,
+        topic::warn_about_min_insync_replicas,
+    },
     connection::ConnectionArgs,
     exit::Failure,
     output::say,
@@ -89,6 +92,13 @@ impl ApplyArgs {
                 Action::Delete => "deleted",
             };
             say!("{done} {}", change.subject);
+        }
+        if plan
+            .changes
+            .iter()
+            .any(|it| matches!((&it.subject, it.action), (Subject::Topic(_), Action::Delete)))
+        {
+            wait_for_brokers(&client).await;
         }
         for name in new_users(&document, &image) {
             let user = name.user();
