@@ -39,7 +39,7 @@ pub use log::{
     FillJob, FilledRange, FlushJob, FlushResult, IndexRebuildJob, Log, LogStartJob, Origin, ProducerSnapshot,
     ReadPlan, ReadResult, RebuiltIndex, RecoveryReport, RejectedBatch, ReplicaError, RetentionOptions,
     ScrubJob, ScrubResult, SwapJob, TimestampMatch, TimestampQuery, TimestampSpec, TransactionGuard,
-    TransactionMarker,
+    TransactionMarker, detach_batch,
 };
 pub use open_files::{OPEN_FILES_DEFAULT, OpenFiles};
 pub use options::{FlushPolicy, LogOptions};

@@ -34,6 +34,8 @@ pub struct OpenFiles {
     held_max: usize,
     /// Memory for logs that are opened while the disk is full.
     scratch: Arc<ScratchMemory>,
+    /// The remainder of [`allow_rapid_segments`](Self::allow_rapid_segments).
+    rapid_segments: AtomicUsize,
 }
 
 /// A file that a log holds open for appends.
@@ -93,7 +95,21 @@ impl OpenFiles {
             held: Arc::default(),
             held_max: 0,
             scratch: Arc::default(),
+            rapid_segments: AtomicUsize::new(usize::MAX),
         }
+    }
+
+    /// Limits how often, until the next call, the logs may end a small segment before its
+    /// predecessor is synced. After that, such a segment grows beyond the limits of its log.
+    pub fn allow_rapid_segments(&self, count: usize) {
+        self.rapid_segments.store(count, Ordering::Relaxed);
+    }
+
+    /// Counts one such segment. Returns `false` if none is left.
+    pub(crate) fn take_rapid_segment(&self) -> bool {
+        self.rapid_segments
+            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1))
+            .is_ok()
     }
 
     /// Lets a log hold `file`, so that appends do not have to look it up. Returns `None` if logs

@@ -26,6 +26,21 @@ const COPY_BYTES_MAX: usize = 32 * 1024;
 /// segment with each batch, and a truncation can also start at an earlier snapshot.
 const PENDING_SNAPSHOT_BYTES_MAX: usize = 64 * 1024;
 
+/// Prepares a batch for [`Log::append`] that is a slice of a buffer with `buffer_bytes`. The log
+/// caches a large batch without a copy, which would keep the whole buffer in memory.
+pub fn detach_batch(batch: Bytes, buffer_bytes: usize) -> Bytes {
+    if keeps_buffer(&batch) && buffer_bytes > batch.len() + batch.len() / 4 {
+        Bytes::copy_from_slice(&batch)
+    } else {
+        batch
+    }
+}
+
+/// Whether a batch is written and cached from its original buffer.
+fn keeps_buffer(batch: &[u8]) -> bool {
+    batch.len() >= HEADER_BYTES + COPY_BYTES_MAX
+}
+
 /// The origin of a batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Origin {
@@ -212,6 +227,11 @@ impl Log {
             self.stage(&mut staged, applied, bytes)?;
         }
         self.write(staged)?;
+        // The cache would keep the leader's whole response in memory. Few consumers read from a
+        // follower, so a copy is not worth its time.
+        if batches.iter().any(|(_, bytes)| keeps_buffer(bytes)) {
+            self.tail.clear();
+        }
         Ok(self.log_end())
     }
 
@@ -362,7 +382,13 @@ impl Log {
         let Some(last) = self.segments.last() else { return false };
         let LogOptions { segment_bytes, index_bytes, .. } = self.options;
         (self.fits_time_limit(header) && last.has_room(header, segment_bytes, index_bytes))
-            || (self.has_many_segments() && last.has_room(header, SMALL_BYTES, SMALL_BYTES))
+            || (last.has_room(header, SMALL_BYTES, SMALL_BYTES) && !self.admit_small_segment(last))
+    }
+
+    /// Whether `last` may end although it is small. Each segment needs its own sync, and a follower
+    /// fetches for no partition until all of them are synced.
+    fn admit_small_segment(&self, last: &Segment) -> bool {
+        !self.has_many_segments() && (last.base <= self.durable().offset() || self.files.take_rapid_segment())
     }
 
     /// Whether the last segment can take the batch without exceeding `segment.ms`.
@@ -439,12 +465,12 @@ enum PreparedBatch {
 fn stored(header: &BatchHeader, head: [u8; HEADER_BYTES], bytes: &Bytes) -> EncodedBatch {
     let body = bytes.slice(HEADER_BYTES.min(bytes.len())..);
     let end = header.next_offset();
-    if body.len() < COPY_BYTES_MAX {
+    if keeps_buffer(bytes) {
+        EncodedBatch { end, head: Bytes::copy_from_slice(&head), body }
+    } else {
         let mut whole = Vec::with_capacity(HEADER_BYTES + body.len());
         whole.extend_from_slice(&head);
         whole.extend_from_slice(&body);
         EncodedBatch { end, head: whole.into(), body: Bytes::new() }
-    } else {
-        EncodedBatch { end, head: Bytes::copy_from_slice(&head), body }
     }
 }

@@ -42,7 +42,7 @@ mod transactional;
 mod truncate;
 mod unapplied;
 
-pub use append::{AppendedBatch, Origin, RejectedBatch, ReplicaError};
+pub use append::{AppendedBatch, Origin, RejectedBatch, ReplicaError, detach_batch};
 pub use clean_mark::{CleanMarkRemoval, CleanMarkRemoved};
 pub use compaction::{CompactionJob, CompactionOptions, CompactionStep};
 pub use flush::{FlushJob, FlushResult};

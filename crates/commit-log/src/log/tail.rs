@@ -6,6 +6,10 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use common::Offset;
 
+/// The memory of a cached batch without its bytes: its entry in a queue that can be half empty, and
+/// its allocations.
+const ENTRY_BYTES: usize = 192;
+
 /// A batch as it is written, in one or two parts.
 #[derive(Debug, Clone)]
 pub(super) struct EncodedBatch {
@@ -40,10 +44,11 @@ impl Tail {
     pub(super) fn set_max(&mut self, bytes_max: usize) {
         self.bytes_max = bytes_max;
         self.shrink();
+        self.batches.shrink_to_fit();
     }
 
     pub(super) fn push(&mut self, batch: EncodedBatch) {
-        self.bytes += batch.len();
+        self.bytes += ENTRY_BYTES + batch.len();
         self.batches.push_back(batch);
         self.shrink();
     }
@@ -52,7 +57,7 @@ impl Tail {
         while self.bytes > self.bytes_max
             && let Some(oldest) = self.batches.pop_front()
         {
-            self.bytes -= oldest.len();
+            self.bytes -= ENTRY_BYTES + oldest.len();
             self.from = oldest.end;
         }
     }

@@ -75,6 +75,7 @@ pub(crate) async fn start(
         accounts: request.accounts,
         permissions: (!client.permissions.is_unlimited()).then(|| client.permissions.for_request()),
         body_bytes: body.len(),
+        request_bytes: request.bytes.len(),
         is_pipelined: request.is_pipelined,
         is_long_work: false,
         arrived,

@@ -21,7 +21,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use access::{Allowed, operations::Write, quota::QuotaKey};
 use bytes::Bytes;
-use commit_log::{RejectedBatch, TransactionGuard};
+use commit_log::{RejectedBatch, TransactionGuard, detach_batch};
 use futures_util::FutureExt;
 use kafka_wire::{
     ErrorCode,
@@ -59,10 +59,6 @@ const TOPIC_IDS_SINCE: i16 = 13;
 
 /// First version that returns the current leader (KIP-951).
 const LEADERS_SINCE: i16 = 10;
-
-/// The maximum number of unrelated request bytes that a cached batch may keep alive. Requests from
-/// typical clients are at most 1 MiB.
-const RETAINED_BYTES_MAX: usize = 2 << 20;
 
 /// The maximum number of invalid records that a response lists. An error is larger than a record.
 const RECORD_ERRORS_MAX: usize = 1_000;
@@ -221,7 +217,7 @@ async fn append(
         Some(begun) => begun?,
         None => (find_partition(context, topic.resource().topic, index).await?, None),
     };
-    let mut batch = records.bytes().cloned().unwrap_or_default();
+    let batch = records.bytes().cloned().unwrap_or_default();
     if batch.is_empty() {
         return Err((ErrorCode::INVALID_RECORD, None));
     }
@@ -236,11 +232,7 @@ async fn append(
             Some(PartitionError::Refused(RejectedBatch::Invalid(invalid))),
         ));
     }
-    if context.body_bytes > batch.len() + RETAINED_BYTES_MAX {
-        // Copy the batch. The log caches its latest batches, and a slice would keep the whole
-        // request in memory.
-        batch = Bytes::copy_from_slice(&batch);
-    }
+    let batch = detach_batch(batch, context.request_bytes);
     let size_bytes = batch.len() as u64;
     let mut span = spans::start_part("append");
     let produced = produce(context, &partition, batch, acks, guard.as_ref()).await;

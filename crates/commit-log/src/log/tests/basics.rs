@@ -576,3 +576,37 @@ fn idle_log_releases_files_and_memory() {
     log.release_memory_if_idle(3_000, 1_000);
     assert!(log.active.is_some(), "the log was not idle");
 }
+
+#[test]
+fn the_cache_keeps_no_buffer_that_is_much_larger_than_its_batch() {
+    let new_log = || open(&SimDisk::new(), LogOptions::default()).unwrap().0;
+    let large = plain(0, 400);
+    let buffer = Bytes::from([large.to_vec(), vec![0; large.len()]].concat());
+    let (mut leader, mut follower) = (new_log(), new_log());
+    append(&mut leader, &[crate::detach_batch(buffer.slice(..large.len()), buffer.len())], EPOCH).unwrap();
+    assert_eq!(follower.append_replicated(&buffer.slice(..large.len())).unwrap(), Offset(400));
+    assert!(buffer.is_unique());
+    let read = follower.plan_read(Offset(0), Offset(400), 1).unwrap().read().unwrap();
+    assert_eq!(read.size_bytes(), large.len());
+    assert_eq!(crate::detach_batch(large.clone(), large.len() + 100).as_ptr(), large.as_ptr());
+}
+
+#[test]
+fn the_cache_counts_the_entries_of_tiny_batches() {
+    let (mut log, _) = open(&SimDisk::new(), options()).unwrap();
+    let batches = vec![plain(0, 1); options().tail_bytes / plain(0, 1).len()];
+    append(&mut log, &batches, EPOCH).unwrap();
+    let is_cached = |from| log.plan_read(from, log.log_end(), 1).unwrap().is_ready();
+    assert!(!is_cached(Offset(0)) && is_cached(log.log_end() + -1));
+}
+
+#[test]
+fn small_segments_do_not_outrun_their_syncs() {
+    let (mut log, _) = open(&SimDisk::new(), LogOptions { segment_bytes: 14, ..options() }).unwrap();
+    log.files().allow_rapid_segments(3);
+    append(&mut log, &vec![plain(0, 1); 100], EPOCH).unwrap();
+    assert_eq!(log.segment_count(), 5);
+    log.flush().unwrap();
+    append(&mut log, &[plain(0, 1)], EPOCH).unwrap();
+    assert_eq!(log.segment_count(), 6, "a synced log needs no allowance");
+}

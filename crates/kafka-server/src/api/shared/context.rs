@@ -73,6 +73,8 @@ pub(crate) struct RequestContext {
     /// The permissions for this request. `None` if the client is exempt from ACLs.
     pub(crate) permissions: Option<Permissions>,
     pub(crate) body_bytes: usize,
+    /// The size with the header, whose tagged fields can be larger than the body.
+    pub(crate) request_bytes: usize,
     /// Whether earlier requests of the connection waited for their turn when this one arrived.
     pub(crate) is_pipelined: bool,
     /// Whether the handler runs on its owner's thread for long work.

@@ -29,6 +29,9 @@ const FEW_PARTITIONS: usize = 1_000;
 /// The maximum memory for caching a partition's most recent batches, in bytes. More would not help.
 const TAIL_BYTES_MAX: usize = 1 << 20;
 
+/// How many small segments all logs together may end in one round without waiting for their syncs.
+const RAPID_SEGMENTS_PER_ROUND: usize = 128;
+
 /// The maximum number of retention passes for one partition in one round.
 const PASSES_MAX: usize = 32;
 
@@ -104,6 +107,7 @@ impl MaintenanceTask {
         let few = partitions.len() <= FEW_PARTITIONS;
         let tail_bytes = (self.services.settings.cache_bytes / partitions.len().max(1)).min(TAIL_BYTES_MAX);
         self.services.segments.update(&partitions);
+        self.services.files.allow_rapid_segments(RAPID_SEGMENTS_PER_ROUND);
         for partition in partitions {
             partition.run_periodic(tail_bytes);
             if let Some(now_ms) = clock_corrected_ms {
