@@ -200,6 +200,21 @@ fn wrong_record_counts_are_detected() {
 }
 
 #[test]
+fn a_short_batch_cannot_claim_the_offsets_of_a_segment() {
+    let unread = BatchRules { records: RecordCheck::Header, ..rules() };
+    let mut builder = BatchBuilder::new(Compression::Zstd);
+    for _ in 0..100_000 {
+        builder.record(1, None, None);
+    }
+    let dense = builder.build(Offset(0)).unwrap();
+    assert_eq!(check(&dense, &unread), Ok(()));
+    let forged = with_header(&dense, |header| {
+        (header.record_count, header.last_offset_delta) = (i32::MAX, i32::MAX - 1)
+    });
+    assert!(matches!(check(&forged, &unread), Err(InvalidBatch::Malformed(_))));
+}
+
+#[test]
 fn sizes_and_timestamps_are_limited() {
     let plain = with_one_record(&mut BatchBuilder::default());
     let small = BatchRules { max_bytes: plain.len() - 1, ..rules() };

@@ -5,6 +5,11 @@ use crate::{Batch, BatchError, RecordStream, TimestampType};
 /// The maximum number of keyless records that an error lists. Validation stops at that count.
 const NULL_KEYS_MAX: usize = 100;
 
+/// The maximum number of records that a batch can claim for each of its bytes. Codecs reach about
+/// two, because all offsets differ. A segment holds 2^31 offsets, so it ends at 16 MiB at the
+/// earliest.
+const RECORDS_PER_BYTE_MAX: usize = 128;
+
 /// The settings of a topic that apply to its batches.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct BatchRules {
@@ -151,6 +156,11 @@ fn check_header_fields(batch: &Batch<'_>) -> Result<(), &'static str> {
     let check = |holds: bool, reason| if holds { Ok(()) } else { Err(reason) };
     check(header.base_offset.0 == 0, "its base offset is not 0")?;
     check(header.record_count > 0, "it has no records")?;
+    check(
+        usize::try_from(header.record_count)
+            .is_ok_and(|count| count / RECORDS_PER_BYTE_MAX < header.size_bytes()),
+        "it is too short for its number of records",
+    )?;
     check(
         header.last_offset_delta == header.record_count - 1,
         "its last offset delta is not the number of records minus 1",
