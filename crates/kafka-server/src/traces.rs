@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use common::{LeaderEpoch, Offset, PartitionId, TopicId};
-use replica_manager::partition::{HISTORY_ENTRIES_MAX, PartitionHistory, PartitionName, ProducedBatch};
+use replica_manager::partition::{PartitionHistory, PartitionName, ProducedBatch};
 use runtime::clock::{self, MonotonicClock};
 use tokio::time::Instant;
 
@@ -43,8 +43,8 @@ pub struct RecentBatches {
     pub batches: Vec<BatchTrace>,
 }
 
-/// The latest batches of all partitions. They use up to 17 MB, or 100 MB if each batch comes from a
-/// different client.
+/// The latest batches of all partitions. They use up to 17 MB, or 150 MB if each batch comes from a
+/// different client. A memory limit lowers their number.
 #[derive(Debug)]
 pub(crate) struct Traces {
     clock: MonotonicClock,
@@ -124,7 +124,7 @@ impl Traces {
         let arrived_ms = |batch: &StoredBatch| self.clock.ms_at(batch.arrived);
         let recent = self.history.lists().map(|list| {
             // A full list may have evicted batches from this period.
-            let oldest = list.front().filter(|_| list.len() == HISTORY_ENTRIES_MAX).map(arrived_ms);
+            let oldest = list.front().filter(|_| list.len() == self.history.entries_max()).map(arrived_ms);
             let start = oldest.map_or(start, |oldest| oldest.max(start));
             let batches = list.iter().rev().take_while(|&batch| arrived_ms(batch) >= start);
             let batches = batches.filter(|batch| batch.topic_id == topic_id);
@@ -201,14 +201,14 @@ mod tests {
     #[test]
     fn old_batches_are_forgotten() {
         let (traces, writer) = (Traces::new(), writer("checkout"));
-        let newest = i64::try_from(HISTORY_ENTRIES_MAX).unwrap();
+        let newest = i64::try_from(traces.history.entries_max()).unwrap();
         for offset in 0..=newest {
             traces.add(&partition(0), &batch(offset, offset), Arc::clone(&writer), Instant::now());
         }
         assert!(traces.find(&partition(0), Offset(0)).is_none());
         assert!(traces.find(&partition(0), Offset(1)).is_some());
         let count = |topic| traces.recent(topic, 60_000).iter().map(|list| list.batches.len()).sum::<usize>();
-        assert_eq!(count(TopicId(Uuid::nil())), HISTORY_ENTRIES_MAX);
+        assert_eq!(count(TopicId(Uuid::nil())), traces.history.entries_max());
         assert_eq!(count(TopicId(Uuid::max())), 0);
     }
 }

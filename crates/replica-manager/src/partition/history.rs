@@ -7,32 +7,47 @@ use std::{
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
+use runtime::budget::memory_headroom;
+
 use super::PartitionName;
 
 /// The number of lists. Each has its own lock, so that partitions rarely contend.
 const LISTS: usize = 16;
 
 /// Maximum number of entries in a list of a [`PartitionHistory`].
-pub const HISTORY_ENTRIES_MAX: usize = 16_384;
+const ENTRIES_MAX: usize = 16_384;
+
+/// The memory of an entry in all histories together, in bytes, if each batch has its own client.
+const ENTRY_BYTES: usize = 640;
 
 /// The latest events of all partitions, in lists that several partitions share.
 #[derive(Debug)]
 pub struct PartitionHistory<T> {
     lists: [Mutex<VecDeque<T>>; LISTS],
+    entries_max: usize,
 }
 
 impl<T> Default for PartitionHistory<T> {
     fn default() -> Self {
-        Self { lists: Default::default() }
+        Self::within(memory_headroom() / 32)
     }
 }
 
 impl<T> PartitionHistory<T> {
+    fn within(bytes: usize) -> Self {
+        Self { lists: Default::default(), entries_max: (bytes / LISTS / ENTRY_BYTES).clamp(1, ENTRIES_MAX) }
+    }
+
+    /// Returns the number of entries in a full list.
+    pub fn entries_max(&self) -> usize {
+        self.entries_max
+    }
+
     /// Adds an entry, and evicts the oldest one if there are too many. `entry` runs under the lock.
     /// If it reads the clock, the list is in chronological order.
     pub fn add(&self, partition: &PartitionName, entry: impl FnOnce() -> T) {
         let mut list = self.list_of(partition);
-        if list.len() == HISTORY_ENTRIES_MAX {
+        if list.len() == self.entries_max {
             list.pop_front();
         }
         list.push_back(entry());
@@ -54,4 +69,15 @@ impl<T> PartitionHistory<T> {
 
 fn lock<T>(list: &Mutex<VecDeque<T>>) -> MutexGuard<'_, VecDeque<T>> {
     list.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_history_follows_the_memory_limit() {
+        let entries_max = |bytes| PartitionHistory::<u8>::within(bytes).entries_max();
+        assert_eq!([8 << 20, usize::MAX].map(entries_max), [819, ENTRIES_MAX]);
+    }
 }

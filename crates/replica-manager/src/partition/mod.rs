@@ -52,7 +52,7 @@ mod tier;
 
 pub(crate) use durability::high_watermarks::read_high_watermarks;
 pub use error::PartitionError;
-pub use history::{HISTORY_ENTRIES_MAX, PartitionHistory};
+pub use history::PartitionHistory;
 pub use maintenance::{
     compaction_pauses::CompactionPauses,
     holds::{CleanupHolds, ExpiredRecords},

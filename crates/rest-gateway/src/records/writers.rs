@@ -49,7 +49,8 @@ pub(crate) async fn writers(
 ) -> Result<Json<TopicWriters>, ProblemResponse> {
     let gateway = &context.records;
     let topic = gateway.topic(&topic).await?;
-    let mut found = summarize(&context.kafka.recent_batches(topic.topic_id, PERIOD_MS));
+    // Only the busiest clients stay in memory while the other leaders respond.
+    let mut found = merge(summarize(&context.kafka.recent_batches(topic.topic_id, PERIOD_MS)));
     let mut missing_brokers = Vec::new();
     if !request_headers.contains_key(headers::FORWARDED_BY) {
         let leaders: BTreeSet<BrokerId> =
@@ -114,6 +115,7 @@ fn merge(found: Vec<TopicWriter>) -> Vec<TopicWriter> {
     let mut writers: Vec<TopicWriter> = writers.into_values().collect();
     writers.sort_by(|one, other| other.records_per_second.total_cmp(&one.records_per_second));
     writers.truncate(WRITERS_MAX);
+    writers.shrink_to_fit();
     writers
 }
 

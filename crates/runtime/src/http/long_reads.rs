@@ -35,6 +35,11 @@ pub(super) const UNLIMITED_ROUTES: [&str; 13] = [
     paths::KV_STATUS,
 ];
 
+/// The listings that a broker collects from the others for a client, but in its own name. They are
+/// limited for nodes, too.
+const COLLECTED_ROUTES: [&str; 4] =
+    [paths::WRITERS, paths::CONNECTIONS, paths::QUEUES, paths::STORAGE_BLOCKED_GROUPS];
+
 /// The number of reads that one user can have in progress. This limits the memory of unfinished
 /// listings. Finished ones count as unsent responses.
 const READS_PER_USER: u16 = 16;
@@ -70,14 +75,19 @@ pub fn is_long_read(request: &Request) -> bool {
 /// Returns the user of a read that is limited. Nodes must not wait for clients.
 fn limited_reader(request: &Request) -> Option<Owner> {
     let extensions = request.extensions();
-    if !request.method().is_safe() || UNLIMITED_ROUTES.contains(&extensions.get::<MatchedPath>()?.as_str()) {
+    let route = extensions.get::<MatchedPath>()?.as_str();
+    if !request.method().is_safe() || UNLIMITED_ROUTES.contains(&route) {
         return None;
     }
     // Without authorization, a broker may have no certificate, and share its address with clients.
     let is_broker = request.headers().contains_key(headers::BROKER_PROOF)
         && extensions.get::<Permissions>().is_some_and(Permissions::is_unlimited);
     let owner = extensions.get::<Arc<ClientSession>>()?.owner();
-    (!is_broker && owner != Owner::Cluster).then_some(owner)
+    is_limited(route, is_broker || owner == Owner::Cluster).then_some(owner)
+}
+
+fn is_limited(route: &str, is_node: bool) -> bool {
+    !is_node || COLLECTED_ROUTES.contains(&route)
 }
 
 #[cfg(test)]
@@ -137,5 +147,11 @@ mod tests {
             waiting.push(waits);
         }
         assert!(!is_served(1, "/short") && is_served(2, "/short") && is_served(1, paths::READYZ));
+    }
+
+    #[test]
+    fn nodes_are_limited_only_in_the_listings_that_they_collect_for_clients() {
+        assert!(is_limited(paths::WRITERS, true) && is_limited(paths::STORAGE_HOLDS, false));
+        assert!(!is_limited(paths::STORAGE_HOLDS, true));
     }
 }

@@ -8,9 +8,7 @@ use std::time::Duration;
 use common::{BrokerId, Offset, PartitionId, TopicId};
 use tokio::time::Instant;
 
-use crate::partition::{
-    HISTORY_ENTRIES_MAX, Partition, PartitionHistory, PartitionName, state::PartitionState,
-};
+use crate::partition::{Partition, PartitionHistory, PartitionName, state::PartitionState};
 
 /// When a record was replicated. All times are relative to its arrival at the leader.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -62,7 +60,7 @@ impl Confirmations {
         let first = list.partition_point(|entry| entry.time < arrived);
         // The record's own entries may have been evicted, and later confirmations would give it the
         // wrong times.
-        if first == 0 && list.len() == HISTORY_ENTRIES_MAX {
+        if first == 0 && list.len() == self.history.entries_max() {
             return times;
         }
         let is_here = |entry: &&Confirmation| {
@@ -155,9 +153,10 @@ mod tests {
         let partition = PartitionName { topic, topic_id: TopicId(Uuid::nil()), partition: PartitionId(0) };
         let (confirmations, arrived) = (Confirmations::default(), Instant::now());
         let add = |end: usize| confirmations.add(&partition, Some(ME), Offset(i64::try_from(end).unwrap()));
-        (1..HISTORY_ENTRIES_MAX).for_each(add);
+        let entries_max = confirmations.history.entries_max();
+        (1..entries_max).for_each(add);
         assert_eq!(confirmations.find(&partition, Offset(0), arrived).confirmed.len(), 1);
-        (HISTORY_ENTRIES_MAX..HISTORY_ENTRIES_MAX + 10).for_each(add);
+        (entries_max..entries_max + 10).for_each(add);
         assert_eq!(confirmations.find(&partition, Offset(0), arrived), ReplicationTimes::default());
     }
 }
