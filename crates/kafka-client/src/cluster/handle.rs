@@ -390,7 +390,18 @@ impl Cluster {
     /// # Errors
     /// Returns an error if the broker is unknown or unreachable.
     pub async fn open(&self, broker: BrokerId) -> Result<Connection, ClusterError> {
-        Ok(Connection::open(&self.address(broker)?, &self.inner.options.connection).await?)
+        self.open_within(broker, usize::MAX).await
+    }
+
+    /// Like [`open`](Self::open), but the connection also refuses responses above `bytes_max`.
+    pub(crate) async fn open_within(
+        &self,
+        broker: BrokerId,
+        bytes_max: usize,
+    ) -> Result<Connection, ClusterError> {
+        let mut options = self.inner.options.connection.clone();
+        options.response_bytes_max = options.response_bytes_max.min(bytes_max);
+        Ok(Connection::open(&self.address(broker)?, &options).await?)
     }
 
     fn address(&self, broker: BrokerId) -> Result<Address, ClusterError> {

@@ -20,6 +20,8 @@ pub struct ConsumerOptions {
     /// The maximum size per partition in a response: `max.partition.fetch.bytes`. Here too, the
     /// first batch may be larger.
     pub partition_fetch_max_bytes: usize,
+    /// Lowers the limit of the connections for a response with such a batch, in bytes.
+    pub response_bytes_max: usize,
     /// Which transactional records are visible: `isolation.level`.
     pub isolation_level: IsolationLevel,
     /// Whether to verify the checksums of batches: `check.crcs`.
@@ -37,6 +39,7 @@ impl Default for ConsumerOptions {
             fetch_min_bytes: 1,
             fetch_max_bytes: 16 << 20,
             partition_fetch_max_bytes: 1 << 20,
+            response_bytes_max: usize::MAX,
             isolation_level: IsolationLevel::ReadUncommitted,
             check_crcs: true,
             batch_bytes_max: 1 << 30,

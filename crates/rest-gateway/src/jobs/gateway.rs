@@ -2,7 +2,7 @@
 
 use coordinator_runtime::JobQueues;
 
-use super::delivery_hold::DeliveryHold;
+use super::{delay_turns::DelayTurns, delivery_hold::DeliveryHold};
 use crate::holds::HoldRequests;
 
 /// Serves requests for job queues. All requests of a broker share it.
@@ -11,11 +11,17 @@ pub struct JobGateway {
     pub(crate) queues: JobQueues,
     pub(crate) delivery_hold: DeliveryHold,
     pub(crate) hold_requests: HoldRequests,
+    pub(super) delay_turns: DelayTurns,
 }
 
 impl JobGateway {
     /// Creates a gateway to the queues that this broker owns, and to those of other brokers.
     pub fn new(queues: JobQueues) -> Self {
-        Self { queues, delivery_hold: DeliveryHold::default(), hold_requests: HoldRequests::default() }
+        Self {
+            queues,
+            delivery_hold: DeliveryHold::default(),
+            hold_requests: HoldRequests::default(),
+            delay_turns: DelayTurns::default(),
+        }
     }
 }

@@ -20,6 +20,7 @@ mod change;
 mod convert;
 mod delay_headers;
 mod delay_topics;
+mod delay_turns;
 mod delayed_record;
 mod delivery_hold;
 mod due_records;

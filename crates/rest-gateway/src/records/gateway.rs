@@ -368,6 +368,25 @@ impl RecordGateway {
         })
     }
 
+    /// Adds `bytes` for large batches to the memory of a stream. It counts as at most half of the
+    /// pool, so that no batch is too large.
+    pub(super) fn enlarge_stream(charge: &mut Charge, bytes: usize) -> Result<(), Problem> {
+        let bytes_max = fit_to_memory_limit(STREAMS_BYTES_MAX);
+        if charge.try_resize(
+            current_client().1,
+            STREAM_BYTES.saturating_add(bytes).min(bytes_max / 2),
+            bytes_max,
+        ) {
+            return Ok(());
+        }
+        let detail = format!(
+            "the next batch exceeds the share of {} in the pool `rest_streams`; close other streams, or use \
+             another broker",
+            charge.owner()
+        );
+        Err(Problem::new(ErrorCode::Overloaded, detail))
+    }
+
     /// Waits until the current client may hold a record that is too large for a page.
     pub(super) async fn large_record_turn(&self) -> Turn {
         self.large_records.take(&current_client().0).await

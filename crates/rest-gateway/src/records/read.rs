@@ -257,7 +257,8 @@ async fn read_local(
         request.from = page.next;
         // A search returns after each part of the log, so that the client can report progress.
         let is_searched = has_batches && request.filter.is_set();
-        let is_complete = !page.records.is_empty() || request.records_max == 0 || is_searched;
+        let is_complete =
+            !page.records.is_empty() || (has_batches && request.records_max == 0) || is_searched;
         if !is_complete && has_batches {
             // These records are invisible to consumers, for example because their transaction was
             // aborted. Visible records may follow, so keep reading.
@@ -303,17 +304,24 @@ pub(super) async fn convert_on_thread(
     let decompression_memory_bytes =
         batches.map(|batch| batch.decompression_memory_bytes()).max().unwrap_or(0);
     let bytes = pieces.iter().map(Bytes::len).sum::<usize>();
-    if decompression_memory_bytes == 0 && bytes <= SMALL_BYTES {
+    let Some(job) = conversion_job(bytes, decompression_memory_bytes) else {
         return Ok((convert::convert_page(&pieces, &request), request, None));
-    }
-    let page_bytes =
-        if decompression_memory_bytes == 0 { GROWTH_MAX * bytes } else { convert::PAGE_MEMORY_BYTES };
-    let job = DecompressionJob::Read {
-        memory_bytes: decompression_memory_bytes + page_bytes.min(convert::PAGE_MEMORY_BYTES),
     };
     let convert = move || (convert::convert_page(&pieces, &request), request);
     let ((page, request), memory) = replica.services().decompression().run(job, convert).await?;
     Ok((page, request, Some(memory)))
+}
+
+/// Returns the job that converts `bytes` of batches to JSON. `None` if the work is small enough for
+/// the current thread.
+pub(super) fn conversion_job(
+    bytes: usize,
+    decompression_memory_bytes: usize,
+) -> Option<DecompressionJob<'static>> {
+    let is_compressed = decompression_memory_bytes > 0;
+    let page_bytes = if is_compressed { convert::PAGE_MEMORY_BYTES } else { GROWTH_MAX * bytes };
+    let memory_bytes = decompression_memory_bytes + page_bytes.min(convert::PAGE_MEMORY_BYTES);
+    (is_compressed || bytes > SMALL_BYTES).then_some(DecompressionJob::Read { memory_bytes })
 }
 
 async fn read_batches(

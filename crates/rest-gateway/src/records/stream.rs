@@ -25,7 +25,7 @@ use kafka_client::{
     TopicPartition,
 };
 use record_batch::BatchError;
-use replica_manager::partition::DecompressionJob;
+use replica_manager::partition::ReservedMemory;
 use runtime::{
     Permissions,
     http::{PathParams, ProblemResponse, QueryParams},
@@ -36,6 +36,7 @@ use super::{
     convert::{self, UnreadableRecord},
     gateway::RecordGateway,
     problems,
+    read::conversion_job,
 };
 use crate::context::Context;
 
@@ -47,6 +48,14 @@ const PARTITION_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Maximum size of a fetch response in bytes. A stream holds at most two responses per leader.
 const FETCH_BYTES_MAX: usize = 512 << 10;
+
+/// The size of a response that a stream accepts without reserving more memory, in bytes. It holds a
+/// batch with the default `max.message.bytes`.
+const RESPONSE_BYTES: usize = 1_280 << 10;
+
+/// The number of larger responses that a stream reserves: one from each of three leaders, and one
+/// that is being sent.
+const RESERVED_RESPONSES: usize = 4;
 
 /// Buffered events are sent once they reach this size, in bytes. The id of each event lists every
 /// partition, so for a topic with many partitions the events are much larger than their records.
@@ -122,7 +131,33 @@ struct EventStream {
     /// Whether the first event was sent. It contains only an id, so that clients can reconnect
     /// before the first record.
     is_started: bool,
-    _charge: Charge,
+    /// The size of the largest response that `charge` covers.
+    response_bytes_max: usize,
+    charge: Charge,
+}
+
+/// Events with a large record, which count as a page until they are sent.
+struct LargeEvents {
+    text: String,
+    _memory: ReservedMemory,
+}
+
+impl AsRef<[u8]> for LargeEvents {
+    fn as_ref(&self) -> &[u8] {
+        self.text.as_bytes()
+    }
+}
+
+/// Returns the bytes to send. `memory` is the reservation of their conversion.
+fn to_frame(mut text: String, memory: Option<ReservedMemory>) -> Bytes {
+    text.shrink_to_fit();
+    match memory {
+        Some(mut memory) if text.len() > 2 * EVENTS_BYTES => {
+            memory.shrink_to(text.len());
+            Bytes::from_owner(LargeEvents { text, _memory: memory })
+        }
+        _ => text.into(),
+    }
 }
 
 impl EventStream {
@@ -139,7 +174,7 @@ impl EventStream {
             Isolation::ReadCommitted => IsolationLevel::ReadCommitted,
         };
         let mut events = Self {
-            consumer: new_consumer(&context, isolation)?,
+            consumer: new_consumer(&context, isolation, RESPONSE_BYTES)?,
             leader_epochs: leader_epochs(topic),
             rest: None,
             context,
@@ -152,7 +187,8 @@ impl EventStream {
             sent_at: Instant::now(),
             checked_at: Instant::now(),
             is_started: false,
-            _charge: charge,
+            response_bytes_max: RESPONSE_BYTES,
+            charge,
         };
         let start = match query.offset {
             StartOffset::Earliest => StartAt::Listed(OffsetSpec::Earliest),
@@ -206,10 +242,15 @@ impl EventStream {
             let events = match fetched {
                 Ok(Ok(fetched)) => self.convert(fetched).await,
                 Ok(Err(ConsumeError::OffsetOutOfRange { partition, offset, .. })) => {
-                    self.skip_missing_offsets(partition, offset).await
+                    self.skip_missing_offsets(partition, offset).await.map(Bytes::from)
+                }
+                Ok(Err(ConsumeError::BatchTooLarge { size_bytes, .. }))
+                    if size_bytes > self.response_bytes_max =>
+                {
+                    Box::pin(self.reserve_response(size_bytes)).await.map(|()| Bytes::new())
                 }
                 Ok(Err(error)) => Err(from_consume_error(&error)),
-                Err(_) => Ok(String::new()),
+                Err(_) => Ok(Bytes::new()),
             };
             // Run the periodic check even if new records keep arriving.
             let is_check_due = self.checked_at.elapsed() >= PARTITION_CHECK_INTERVAL;
@@ -221,8 +262,8 @@ impl EventStream {
                 Ok(events) if events.is_empty() && self.sent_at.elapsed() < KEEP_ALIVE => {}
                 Ok(events) => {
                     self.sent_at = Instant::now();
-                    let events = if events.is_empty() { ": keep-alive\n\n".to_owned() } else { events };
-                    return (events.into(), Some(self));
+                    let events = if events.is_empty() { Bytes::from(": keep-alive\n\n") } else { events };
+                    return (events, Some(self));
                 }
                 Err(problem) => return (problem_event(&problem).into(), None),
             }
@@ -248,24 +289,33 @@ impl EventStream {
         }
     }
 
-    /// Creates events until their size reaches [`EVENTS_BYTES`]. Compressed records are
-    /// decompressed on another thread.
-    async fn convert(&mut self, fetched: FetchedRecords) -> Result<String, Problem> {
+    /// Reserves the memory for a response that the consumer has refused, and fetches it again.
+    async fn reserve_response(&mut self, size_bytes: usize) -> Result<(), Problem> {
+        self.response_bytes_max = size_bytes.saturating_add(RESPONSE_BYTES);
+        let bytes = self.response_bytes_max.saturating_mul(RESERVED_RESPONSES);
+        RecordGateway::enlarge_stream(&mut self.charge, bytes)?;
+        // The limit belongs to the connections, so the stream needs a new consumer.
+        self.leader_epochs.clear();
+        self.follow_metadata().await
+    }
+
+    /// Creates events until their size reaches [`EVENTS_BYTES`]. Large or compressed batches are
+    /// converted on another thread.
+    async fn convert(&mut self, fetched: FetchedRecords) -> Result<Bytes, Problem> {
         let format = self.format;
         let mut next = std::mem::take(&mut self.next);
-        let decompression_memory_bytes = fetched.decompression_memory_bytes();
+        let job = conversion_job(fetched.bytes(), fetched.decompression_memory_bytes());
         let create_events = move || {
             let events = events(&fetched, format, &mut next);
             (events, fetched, next)
         };
-        let (events, mut fetched, next) = if decompression_memory_bytes == 0 {
-            create_events()
-        } else {
-            let job = DecompressionJob::Read {
-                memory_bytes: decompression_memory_bytes + convert::PAGE_MEMORY_BYTES,
-            };
+        let ((events, mut fetched, next), memory) = if let Some(job) = job {
             let decompression = self.context.records.partitions.services().decompression();
-            decompression.run(job, create_events).await.map_err(|busy| problems::decompression_busy(&busy))?.0
+            let created = decompression.run(job, create_events).await;
+            let (created, memory) = created.map_err(|busy| problems::decompression_busy(&busy))?;
+            (created, Some(memory))
+        } else {
+            (create_events(), None)
         };
         self.next = next;
         let Events { mut text, has_more, error } = events;
@@ -282,7 +332,7 @@ impl EventStream {
                 self.next.insert(partition, fetched.next);
             }
         }
-        Ok(text)
+        Ok(to_frame(text, memory))
     }
 
     /// Reports a record or batch that cannot be converted, and continues after it. Otherwise, a
@@ -352,7 +402,8 @@ impl EventStream {
             return Ok(());
         }
         // The consumer would notice a replaced leader that hangs only after a timeout.
-        (self.consumer, self.rest) = (new_consumer(&self.context, self.isolation)?, None);
+        (self.consumer, self.rest) =
+            (new_consumer(&self.context, self.isolation, self.response_bytes_max)?, None);
         self.leader_epochs = epochs;
         let ids = topic.partitions.iter().map(|partition| partition.id).filter(|id| self.includes(*id));
         let starts = ids.map(|id| (id, StartAt::Offset(self.next.get(&id).copied().unwrap_or_default())));
@@ -360,10 +411,15 @@ impl EventStream {
     }
 }
 
-fn new_consumer(context: &Context, isolation: IsolationLevel) -> Result<Consumer, Problem> {
+fn new_consumer(
+    context: &Context,
+    isolation: IsolationLevel,
+    response_bytes_max: usize,
+) -> Result<Consumer, Problem> {
     let options = ConsumerOptions {
         fetch_max_bytes: FETCH_BYTES_MAX,
         partition_fetch_max_bytes: FETCH_BYTES_MAX,
+        response_bytes_max,
         isolation_level: isolation,
         batch_bytes_max: convert::DECOMPRESSED_BYTES_MAX,
         record_bytes_max: convert::RECORD_BYTES_MAX,
@@ -466,5 +522,18 @@ mod tests {
         for id in ["", "0", "0:", "0:x", "-1:4", "0:-4", "0:1;1:2"] {
             assert_eq!(parse_id(id).unwrap_err().code, ErrorCode::InvalidParameter, "{id}");
         }
+    }
+
+    #[tokio::test]
+    async fn large_events_count_as_a_page_until_they_are_sent() {
+        let decompression = replica_manager::partition::Decompression::default();
+        let mut frames = Vec::new();
+        while !decompression.waits_for_client() {
+            assert!(frames.len() < 200, "the largest pool has 512 MiB");
+            let ((), memory) = decompression.run(conversion_job(1, 1).unwrap(), || ()).await.unwrap();
+            frames.push(to_frame("x".repeat(3 * EVENTS_BYTES), Some(memory)));
+        }
+        drop(frames);
+        assert!(!decompression.waits_for_client());
     }
 }

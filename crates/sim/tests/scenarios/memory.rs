@@ -10,6 +10,7 @@ use kafka_wire::{
         list_offsets::{ListOffsetsPartition, ListOffsetsTopic},
     },
 };
+use metadata_client::{HttpClient, HttpOptions, HttpRequest};
 use record_batch::{BatchBuilder, ProducerId, ProducerStamp};
 use serde_json::json;
 use sim::{Stopwatch, eventually, scenario, sleep_ms};
@@ -181,5 +182,38 @@ fn new_producers_wait_for_their_share_and_floods_evict_no_active_one() {
         })
         .await;
         assert_eq!(produce_batch(&mut client, batch_of(id, 0)).await.base_offset, id.0, "a retry");
+    });
+}
+
+#[test]
+fn a_stream_reserves_memory_before_it_receives_a_large_batch() {
+    scenario(async |cluster| {
+        let broker = start(cluster, &["message.max.bytes=4000000"]).await;
+        let mut client = Client::new(&broker).await;
+        let written = produce_batch(&mut client, batch(&[&"x".repeat(3_000_000)])).await;
+        assert_eq!(written.error_code, ErrorCode::NONE);
+        let request = HttpRequest::get(format!("{}/api/v1/topics/orders/stream?offset=0", broker.url()));
+        let mut stream = HttpClient::new(HttpOptions::default()).open(request).await.unwrap();
+        while !String::from_utf8_lossy(&stream.next_chunk().await.unwrap().unwrap()).contains("xxxx") {}
+        let metrics = String::from_utf8(broker.get("/metrics").await.body.to_vec()).unwrap();
+        let reserved =
+            metrics.lines().find_map(|line| line.strip_prefix("dmq_pool_bytes{pool=\"rest_streams\"} "));
+        assert!(reserved.unwrap().parse::<f64>().unwrap() > 12e6, "{reserved:?}");
+    });
+}
+
+#[test]
+fn a_read_of_no_records_waits_until_one_exists() {
+    scenario(async |cluster| {
+        let broker = start(cluster, &[]).await;
+        let path = "/api/v1/topics/orders/partitions/0/records?offset=0&maxRecords=0&maxWaitMs=1000";
+        let empty = Stopwatch::start();
+        assert_eq!(broker.get(path).await.status, 200);
+        empty.assert_ms(1_000..=1_500);
+        produce_batch(&mut Client::new(&broker).await, batch(&["x"])).await;
+        let written = Stopwatch::start();
+        let page = broker.get(path).await.json::<serde_json::Value>().unwrap();
+        written.assert_ms(0..=500);
+        assert_eq!((&page["records"], &page["nextOffset"]), (&json!([]), &json!(0)));
     });
 }
