@@ -4,6 +4,10 @@
 //! Flushes and checkpoints have separate queues and threads, so that producers, which wait for
 //! flushes, never wait for checkpoints. A partition is in each queue at most once. Its state has a
 //! flag for each queue.
+//!
+//! A task wakes the threads, and Tokio runs it when the appending task has nothing left to do. The
+//! pipelined requests of a producer thus share a sync. A thread that was woken immediately would
+//! also find the partition still locked, and would go back to sleep.
 
 use std::{
     collections::VecDeque,
@@ -41,15 +45,16 @@ pub(in crate::partition) struct SyncThreads {
 #[derive(Debug, Default)]
 struct Shared {
     queue: Mutex<Queue>,
-    /// Notified when a partition is queued or the threads have to stop.
+    /// Notified when there is work for a thread, or the threads have to stop.
     wake: Condvar,
-    /// Like `wake`, for the task that replaces the threads in a simulation.
+    /// Notifies the task that wakes the threads, or that replaces them in a simulation.
     wake_task: Notify,
 }
 
 #[derive(Debug, Default)]
 struct Queue {
     due: VecDeque<Arc<Partition>>,
+    idle_threads: usize,
     stopping: bool,
 }
 
@@ -68,7 +73,7 @@ impl SyncThreads {
         }
         let stop_on_drop = StopOnDrop(self.clone());
         tasks.spawn(TaskKind::LogFlush, name, move |stop| async move {
-            stop.requested().await;
+            stop.or(stop_on_drop.0.wake_threads()).await;
             drop(stop_on_drop);
         });
     }
@@ -76,14 +81,24 @@ impl SyncThreads {
     /// Queues a partition. The caller must ensure that it is not already queued.
     pub(in crate::partition) fn push(&self, partition: Arc<Partition>) {
         self.lock().due.push_back(partition);
-        self.shared.wake.notify_one();
         self.shared.wake_task.notify_one();
+    }
+
+    async fn wake_threads(&self) {
+        loop {
+            self.shared.wake_task.notified().await;
+            let queue = self.lock();
+            let needed = queue.due.len().min(queue.idle_threads);
+            drop(queue);
+            (0..needed).for_each(|_| self.shared.wake.notify_one());
+        }
     }
 
     fn work(&self, work: Work) {
         while let Some(partition) = self.next() {
             if work(&partition) {
-                self.push(partition);
+                // This thread takes the next entry itself, so it need not wake another one.
+                self.lock().due.push_back(partition);
             }
         }
     }
@@ -117,7 +132,9 @@ impl SyncThreads {
             if queue.stopping {
                 return None;
             }
+            queue.idle_threads += 1;
             queue = abort_if_poisoned(self.shared.wake.wait(queue));
+            queue.idle_threads -= 1;
         }
     }
 
