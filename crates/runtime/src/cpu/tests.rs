@@ -104,6 +104,24 @@ async fn a_paced_user_pauses_except_for_its_records() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_login_passes_the_pause_of_others_until_it_forfeits_its_credit() {
+    let (scheduler, started) = (Arc::new(CpuScheduler::new(false)), Instant::now());
+    let share = scheduler.share_of(&user("alice"), Class::Ordinary).unwrap();
+    share.set_limit(Some(0.1), started);
+    share.charge(5 * MS, Duration::ZERO, started);
+    let requests = async {
+        credit_login();
+        take_turn().await;
+        assert_eq!(started.elapsed(), Duration::ZERO);
+        sleep(MS).await;
+        forfeit_credit();
+        take_turn().await;
+    };
+    connection(&scheduler, "alice", requests).await;
+    assert_eq!(started.elapsed(), 50 * MS);
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_expensive_request_causes_a_pause_of_at_most_a_second() {
     let (share, started) = (Arc::new(CpuShare::new(user("alice"), Class::Ordinary, 1)), Instant::now());
     share.set_limit(Some(0.04), started);

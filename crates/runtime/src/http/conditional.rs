@@ -64,3 +64,26 @@ where
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use axum::{
+        Router,
+        body::Body,
+        http::StatusCode,
+        middleware::{Next, from_fn},
+    };
+
+    use super::*;
+
+    #[tokio::test]
+    async fn only_matching_requests_pass_through_the_layer() {
+        let refuse = from_fn(async |_: Request, _: Next| StatusCode::TOO_MANY_REQUESTS);
+        let layer = only_if(|request| request.uri().path() == "/limited", refuse);
+        let mut router: Router = Router::new().fallback(async || StatusCode::OK).layer(layer);
+        for (path, status) in [("/limited", StatusCode::TOO_MANY_REQUESTS), ("/other", StatusCode::OK)] {
+            let request = Request::get(path).body(Body::empty()).unwrap();
+            assert_eq!(router.call(request).await.unwrap().status(), status, "{path}");
+        }
+    }
+}
