@@ -26,6 +26,7 @@ use kafka_client::{IsolationLevel, TopicPartition};
 use kafka_server::DeadLetterOrigin;
 use runtime::{
     Permissions,
+    connections::current_client,
     http::{PathParams, ProblemResponse, QueryParams},
 };
 use share::ShareState;
@@ -78,6 +79,7 @@ pub(crate) async fn list_dead(
         return Err(Problem::new(ErrorCode::InvalidParameter, detail).with("parameter", "limit").into());
     }
     let cursor: Option<Cursor> = query.after.as_deref().map(str::parse).transpose()?;
+    let _turn = context.records.page_turns.letters.take(&current_client().0).await;
     let Some(queue) = DeadLetterQueue::find(&context, &group_id, &permissions)? else {
         return Ok(Json(DeadLetters {
             topic: None,

@@ -3,10 +3,12 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use axum::http::{HeaderName, HeaderValue};
 use common::{Offset, PartitionId};
-use http_api::{ErrorCode, Problem, groups::GroupOffset, paths, records::RecordPage};
+use http_api::{ErrorCode, Problem, groups::GroupOffset, headers, paths, records::RecordPage};
 use kafka_client::{IsolationLevel, OffsetSpec, TopicPartition};
 use metadata_client::{HttpClient, HttpRequest};
+use runtime::connections::current_client;
 
 use super::{
     lag_table::LagTable,
@@ -68,6 +70,7 @@ pub(super) async fn read_age(
     from: i64,
     end: i64,
 ) -> Option<i64> {
+    let _turn = context.records.page_turns.lag.acquire(current_client().0, 1).await;
     let query = format!("offset={from}&maxRecords=1");
     let page = fetch_page(context, &partition.topic, partition.partition, &query, LEADER_TIMEOUT);
     let (page, _) = page.await.ok()?;
@@ -107,6 +110,9 @@ pub(crate) async fn fetch_page(
     let path = paths::partition_records(topic, partition);
     let mut request = HttpRequest::get(format!("{url}{path}?{query}")).timeout(timeout);
     request.headers.extend(id.to_string().parse().ok().map(|id| (crate::records::EXPECTED_TOPIC_ID, id)));
+    // Not on behalf of the user, who can see the lag without the permission to read the topic.
+    let owner = HeaderValue::from_bytes(current_client().0.to_string().as_bytes()).ok();
+    request.headers.extend(owner.map(|owner| (HeaderName::from_static(headers::CHARGED_TO), owner)));
     let reply = context.records.exchange(leader, request, HttpClient::send).await;
     let reply = reply.map_err(|error| {
         unreachable(format!("cannot fetch records from the leader of {topic}-{partition}: {error}"))

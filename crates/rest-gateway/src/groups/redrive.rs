@@ -47,6 +47,9 @@ const FORMAT: RequestedFormat = RequestedFormat::Base64;
 /// Number of records that are written at the same time.
 const CONCURRENT_WRITES: usize = 16;
 
+/// Original records up to this size in JSON are written without a turn, in bytes.
+const SMALL_BYTES: usize = 256 << 10;
+
 /// How long a request waits for a quota before it reads, and before it writes. Backups wait for
 /// the writes, so this is short.
 const QUOTA_WAIT: Duration = Duration::from_secs(2);
@@ -81,6 +84,7 @@ pub(crate) async fn redrive(
     audit.omit_if(request.dry_run);
     check_support(&context)?;
     let sender = GroupSender::new(context, group_id, permissions, &received);
+    let _turn = sender.context.records.page_turns.letters.take(&current_client().0).await;
     let queue = DeadLetterQueue::find(&sender.context, &sender.group_id, &sender.permissions)?;
     let dry_run = request.dry_run;
     let Some(queue) = queue else {
@@ -442,11 +446,13 @@ async fn read_original(
     latest_ms: i64,
 ) -> Result<(ReadRecord, Option<runtime::budget::Turn>), Problem> {
     let query = format!("offset={offset}&maxRecords=1&format=base64");
+    let turn = context.records.page_turns.originals.take(&current_client().0).await;
     let found = lag::fetch_page(context, topic, partition, &query, lag::LEADER_TIMEOUT).await;
     let (records, turn) = match found {
-        Ok((page, _)) => (page.records, None),
+        Ok((page, bytes)) => (page.records, (bytes > SMALL_BYTES).then_some(turn)),
         Err(problem) if problem.code == ErrorCode::OffsetOutOfRange => (Vec::new(), None),
         Err(problem) => {
+            drop(turn);
             let Some(large) = LargeRecord::from_problem(&problem) else { return Err(problem) };
             let (gateway, part) = (&context.records, RecordPart::All);
             let (record, turn) = large.read(gateway, topic, partition, part, FORMAT).await?;

@@ -24,7 +24,7 @@ use metadata_client::{HttpClient, HttpError, HttpRequest, HttpResponse};
 use replica_manager::partition::Partitions;
 use runtime::{
     Shutdown,
-    budget::{Budget, PoolCollector, Turn, Turns, fit_to_memory_limit, memory_limit},
+    budget::{Budget, PoolCollector, Turn, Turns, fit_to_memory_limit, memory_headroom, memory_limit},
     clock,
     connections::current_client,
     quotas::BROKER_CLIENT_IDS,
@@ -35,6 +35,7 @@ use tokio::time::Instant;
 
 use super::{
     buffer_share::BufferShare,
+    page_turns::PageTurns,
     problems,
     read::READ_BYTES_MAX,
     search_budget::SearchBudget,
@@ -93,6 +94,7 @@ pub struct RecordGateway {
     pub(super) searches: SearchBudget,
     /// Held while a record that is too large for a page is in memory.
     large_records: Turns,
+    pub(crate) page_turns: PageTurns,
 }
 
 /// The decisions of the circuit breakers for one request, its producers, and its memory in them.
@@ -145,6 +147,7 @@ impl RecordGateway {
             reads: Turns::new(2 * reads_per_owner, reads_per_owner),
             searches: SearchBudget::new(),
             large_records: Turns::new(1, 1),
+            page_turns: PageTurns::within(memory_headroom()),
         }
     }
 

@@ -31,6 +31,7 @@ mod import;
 mod large_record;
 mod leased;
 mod page_body;
+mod page_turns;
 pub(super) mod problems;
 mod produce;
 mod read;

@@ -152,6 +152,7 @@ async fn check(authorizer: &Arc<Authorizer>, parts: &mut Parts) -> Result<Permis
     let (owner, class) = (session.owner(), permissions.budget_class());
     let is_vital = matches!(owner, Owner::Network(_))
         && template.as_ref().is_some_and(|it| is_vital(it.as_str(), parts, &permissions));
+    let (owner, class) = charged_client(owner, class, &parts.headers);
     connections::record_request_with_turns(
         &owner,
         class,
@@ -171,6 +172,18 @@ async fn check(authorizer: &Arc<Authorizer>, parts: &mut Parts) -> Result<Permis
     parts.extensions.insert(session);
     parts.extensions.insert(permissions.clone());
     Ok(permissions)
+}
+
+/// Returns the client whose shares a request uses. Only a node can name another one.
+fn charged_client(sender: Owner, class: Class, headers: &HeaderMap) -> (Owner, Class) {
+    if sender == Owner::Cluster
+        && let Some(value) = headers.get(headers::CHARGED_TO)
+        && let Ok(owner) = String::from_utf8_lossy(value.as_bytes()).parse::<Owner>()
+        && owner != Owner::Cluster
+    {
+        return (owner, Class::Ordinary);
+    }
+    (sender, class)
 }
 
 /// Whether a request without a login is a health check, or comes from a node without a certificate.
@@ -428,5 +441,18 @@ mod tests {
         for text in ["", "Basic", "Basic ?", "Basic YWxpY2U=", "Bearer abc", "Digest x"] {
             assert!(parse(text).is_none(), "{text}");
         }
+    }
+
+    #[test]
+    fn only_a_node_can_charge_a_request_to_another_owner() {
+        let [alice, bob]: [Owner; 2] = ["User:alice", "User:bob"].map(|text| text.parse().unwrap());
+        let charged = |sender: Owner, named: &'static str| {
+            let mut sent = HeaderMap::new();
+            sent.insert(headers::CHARGED_TO, HeaderValue::from_static(named));
+            charged_client(sender, Class::Administrator, &sent)
+        };
+        assert_eq!(charged(Owner::Cluster, "User:alice"), (alice, Class::Ordinary));
+        assert_eq!(charged(Owner::Cluster, "Cluster"), (Owner::Cluster, Class::Administrator));
+        assert_eq!(charged(bob.clone(), "User:alice").0, bob);
     }
 }
