@@ -12,12 +12,28 @@ use std::{sync::Arc, time::Duration};
 use access::{Operation, ResourceType, WorkOwner, quota::QuotaKey};
 use common::{PrincipalName, pool::Owner};
 use replica_manager::partition::RequestKind;
-use runtime::{Authorizer, QuotaLimiter, budget::KeyedSemaphore, quotas::owner_throttled};
+use runtime::{
+    Authorizer, QuotaLimiter,
+    budget::{KeyedSemaphore, memory_headroom},
+    quotas::owner_throttled,
+};
 use settings::group_config::{DEAD_LETTER_OWNER, ERRORS_DEADLETTERQUEUE_TOPIC_NAME};
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::topic_name;
 use crate::share_groups::GroupPartition;
+
+/// The part of the headroom that lets a user hold one more source batch, in bytes.
+const HEADROOM_BYTES_PER_SOURCE: usize = 256 << 20;
+
+/// The number of source batches that a user can hold without a memory limit.
+const SOURCES_MAX: u16 = 32;
+
+/// Returns the turns for holding the batch from which a dead letter is built.
+fn source_turns(headroom_bytes: usize) -> KeyedSemaphore<Owner> {
+    let count = u16::try_from(headroom_bytes / HEADROOM_BYTES_PER_SOURCE).unwrap_or(u16::MAX);
+    KeyedSemaphore::new(count.clamp(1, SOURCES_MAX))
+}
 
 /// The current permissions and quotas of all users.
 #[derive(Debug)]
@@ -25,11 +41,12 @@ pub(crate) struct OwnerRules {
     authorizer: Arc<Authorizer>,
     quotas: Arc<QuotaLimiter>,
     turns: KeyedSemaphore<PrincipalName>,
+    sources: KeyedSemaphore<Owner>,
 }
 
 impl OwnerRules {
     pub(crate) fn new(authorizer: Arc<Authorizer>, quotas: Arc<QuotaLimiter>) -> Self {
-        Self { authorizer, quotas, turns: KeyedSemaphore::new(1) }
+        Self { authorizer, quotas, turns: KeyedSemaphore::new(1), sources: source_turns(memory_headroom()) }
     }
 }
 
@@ -57,7 +74,16 @@ impl LetterOwners<'_> {
 
     /// Returns the source that the producers of the dead letters count against.
     pub(super) fn request_source(&self) -> i16 {
-        RequestKind::Copy.source(&self.users.first().map_or(Owner::Cluster, |user| user.pool_owner()))
+        RequestKind::Copy.source(&self.pool_owner())
+    }
+
+    fn pool_owner(&self) -> Owner {
+        self.users.first().map_or(Owner::Cluster, |user| user.pool_owner())
+    }
+
+    /// Waits until the user may read another batch. Even a tiny record needs its whole batch.
+    pub(super) async fn take_source_turn(&self) -> OwnedSemaphorePermit {
+        self.rules.sources.acquire(self.pool_owner(), 1).await
     }
 
     /// Charges all owners. Negative units are a refund.
@@ -110,5 +136,23 @@ impl GroupPartition {
         let mut users: Vec<_> = reader.into_iter().chain(configurer.map(Arc::new)).collect();
         users.dedup_by(|one, other| one.principal == other.principal);
         Ok(LetterOwners { rules, users })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt as _;
+
+    use super::*;
+
+    #[test]
+    fn the_source_batches_of_a_user_follow_the_memory_limit() {
+        for (headroom_bytes, count) in [(256 << 20, 1), (usize::MAX, 32)] {
+            let turns = source_turns(headroom_bytes);
+            let take = |user: &str| turns.acquire(user.parse().unwrap(), 1).now_or_never();
+            let held: Vec<_> = (0..100).filter_map(|_| take("User:busy")).collect();
+            assert!(take("User:other").is_some());
+            assert_eq!(held.len(), count);
+        }
     }
 }

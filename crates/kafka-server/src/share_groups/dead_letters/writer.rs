@@ -59,6 +59,8 @@ struct LetterCharge<'a> {
     owners: &'a LetterOwners<'a>,
     /// Held until the size is known and charged.
     turn: Option<OwnedSemaphorePermit>,
+    /// Held while the source batch is in memory. The finished dead letter is in a pool.
+    source_turn: Option<OwnedSemaphorePermit>,
     bytes: f64,
 }
 
@@ -68,6 +70,7 @@ impl LetterCharge<'_> {
         let before = std::mem::replace(&mut self.bytes, bytes as f64);
         self.owners.charge(QuotaKey::ProducerByteRate, self.bytes - before);
         self.turn = None;
+        self.source_turn = None;
     }
 }
 
@@ -131,11 +134,14 @@ impl GroupPartition {
                 .await?;
         let letters = dead.into_iter().map(async |record| {
             if let Some(topic) = &topic {
-                let mut charge = LetterCharge { owners, turn: owners.take_turn().await, bytes: 0.0 };
+                let turn = owners.take_turn().await;
+                let source_turn = Some(owners.take_source_turn().await);
+                let mut charge = LetterCharge { owners, turn, source_turn, bytes: 0.0 };
                 if owners.throttle(QuotaKey::ProducerByteRate).is_some() {
                     return Ok(());
                 }
-                let written = self.write_letter(topic, record, &mut charge).await;
+                // Boxed, so that dead letters need little memory while they wait for a turn.
+                let written = Box::pin(self.write_letter(topic, record, &mut charge)).await;
                 written.inspect_err(|_| charge.set(0))?;
             }
             let mut state = self.lock();
@@ -276,6 +282,7 @@ impl GroupPartition {
                 }
             }
         };
+        drop(batches);
         charge.set(batch.len());
         let request_bytes = batch.len().saturating_add(REQUEST_FIELDS_BYTES);
         if u32::try_from(request_bytes).unwrap_or(u32::MAX) > BATCH_BYTES_MAX {
