@@ -24,7 +24,7 @@ use metadata_client::{HttpClient, HttpError, HttpRequest, HttpResponse};
 use replica_manager::partition::Partitions;
 use runtime::{
     Shutdown,
-    budget::{Budget, PoolCollector, Turn, Turns, fit_to_memory_limit, memory_headroom, memory_limit},
+    budget::{Budget, PoolCollector, Turn, Turns, memory_headroom, memory_limit},
     clock,
     connections::current_client,
     quotas::BROKER_CLIENT_IDS,
@@ -57,11 +57,12 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 /// The memory for records that wait in the shared producers, in bytes.
 const BUFFER_BYTES_MAX: usize = 64 << 20;
 
-/// The memory that a stream counts as, in bytes.
-const STREAM_BYTES: usize = 1 << 20;
+/// The memory that a stream counts as, in bytes. If its client is slow, it holds a batch of 1 MiB
+/// from each of three leaders, and one that is being sent.
+const STREAM_BYTES: usize = 4 << 20;
 
 /// The memory of all streams, in bytes. One user can open 540.
-const STREAMS_BYTES_MAX: usize = 768 << 20;
+const STREAMS_BYTES_MAX: usize = 3 << 30;
 
 /// The maximum number of pages that are being read and converted for one owner.
 const READS_PER_OWNER_MAX: usize = 64;
@@ -361,7 +362,7 @@ impl RecordGateway {
 
     /// Reserves the memory of a stream for the current client.
     pub(super) fn reserve_stream(&self) -> Result<Charge, Problem> {
-        let ((owner, class), bytes_max) = (current_client(), fit_to_memory_limit(STREAMS_BYTES_MAX));
+        let ((owner, class), bytes_max) = (current_client(), streams_bytes_max(memory_limit()));
         self.streams.try_charge(&owner, class, STREAM_BYTES, bytes_max).ok_or_else(|| {
             let open = self.streams.read(|shares| shares.held(&owner)) / STREAM_BYTES;
             let detail = format!(
@@ -374,7 +375,7 @@ impl RecordGateway {
     /// Adds `bytes` for large batches to the memory of a stream. It counts as at most half of the
     /// pool, so that no batch is too large.
     pub(super) fn enlarge_stream(charge: &mut Charge, bytes: usize) -> Result<(), Problem> {
-        let bytes_max = fit_to_memory_limit(STREAMS_BYTES_MAX);
+        let bytes_max = streams_bytes_max(memory_limit());
         if charge.try_resize(
             current_client().1,
             STREAM_BYTES.saturating_add(bytes).min(bytes_max / 2),
@@ -399,8 +400,13 @@ impl RecordGateway {
     pub fn report_pools(&self, pools: &mut PoolCollector) {
         pools.add_budget(&self.buffer);
         let streams = self.streams.clone();
-        pools.add("rest_streams", move || streams.usage(fit_to_memory_limit(STREAMS_BYTES_MAX)));
+        pools.add("rest_streams", move || streams.usage(streams_bytes_max(memory_limit())));
     }
+}
+
+/// Returns the size of the pool `rest_streams` under a memory limit.
+fn streams_bytes_max(limit_bytes: usize) -> usize {
+    STREAMS_BYTES_MAX.min(limit_bytes / 8)
 }
 
 /// Returns the partition at position `seed`, or the first available one after it. If none is
@@ -423,5 +429,10 @@ mod tests {
         assert_eq!([1, 2].map(|seed| choose(seed, &[0])), [0, 0]);
         assert_eq!([1, 2].map(|seed| choose(seed, &[])), [1, 2], "no partition is better");
         assert_eq!(choose_partition(0, 7, |_| true), PartitionId(0));
+    }
+
+    #[test]
+    fn the_number_of_streams_follows_the_memory_limit() {
+        assert_eq!([512 << 20, usize::MAX].map(|limit| streams_bytes_max(limit) / STREAM_BYTES), [16, 768]);
     }
 }
