@@ -22,8 +22,8 @@ use access::{WorkOwner, quota::QuotaKey};
 use bytes::Bytes;
 use common::{Offset, PartitionId, TopicId, TopicName};
 use coordinator::jobs::{
-    CountReadable, EnqueueJobs, FetchPositions, JobLease, JobStart, ListQueues, NewJob, PartitionCounts,
-    SourcePartition, SourceRange, TakeJobs, TakenJob, UnreadRecords,
+    AckJobs, CountReadable, EnqueueJobs, FetchPositions, JobLease, JobStart, ListQueues, NewJob, OtherJobs,
+    PartitionCounts, SourcePartition, SourceRange, TakeJobs, TakenJob, UnreadRecords,
 };
 use futures_util::future::join_all;
 use http_api::{
@@ -486,13 +486,17 @@ impl Delivery {
         }
     }
 
-    /// Delivers jobs once their bodies may be loaded. If that takes too long, they keep their lease
-    /// and the next take returns them again.
+    /// Delivers jobs once their bodies may be loaded. If that takes too long, the next take
+    /// returns them again. Their lease is extended, so that the wait is not a failed attempt.
     async fn deliver_in_turn(&self, due: &DueRecords<'_>, jobs: &[TakenJob]) -> Result<(), Problem> {
         let bytes: u64 = jobs.iter().map(|job| job.body.size_bytes()).sum();
         let _turn = if bytes > SMALL_BYTES as u64 {
             let (turns, owner) = (&self.context.jobs.delay_turns.deliveries, self.pool_owner());
-            let Ok(turn) = timeout(MEMORY_PAUSE, turns.take(&owner)).await else { return Ok(()) };
+            let Ok(turn) = timeout(MEMORY_PAUSE, turns.take(&owner)).await else {
+                let (queue, others) = (&self.topic.name, OtherJobs::Extend(LEASE_MS));
+                let request = AckJobs { queue: queue.clone(), lease: LEASE, jobs: Some(Vec::new()), others };
+                return requests::call(&self.context, queue, request).await.map(drop);
+            };
             Some(turn)
         } else {
             None

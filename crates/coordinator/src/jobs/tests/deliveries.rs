@@ -71,3 +71,16 @@ fn a_cancellation_succeeds_only_if_the_record_is_not_delivered() {
     assert_eq!(partition.call(cancel(later.as_str())), Ok(()));
     assert_eq!(partition.call(cancel("put")), Ok(()));
 }
+
+#[test]
+fn a_delivery_that_extends_its_lease_stays_in_its_first_attempt() {
+    let mut partition = with_records();
+    for _ in 0..5 {
+        let jobs =
+            partition.call(TakeJobs { deliver_to: target_topic(), ..take_request(1, 3, false) }).unwrap();
+        assert_eq!(jobs.iter().map(|job| job.attempt).collect::<Vec<_>>(), [1; 3]);
+        let others = OtherJobs::Extend(60_000);
+        partition.call(AckJobs { queue: queue(), lease: lease(1), jobs: Some(Vec::new()), others }).unwrap();
+        partition.wait(40_000);
+    }
+}
