@@ -362,7 +362,7 @@ impl RecordGateway {
 
     /// Reserves the memory of a stream for the current client.
     pub(super) fn reserve_stream(&self) -> Result<Charge, Problem> {
-        let ((owner, class), bytes_max) = (current_client(), streams_bytes_max(memory_limit()));
+        let ((owner, class), bytes_max) = (current_client(), streams_bytes_max(memory_headroom()));
         self.streams.try_charge(&owner, class, STREAM_BYTES, bytes_max).ok_or_else(|| {
             let open = self.streams.read(|shares| shares.held(&owner)) / STREAM_BYTES;
             let detail = format!(
@@ -375,7 +375,7 @@ impl RecordGateway {
     /// Adds `bytes` for large batches to the memory of a stream. It counts as at most half of the
     /// pool, so that no batch is too large.
     pub(super) fn enlarge_stream(charge: &mut Charge, bytes: usize) -> Result<(), Problem> {
-        let bytes_max = streams_bytes_max(memory_limit());
+        let bytes_max = streams_bytes_max(memory_headroom());
         if charge.try_resize(
             current_client().1,
             STREAM_BYTES.saturating_add(bytes).min(bytes_max / 2),
@@ -400,13 +400,13 @@ impl RecordGateway {
     pub fn report_pools(&self, pools: &mut PoolCollector) {
         pools.add_budget(&self.buffer);
         let streams = self.streams.clone();
-        pools.add("rest_streams", move || streams.usage(streams_bytes_max(memory_limit())));
+        pools.add("rest_streams", move || streams.usage(streams_bytes_max(memory_headroom())));
     }
 }
 
 /// Returns the size of the pool `rest_streams` under a memory limit.
-fn streams_bytes_max(limit_bytes: usize) -> usize {
-    STREAMS_BYTES_MAX.min(limit_bytes / 8)
+fn streams_bytes_max(headroom_bytes: usize) -> usize {
+    STREAMS_BYTES_MAX.min(headroom_bytes / 8)
 }
 
 /// Returns the partition at position `seed`, or the first available one after it. If none is
@@ -433,6 +433,6 @@ mod tests {
 
     #[test]
     fn the_number_of_streams_follows_the_memory_limit() {
-        assert_eq!([512 << 20, usize::MAX].map(|limit| streams_bytes_max(limit) / STREAM_BYTES), [16, 768]);
+        assert_eq!([256 << 20, usize::MAX].map(|bytes| streams_bytes_max(bytes) / STREAM_BYTES), [8, 768]);
     }
 }
