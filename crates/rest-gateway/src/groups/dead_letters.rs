@@ -42,8 +42,20 @@ use crate::{
 /// Maximum number of reads per request. The next request continues where this one stopped.
 const READS_MAX: usize = 50;
 
-/// A page keeps no further keys and values once its dead letters have this size in JSON.
+/// A page keeps no further keys and values once its dead letters have this size in memory.
 const PAGE_BYTES: u64 = 16 << 20;
+
+/// The memory of a header without its name and value, in bytes.
+const HEADER_BYTES: u64 = 64;
+
+/// The number of characters that are kept of the topic and the reason of a dead letter. Only forged
+/// ones have more.
+const ORIGIN_CHARS_MAX: usize = 2_048;
+
+/// Returns the memory of a record. Even empty headers need some.
+fn memory_bytes(record: &ReadRecord) -> u64 {
+    record_bytes(record).saturating_add(HEADER_BYTES * record.headers.len() as u64)
+}
 
 /// Returns the size of a record in JSON, without the names of its fields.
 pub(super) fn record_bytes(record: &ReadRecord) -> u64 {
@@ -181,8 +193,12 @@ impl Letter {
         let own = record.headers.iter().filter(|header| DeadLetterOrigin::is_header(&header.key));
         let own: Vec<(String, String)> = own.filter_map(text).collect();
         let own: Vec<(&str, &str)> = own.iter().map(|(name, value)| (&**name, &**value)).collect();
-        let origin = DeadLetterOrigin::from_headers(&own)?;
+        let mut origin = DeadLetterOrigin::from_headers(&own)?;
+        for field in [&mut origin.topic, &mut origin.message] {
+            *field = field.chars().take(ORIGIN_CHARS_MAX).collect();
+        }
         record.headers.retain(|header| !DeadLetterOrigin::is_header(&header.key));
+        record.headers.shrink_to_fit();
         let position = LetterPosition { partition: record.partition, offset: record.offset };
         Some(Self { position, origin, record, large_bytes: None })
     }
@@ -227,7 +243,7 @@ pub(super) struct LetterPage {
 
 impl LetterPage {
     fn push(&mut self, letter: Letter) {
-        self.kept_bytes += record_bytes(&letter.record);
+        self.kept_bytes += memory_bytes(&letter.record);
         self.letters.push(letter);
     }
 }
@@ -472,7 +488,7 @@ impl<'a> DeadLetterQueue<'a> {
                 continue;
             };
             // A dead letter without a copy is small, and is redriven in another way.
-            if page.kept_bytes >= PAGE_BYTES && record_bytes(&letter.record) > 0 {
+            if page.kept_bytes >= PAGE_BYTES && memory_bytes(&letter.record) > 0 {
                 letter.record = ReadRecord { key: None, value: None, headers: Vec::new(), ..letter.record };
                 letter.large_bytes = Some(bytes);
             }
@@ -572,5 +588,28 @@ mod tests {
         };
         let finished: Vec<i64> = (3..11).filter(|offset| is_finished(&state, Offset(*offset))).collect();
         assert_eq!(finished, [3, 4, 7, 8]);
+    }
+
+    #[test]
+    fn a_forged_dead_letter_holds_no_memory_that_its_page_does_not_count() {
+        let long = "x".repeat(100_000);
+        let own = [
+            ("topic", long.as_str()),
+            ("message", long.as_str()),
+            ("partition", "0"),
+            ("offset", "0"),
+            ("group", "g"),
+        ];
+        let mut headers = vec![json!({"key": "", "value": null}); 1_000];
+        headers
+            .extend(own.map(|(name, value)| json!({"key": format!("__dlq.errors.{name}"), "value": value})));
+        let record = json!({
+            "partition": 0, "offset": 3, "timestamp": 9, "key": null, "value": null, "headers": headers,
+        });
+        let letter = Letter::new(serde_json::from_str(&record.to_string()).unwrap()).unwrap();
+        assert_eq!([letter.origin.topic.len(), letter.origin.message.len()], [ORIGIN_CHARS_MAX; 2]);
+        let mut page = LetterPage::default();
+        page.push(letter);
+        assert!(page.kept_bytes >= 1_000 * HEADER_BYTES);
     }
 }
