@@ -1,6 +1,7 @@
 //! The queues of this broker.
 
 use coordinator_runtime::JobQueues;
+use runtime::budget::LongWork;
 
 use super::{delay_turns::DelayTurns, delivery_hold::DeliveryHold};
 use crate::holds::HoldRequests;
@@ -12,6 +13,8 @@ pub struct JobGateway {
     pub(crate) delivery_hold: DeliveryHold,
     pub(crate) hold_requests: HoldRequests,
     pub(super) delay_turns: DelayTurns,
+    /// Builds large responses to workers.
+    pub(super) responses: LongWork,
 }
 
 impl JobGateway {
@@ -22,6 +25,7 @@ impl JobGateway {
             delivery_hold: DeliveryHold::default(),
             hold_requests: HoldRequests::default(),
             delay_turns: DelayTurns::default(),
+            responses: LongWork::default(),
         }
     }
 }

@@ -11,7 +11,7 @@ use axum::{
 };
 use bytes::Bytes;
 use common::TopicName;
-use coordinator::jobs::{self as state, JobLease, ReturnJobs, StopWaiting, TakeJobs};
+use coordinator::jobs::{self as state, JobBody, JobLease, ReturnJobs, StopWaiting, TakeJobs};
 use futures_util::future;
 use http_api::{
     Problem, paths,
@@ -20,6 +20,7 @@ use http_api::{
 };
 use runtime::{
     Permissions, clock,
+    connections::current_client,
     http::{NoQueryParams, OptionalJsonBody, PathParams, ProblemResponse},
 };
 use tokio::time::{Instant, sleep_until};
@@ -30,6 +31,9 @@ use crate::{
     context::Context,
     forward::{CoordinatorRequest, work_owner},
 };
+
+/// Jobs up to this total size are converted to JSON on the current thread, in bytes.
+const SMALL_BYTES: usize = 256 << 10;
 
 /// Take jobs
 ///
@@ -84,12 +88,31 @@ pub(crate) async fn take(
         };
         let guard = ReturnGuard { context: &context, queue: &queue, lease: Some(lease) };
         let jobs = wait_for_jobs(&context, work_owner(&context, &received), &queue, take, deadline).await?;
+        let build = || Json(response(lease, &jobs)).into_response();
+        let built = if is_large(&jobs) {
+            let thread = context.jobs.responses.thread_of(&current_client().0);
+            thread.run_unreserved(build).await
+        } else {
+            build()
+        };
         // The client can lose its permission while it waits.
         permissions.require_topic(Operation::Read, queue.as_str())?;
         guard.disarm();
-        Ok(Json(response(lease, &jobs)).into_response())
+        Ok(built)
     };
     Ok(queue_request.run(local).await?)
+}
+
+/// Whether the conversion to JSON is long work. A repeated take costs its sender almost nothing.
+fn is_large(jobs: &[state::TakenJob]) -> bool {
+    let sizes = jobs.iter().map(|job| {
+        let body_bytes = match &job.body {
+            JobBody::Inline(bytes) => bytes.len(),
+            JobBody::Stored(_) => 0,
+        };
+        body_bytes + job.error.as_deref().map_or(0, str::len)
+    });
+    sizes.sum::<usize>() > SMALL_BYTES
 }
 
 fn response(lease: JobLease, jobs: &[state::TakenJob]) -> TakeResponse {
@@ -148,5 +171,29 @@ impl Drop for ReturnGuard<'_> {
         let (queues, queue) = (&self.context.jobs.queues, self.queue);
         queues.send(queue.as_str(), StopWaiting { queue: queue.clone(), lease });
         queues.send(queue.as_str(), ReturnJobs { queue: queue.clone(), lease });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn bodies_and_errors_make_a_response_large() {
+        let job = state::TakenJob {
+            id: "a".into(),
+            body: JobBody::Inline(vec![1_u8; 1_000].into()),
+            priority: 0,
+            attempt: 1,
+            max_attempts: 1,
+            enqueued_ms: 0,
+            error: Some("x".repeat(1_000).into()),
+            lease_ends_ms: 0,
+            due: (0, 0),
+            order_key: None,
+            blocked_until_ms: None,
+            partitions: None,
+        };
+        assert_eq!([100, 200].map(|count| is_large(&vec![job.clone(); count])), [false, true]);
     }
 }
