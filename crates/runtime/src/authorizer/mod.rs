@@ -27,8 +27,9 @@ use self::{
 use crate::{StartError, audit::AuditRecorder, clock};
 
 /// The default for `security.certificateNames`, which selects the common name. Java escapes special
-/// characters in names with `\`, so `CN=` occurs only at the start of an attribute.
-pub const COMMON_NAME: &str = r"RULE:^(?:.*?,)?CN=((?:\\.|[^,\\])+)(?:,.*)?$/$1/";
+/// characters in names with `\`, so `CN=` occurs only at the start of an attribute. The first `CN`
+/// is the user; in Active Directory, further ones name its containers.
+pub const COMMON_NAME: &str = r"RULE:^(?:.*?,)??CN=((?:\\.|[^,\\])+)(?:,.*)?$/$1/";
 
 /// The replicated users and ACLs. Clones share their data.
 #[derive(Debug, Clone, Default)]
@@ -246,6 +247,8 @@ mod tests {
         for (name, expected) in [
             ("CN=alice", Some("alice")),
             ("CN=alice,O=Example,C=DE", Some("alice")),
+            ("CN=alice,CN=Users,DC=example", Some("alice")),
+            ("UID=7,CN=alice,CN=Users", Some("alice")),
             ("O=Example,CN=alice", Some("alice")),
             (r"CN=admin\,x,O=Example", Some(r"admin\,x")),
             (r"OU=a\,CN\=admin,O=Example", None),
