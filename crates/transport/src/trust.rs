@@ -63,6 +63,9 @@ pub(crate) struct Authorities {
     pub(crate) algorithms: WebPkiSupportedAlgorithms,
     /// The positions in `roots` of the intermediate CAs that are revoked.
     revoked_roots: BTreeSet<usize>,
+    /// The certificates that are not CAs, by their position in `roots`. Each is valid only for
+    /// itself; webpki would let it sign any name.
+    pinned: BTreeMap<usize, CertificateDer<'static>>,
     revocations: Arc<Revocations>,
 }
 
@@ -77,7 +80,9 @@ impl Authorities {
         let fields: Vec<_> = certificates.iter().filter_map(|it| CertificateFields::read(it)).collect();
         let revoked_roots = revoked_positions(&fields, &revocations);
         let algorithms = rustls::crypto::aws_lc_rs::default_provider().signature_verification_algorithms;
-        Ok(Self { roots, algorithms, revoked_roots, revocations })
+        let mut pinned: BTreeMap<_, _> = certificates.iter().cloned().enumerate().collect();
+        pinned.retain(|_, it| !CertificateFields::read(it).is_some_and(|parsed| parsed.is_authority()));
+        Ok(Self { roots, algorithms, revoked_roots, pinned, revocations })
     }
 
     /// Whether the certificate names one of these CAs as its issuer. This proves nothing.
@@ -94,6 +99,7 @@ impl Authorities {
         usage: KeyUsage,
         now: UnixTime,
     ) -> Result<(), ChainError> {
+        let is_pinned = self.pinned.values().any(|it| it[..] == certificate[..]);
         let upgraded = UpgradedCertificate::new(certificate);
         let upgraded = upgraded.as_ref();
         let certificate =
@@ -105,6 +111,10 @@ impl Authorities {
         // webpki returns the error of only one path, and a client can add paths with other errors.
         let is_revoked = Cell::new(false);
         let check = |path: &VerifiedPath<'_>| {
+            let mut pinned_roots = self.pinned.keys().filter_map(|position| self.roots.roots.get(*position));
+            if !is_pinned && pinned_roots.any(|root| root == path.anchor()) {
+                return Err(Error::EndEntityUsedAsCa);
+            }
             is_revoked.set(self.is_revoked(path));
             if is_revoked.get() { Err(Error::CertRevoked) } else { Ok(()) }
         };

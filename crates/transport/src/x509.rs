@@ -6,12 +6,20 @@ use rustls::pki_types::{
     AlgorithmIdentifier, CertificateDer, InvalidSignature, SignatureVerificationAlgorithm,
 };
 
+const BOOLEAN: u8 = 0x01;
 const INTEGER: u8 = 0x02;
+const OCTET_STRING: u8 = 0x04;
 pub(crate) const UTC_TIME: u8 = 0x17;
 pub(crate) const GENERALIZED_TIME: u8 = 0x18;
 
 /// The tag of a certificate's version, and of a revocation list's extensions.
 const OPTIONAL_FIELD: u8 = 0xa0;
+
+/// The tag of a certificate's extensions.
+const EXTENSIONS: u8 = 0xa3;
+
+/// The identifier of `basicConstraints`, 2.5.29.19, with its tag and length.
+const BASIC_CONSTRAINTS: &[u8] = &[0x06, 3, 0x55, 0x1d, 0x13];
 
 /// The field that declares version 3.
 const VERSION_3: [u8; 5] = [OPTIONAL_FIELD, 3, INTEGER, 1, 2];
@@ -33,6 +41,7 @@ pub(crate) struct CertificateFields<'a> {
     pub(crate) validity: &'a [u8],
     pub(crate) subject: &'a [u8],
     pub(crate) public_key: &'a [u8],
+    extensions: &'a [u8],
     is_version_1: bool,
 }
 
@@ -46,7 +55,26 @@ impl<'a> CertificateFields<'a> {
         let (subject, rest) = read(rest, SEQUENCE)?;
         let (public_key, extensions) = split_value(rest, SEQUENCE)?;
         let is_version_1 = fields.starts_with(&[INTEGER]) && extensions.is_empty();
-        Some(Self { serial, issuer, validity, subject, public_key, is_version_1 })
+        Some(Self { serial, issuer, validity, subject, public_key, extensions, is_version_1 })
+    }
+
+    /// Whether the certificate may sign others. Version 1 cannot declare this, so it must be a
+    /// root.
+    pub(crate) fn is_authority(&self) -> bool {
+        (self.is_version_1 && self.issuer == self.subject)
+            || matches!(self.basic_constraints(), Some([BOOLEAN, 1, 1..=0xff, ..]))
+    }
+
+    fn basic_constraints(&self) -> Option<&'a [u8]> {
+        let (mut extensions, _) = read(read(self.extensions, EXTENSIONS)?.0, SEQUENCE)?;
+        loop {
+            let (extension, rest) = read(extensions, SEQUENCE)?;
+            if let Some(fields) = extension.strip_prefix(BASIC_CONSTRAINTS) {
+                let (value, _) = read(skip_optional(fields, BOOLEAN), OCTET_STRING)?;
+                return read(value, SEQUENCE).map(|(constraints, _)| constraints);
+            }
+            extensions = rest;
+        }
     }
 }
 

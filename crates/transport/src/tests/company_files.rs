@@ -154,6 +154,19 @@ async fn a_certificate_of_an_unrelated_ca_counts_as_none() {
 }
 
 #[tokio::test]
+async fn a_trusted_certificate_that_is_not_a_ca_signs_no_others() {
+    for extension in ["subjectKeyIdentifier=hash", "basicConstraints=critical,CA:false"] {
+        let company = Company::new().with(&format!(
+            "request client -x509 -config /dev/null -addext {extension} >client.crt; cat client.crt >>users-ca.crt"
+        ));
+        assert!(company.accept().await.unwrap().peer_user().is_some(), "{extension}");
+        let forged =
+            company.with("issue admin client $CLIENT; mv admin.crt client.crt; mv admin.key client.key");
+        assert!(forged.accept().await.is_err(), "{extension}");
+    }
+}
+
+#[tokio::test]
 async fn certificates_of_version_1_are_verified_like_others() {
     // Since OpenSSL 3.2, this version needs an option.
     let company = Company::new().with(
