@@ -3,6 +3,7 @@
 use std::{
     collections::HashMap,
     io,
+    net::SocketAddr,
     path::{Path, PathBuf},
     sync::{
         Arc, Mutex, PoisonError, RwLock,
@@ -69,6 +70,8 @@ pub struct Tls {
     counters: Counters,
     /// The minute in which an ignored certificate was last logged, since the Unix epoch.
     ignored_in_minute: AtomicU64,
+    /// The same for a refused certificate.
+    pub(crate) refused_in_minute: AtomicU64,
 }
 
 #[derive(Debug, Default)]
@@ -165,6 +168,7 @@ impl Tls {
             plain_peers: Mutex::default(),
             counters: Counters::default(),
             ignored_in_minute: AtomicU64::new(0),
+            refused_in_minute: AtomicU64::new(0),
         })
     }
 
@@ -304,7 +308,9 @@ impl Tls {
         let connection = ServerConnection::new(config).map_err(io::Error::other)?;
         let mut stream = TlsStream::new(socket, connection.into());
         tokio::select! {
-            completed = self.handshake(&mut stream) => completed?,
+            completed = self.handshake(&mut stream) => {
+                completed.inspect_err(|error| self.log_refused_certificate(peer, error))?;
+            }
             () = slot.replaced() => {
                 let message = "too many handshakes are in progress, and this was the oldest one";
                 return Err(io::Error::new(io::ErrorKind::TimedOut, message));
@@ -312,8 +318,7 @@ impl Tls {
         }
         let certificates = stream.peer_certificates();
         if credentials.is_unrelated(&certificates) {
-            let minute = UnixTime::now().as_secs() / 60;
-            if self.ignored_in_minute.swap(minute, Ordering::Relaxed) != minute {
+            if is_first_in_minute(&self.ignored_in_minute) {
                 tracing::info!(
                     event = "tls.certificate_ignored", %peer,
                     "ignored a client certificate of an unknown CA; to log in with it, add the CA to \
@@ -329,6 +334,19 @@ impl Tls {
         stream.set_peer_name(name);
         stream.set_peer_certificate(PeerCertificate::new(certificates, generation));
         Ok(stream)
+    }
+
+    /// The client receives only a TLS alert, which cannot contain the remedy.
+    fn log_refused_certificate(&self, peer: SocketAddr, error: &io::Error) {
+        let cause = error.get_ref().and_then(|it| it.downcast_ref::<rustls::Error>());
+        if matches!(cause, Some(rustls::Error::InvalidCertificate(_)))
+            && is_first_in_minute(&self.refused_in_minute)
+        {
+            tracing::warn!(
+                event = "tls.certificate_refused", %peer, %error,
+                "refused a client certificate; replace it, or remove it from a client that has a password"
+            );
+        }
     }
 
     /// Connects to `host`:`port`, with TLS unless the mode is `off`. In mode `optional`, peers that
@@ -387,6 +405,12 @@ impl Tls {
         }
         peers.insert((host.to_owned(), port), Instant::now());
     }
+}
+
+/// Stores the current minute, and returns whether it has changed.
+fn is_first_in_minute(last: &AtomicU64) -> bool {
+    let minute = UnixTime::now().as_secs() / 60;
+    last.swap(minute, Ordering::Relaxed) != minute
 }
 
 /// Describes a failed handshake. The message shows that the TCP connection itself works.

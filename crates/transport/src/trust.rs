@@ -167,7 +167,8 @@ impl fmt::Display for ChainError {
             }
             Error::UnsupportedSignatureAlgorithmContext(_)
             | Error::UnsupportedSignatureAlgorithmForPublicKeyContext(_) => {
-                "a signature has an unsupported algorithm, such as SHA-1; issue the certificate with SHA-256"
+                "a signature has an unsupported algorithm, such as SHA-1; issue the certificate with SHA-256, \
+                 and for RSA-PSS with `-sigopt rsa_pss_saltlen:digest`"
             }
             Error::CaUsedAsEndEntity => "the certificate is a CA; issue one with `basicConstraints=CA:false`",
             Error::EndEntityUsedAsCa | Error::UnsupportedCertVersion => {

@@ -1,6 +1,6 @@
 //! Tests with the files that `openssl` and `keytool` write.
 
-use std::{fs, process::Command, time::Duration};
+use std::{fs, process::Command, sync::atomic::Ordering, time::Duration};
 
 use common::{ListenerName, SecurityProtocol};
 use rustls::pki_types::UnixTime;
@@ -164,6 +164,14 @@ async fn a_trusted_certificate_that_is_not_a_ca_signs_no_others() {
             company.with("issue admin client $CLIENT; mv admin.crt client.crt; mv admin.key client.key");
         assert!(forged.accept().await.is_err(), "{extension}");
     }
+}
+
+#[tokio::test]
+async fn a_refused_certificate_is_logged() {
+    let company = Company::new().with("issue client team extendedKeyUsage=serverAuth");
+    let server = company.server();
+    assert!(connect(&company.client(), &server).await.1.is_err());
+    assert_ne!(server.refused_in_minute.load(Ordering::Relaxed), 0);
 }
 
 #[tokio::test]
