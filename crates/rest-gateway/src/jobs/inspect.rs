@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use access::Operation;
 use axum::{
     BoxError, Json,
     body::Body,
@@ -10,13 +11,16 @@ use axum::{
     response::{IntoResponse as _, Response},
 };
 use common::TopicName;
-use coordinator::jobs::{CancelJob, DescribeJob, JobBody, JobsError, ListJobs, StoredBody};
+use coordinator::jobs::{CancelJob, DescribeJob, DescribeQueue, JobBody, JobsError, ListJobs, StoredBody};
 use futures_util::stream;
 use http_api::{
     Problem, paths,
     queues::{JOBS_MAX, JobInfo, JobList, JobsQuery},
 };
-use runtime::http::{FrameBytes, NoQueryParams, PathParams, ProblemResponse, QueryParams};
+use runtime::{
+    Permissions,
+    http::{FrameBytes, NoQueryParams, PathParams, ProblemResponse, QueryParams},
+};
 
 use super::{
     convert::{check_id, job_info, listed_state, parse_place, place_text},
@@ -30,6 +34,25 @@ const PAGE_JOBS: usize = 100;
 
 /// The memory for reading one chunk of a large body: its batch, and the copy that is sent.
 const CHUNK_MEMORY: FrameBytes = FrameBytes(2 << 20);
+
+/// Protects the waiting records of a delay topic. They outlive the DENY ACLs that the topic has
+/// inherited if it is purged or renamed, and then require Read on the target.
+async fn require_read(
+    context: &Context,
+    permissions: &Permissions,
+    queue: &TopicName,
+) -> Result<(), Problem> {
+    if permissions.is_unlimited() {
+        return Ok(());
+    }
+    let found = requests::call(context, queue, DescribeQueue { queue: queue.clone() }).await?;
+    let Some(target) = found.settings.deliver_to else { return Ok(()) };
+    let missing = context
+        .image
+        .read(|state| state.access().acls().missing_denials(&target, queue.as_str(), Operation::Read));
+    let guarding_topic = if missing.is_empty() { queue } else { &target };
+    permissions.require_topic(Operation::Read, guarding_topic.as_str())
+}
 
 /// List jobs
 ///
@@ -49,6 +72,7 @@ pub(crate) async fn list(
     State(context): State<Arc<Context>>,
     PathParams(queue): PathParams<TopicName>,
     QueryParams(query): QueryParams<JobsQuery>,
+    permissions: Permissions,
     received: Parts,
 ) -> Result<Response, ProblemResponse> {
     let state = query.state.map(listed_state).transpose()?;
@@ -57,6 +81,7 @@ pub(crate) async fn list(
     let after = query.after.as_deref().map(parse_place).transpose()?;
     let request = CoordinatorRequest::for_queue(&context, &queue, &received);
     let local = || async {
+        require_read(&context, &permissions, &queue).await?;
         let list = ListJobs { queue: queue.clone(), state, limit, after };
         let page = requests::call(&context, &queue, list).await?;
         let jobs = page.jobs.iter().map(job_info).collect();
@@ -84,11 +109,13 @@ pub(crate) async fn describe(
     State(context): State<Arc<Context>>,
     PathParams((queue, id)): PathParams<(TopicName, String)>,
     _: NoQueryParams,
+    permissions: Permissions,
     received: Parts,
 ) -> Result<Response, ProblemResponse> {
     check_id("id", &id)?;
     let request = CoordinatorRequest::for_queue(&context, &queue, &received);
     let local = || async {
+        require_read(&context, &permissions, &queue).await?;
         let describe = DescribeJob { queue: queue.clone(), id: id.as_str().into() };
         let job = requests::call(&context, &queue, describe).await;
         let job = job.map_err(|problem| with_name(problem, queue.as_str(), &id))?;
@@ -152,11 +179,13 @@ pub(crate) async fn body(
     State(context): State<Arc<Context>>,
     PathParams((queue, id)): PathParams<(TopicName, String)>,
     _: NoQueryParams,
+    permissions: Permissions,
     received: Parts,
 ) -> Result<Response, ProblemResponse> {
     check_id("id", &id)?;
     let request = CoordinatorRequest::for_queue(&context, &queue, &received);
     let local = || async {
+        require_read(&context, &permissions, &queue).await?;
         let describe = DescribeJob { queue: queue.clone(), id: id.as_str().into() };
         let job = requests::call(&context, &queue, describe).await;
         let job = job.map_err(|problem| with_name(problem, queue.as_str(), &id))?;

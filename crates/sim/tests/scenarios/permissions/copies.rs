@@ -73,6 +73,10 @@ fn a_later_deny_applies_to_dead_letters_and_delay_topics() {
         let id = TopicId(id_of_topic(cluster, "later").await);
         delete_topic(cluster, "later").await;
         cluster.call(api::purge_topic(id)).await;
+        wait_for_metadata(cluster, &broker).await;
+        for path in ["jobs", "jobs/0-0", "jobs/0-0/body"] {
+            assert_eq!(broker.get(&format!("/api/v1/queues/later/{path}")).await.status, 403, "{path}");
+        }
         create_topic(cluster, "later", 1, &[101]).await;
         eventually("the new delay topic is protected", async || acls().await == protected).await;
     });
