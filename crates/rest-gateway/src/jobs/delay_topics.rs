@@ -104,6 +104,9 @@ struct DelayTopic {
     owner: Option<Arc<WorkOwner>>,
     /// The id of the target and its number of partitions, if it exists.
     target_layout: Option<(TopicId, usize)>,
+    /// The number of DENY ACLs that the target has inherited. A change restarts the task, which
+    /// passes them on.
+    target_denials: usize,
 }
 
 /// Records of a delay topic.
@@ -167,7 +170,17 @@ async fn find_delay_topics(context: &Context) -> BTreeSet<DelayTopic> {
         let target_layout = context
             .image
             .read(|state| state.topic(target.as_str()).map(|it| (it.topic_id, it.partitions.len())));
-        Some(DelayTopic { name: queue.name, id, partitions, target, owner: queue.owner, target_layout })
+        let target_denials =
+            context.image.read(|state| state.access().acls().inherited_denials(target.as_str()).count());
+        Some(DelayTopic {
+            name: queue.name,
+            id,
+            partitions,
+            target,
+            owner: queue.owner,
+            target_layout,
+            target_denials,
+        })
     });
     topics.collect()
 }

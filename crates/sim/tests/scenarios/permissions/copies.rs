@@ -1,5 +1,7 @@
 //! A DENY applies to all topics that hold the records.
 
+use std::time::Duration;
+
 use access::{AclBinding, AclFilter, Operation, Permission, ResourceType};
 use common::TopicId;
 use http_api::topics::RestoreTopicRequest;
@@ -79,6 +81,24 @@ fn a_later_deny_applies_to_dead_letters_and_delay_topics() {
         }
         create_topic(cluster, "later", 1, &[101]).await;
         eventually("the new delay topic is protected", async || acls().await == protected).await;
+    });
+}
+
+#[test]
+fn a_deny_reaches_the_start_of_a_chain_of_delay_topics() {
+    scenario(async |cluster| {
+        let broker = start_with_wildcards(cluster).await;
+        deny_payroll(cluster).await;
+        create_topic(cluster, "first", 1, &[101]).await;
+        create_topic(cluster, "second", 1, &[101]).await;
+        wait_for_metadata(cluster, &broker).await;
+        for (queue, target) in [("first", "second"), ("second", "payroll")] {
+            let settings = json!({"deliverTo": target}).to_string().into_bytes();
+            assert_eq!(broker.put(&format!("/api/v1/queues/{queue}"), settings).await.status, 200);
+            // The task of the first queue must start before the second queue exists.
+            tokio::time::sleep(Duration::from_secs(10)).await;
+        }
+        assert!(is_denied(&broker, "first").await);
     });
 }
 
