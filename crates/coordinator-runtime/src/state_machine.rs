@@ -19,6 +19,10 @@ pub(crate) trait StateMachine: Debug + Sized + Send + 'static {
     /// fire early. State that expires must not, or it would seem old after the clock's correction.
     const FOLLOWS_CLOCK_BACK: bool = false;
 
+    /// Whether broker settings decide when state expires. Expiry then waits while they may be
+    /// outdated.
+    const EXPIRES_BY_SETTINGS: bool = true;
+
     /// A request.
     type Request: Debug + Send + 'static;
 

@@ -11,6 +11,7 @@ pub struct Now {
     pub monotonic_ms: i64,
     /// The wall clock, in ms since 1970.
     pub unix_ms: i64,
-    /// Whether the wall clock is known to be correct. Offsets expire only while this is true.
+    /// Whether the wall clock and the retention settings are known to be correct. State expires
+    /// only while this is true.
     pub is_confirmed: bool,
 }

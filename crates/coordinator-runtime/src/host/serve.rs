@@ -438,9 +438,11 @@ impl<'a, M: StateMachine> Serving<'a, M> {
             Some(suspension) => suspension.since_ms,
             None => self.owner.clock.now_ms(),
         };
-        let clock = self.owner.partition.services().wall_clock();
+        let services = self.owner.partition.services();
+        let clock = services.wall_clock();
         let wall = if M::FOLLOWS_CLOCK_BACK { clock.now_for_timers() } else { clock.now() };
-        Now { monotonic_ms: clock_ms - self.suspended_ms, unix_ms: wall.ms, is_confirmed: wall.is_confirmed }
+        let is_confirmed = wall.is_confirmed && (!M::EXPIRES_BY_SETTINGS || services.has_current_settings());
+        Now { monotonic_ms: clock_ms - self.suspended_ms, unix_ms: wall.ms, is_confirmed }
     }
 }
 

@@ -38,6 +38,7 @@ impl Drop for JobMachine {
 
 impl StateMachine for JobMachine {
     const FOLLOWS_CLOCK_BACK: bool = true;
+    const EXPIRES_BY_SETTINGS: bool = false;
 
     /// A request with its sender.
     type Request = (Option<Arc<WorkOwner>>, Request);

@@ -110,6 +110,8 @@ pub struct Services {
     pub(super) role_changed: Notify,
     /// When the session with the controllers expires, on the monotonic clock.
     session_ends_ms: AtomicI64,
+    /// When the applied settings count as outdated, on the monotonic clock.
+    settings_expire_ms: AtomicI64,
     /// Unset until replication has started.
     peers: OnceLock<Peers>,
     metadata_version: AtomicU64,
@@ -160,6 +162,7 @@ impl Services {
             log_dirs: LogDirs::default(),
             role_changed: Notify::new(),
             session_ends_ms: AtomicI64::new(i64::MAX),
+            settings_expire_ms: AtomicI64::new(i64::MAX),
             peers: OnceLock::new(),
             metadata_version: AtomicU64::new(0),
             clock,
@@ -270,8 +273,21 @@ impl Services {
     /// The argument is a point in time, not a duration. If the process is paused, the session still
     /// expires on time.
     pub fn set_session(&self, ends: Option<Instant>) {
-        let ms = |ends| i64::try_from(self.clock.ms_at(ends)).unwrap_or(i64::MAX);
-        self.session_ends_ms.store(ends.map_or(0, ms), Ordering::Relaxed);
+        self.session_ends_ms.store(self.deadline_ms(ends), Ordering::Relaxed);
+    }
+
+    pub(crate) fn set_settings_expiry(&self, expiry: Option<Instant>) {
+        self.settings_expire_ms.store(self.deadline_ms(expiry), Ordering::Relaxed);
+    }
+
+    fn deadline_ms(&self, deadline: Option<Instant>) -> i64 {
+        deadline.map_or(0, |at| i64::try_from(self.clock.ms_at(at)).unwrap_or(i64::MAX))
+    }
+
+    /// Whether this broker has applied all changes that are older than a session timeout.
+    /// Automatic deletions require this, because a missed change may forbid them.
+    pub fn has_current_settings(&self) -> bool {
+        self.has_session() && self.monotonic_ms() < self.settings_expire_ms.load(Ordering::Relaxed)
     }
 
     /// Whether the session with the controllers is still valid.

@@ -25,12 +25,14 @@ pub(super) async fn watch(
     stop: StopSignal,
 ) {
     let mut session = Session::default();
+    let mut settings = SettingsLease::default();
     loop {
         let status = link.status();
         let ends = status.last_success_sent.map(|sent| link.instant_of(sent) + session_timeout);
         let ends = ends.filter(|ends| *ends > Instant::now());
-        // The session may have ended and started again since the last check.
         let metadata = (status.known_version, services.metadata_version());
+        services.set_settings_expiry(settings.update(metadata, ends));
+        // The session may have ended and started again since the last check.
         let ends = session.update(metadata, ends, !services.has_session());
         services.set_session(ends);
         let pause = if ends.is_some() { session_timeout / 6 } else { PAUSE_WITHOUT.min(session_timeout / 6) };
@@ -72,12 +74,52 @@ impl Session {
     }
 }
 
+/// Limits the age of the applied settings. A session does not: heartbeats can succeed while the
+/// broker cannot pull or apply the metadata.
+#[derive(Debug, Default)]
+struct SettingsLease {
+    ends: Option<Instant>,
+    /// A reported version that is not applied yet, and the expiry that applying it grants.
+    pending: Option<(MetadataVersion, Option<Instant>)>,
+}
+
+impl SettingsLease {
+    /// Returns when the settings count as outdated. See [`Session::update`] for the arguments.
+    fn update(
+        &mut self,
+        (known, applied): (MetadataVersion, MetadataVersion),
+        ends: Option<Instant>,
+    ) -> Option<Instant> {
+        if applied >= known {
+            *self = Self { ends, pending: None };
+        } else {
+            // In a busy cluster, the broker may never have the very latest version.
+            if let Some((_, granted)) = self.pending.take_if(|(version, _)| applied >= *version) {
+                self.ends = granted;
+            }
+            self.pending.get_or_insert((known, ends));
+        }
+        self.ends
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     fn versions(known: u64, applied: u64) -> (MetadataVersion, MetadataVersion) {
         (MetadataVersion(known), MetadataVersion(applied))
+    }
+
+    #[test]
+    fn heartbeats_renew_the_settings_only_when_their_version_is_applied() {
+        let (mut lease, start) = (SettingsLease::default(), Instant::now());
+        let at = |seconds| Some(start + Duration::from_secs(seconds));
+        assert_eq!(lease.update(versions(4, 4), at(1)), at(1));
+        assert_eq!(lease.update(versions(5, 4), at(2)), at(1));
+        assert_eq!(lease.update(versions(6, 4), at(3)), at(1));
+        assert_eq!(lease.update(versions(7, 5), at(4)), at(2));
+        assert_eq!(lease.update(versions(8, 8), at(5)), at(5));
     }
 
     #[test]

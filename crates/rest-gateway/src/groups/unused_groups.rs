@@ -87,7 +87,7 @@ async fn delete_unused_groups(context: &Context) {
     let services = context.partitions.services();
     loop {
         sleep(services.config().get(broker_config::OFFSETS_RETENTION_CHECK_INTERVAL_MS)).await;
-        if services.config().get(broker_config::LOG_CLEANUP_PAUSED) {
+        if !services.has_current_settings() || services.config().get(broker_config::LOG_CLEANUP_PAUSED) {
             continue;
         }
         let minutes = services.config().get(broker_config::OFFSETS_RETENTION_MINUTES);

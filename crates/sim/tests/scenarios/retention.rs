@@ -91,6 +91,24 @@ fn nothing_is_removed_while_the_cleanup_is_paused() {
 }
 
 #[test]
+fn offsets_do_not_expire_on_a_broker_that_has_missed_a_longer_retention() {
+    scenario(async |cluster| {
+        let retention = ["offsets.retention.minutes=1", "offsets.retention.check.interval.ms=1000"];
+        let broker = BrokerFixture::start(cluster, &retention).await;
+        fill(&broker, "orders", &[]).await;
+        let reset = json!({"to": {"offset": 2}, "topics": [{"topic": "orders"}], "dryRun": false});
+        post_to_group(&broker, "offsets", reset).await;
+        sleep_ms(45_000).await;
+        cluster.partition(1, 101).await;
+        configure(cluster, "offsets.retention.minutes", "1000").await;
+        sleep_ms(25_000).await;
+        cluster.heal().await;
+        sleep_ms(30_000).await;
+        assert_eq!(broker.get("/api/v1/groups/g").await.status, 200);
+    });
+}
+
+#[test]
 fn offsets_do_not_expire_while_the_cleanup_is_paused() {
     scenario(async |cluster| {
         let retention = ["offsets.retention.minutes=1", "offsets.retention.check.interval.ms=1000"];

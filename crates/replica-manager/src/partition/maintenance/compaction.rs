@@ -76,13 +76,13 @@ impl Partition {
         (latest.partition_epoch == known.partition_epoch).then_some(lowest)
     }
 
-    /// Returns the options with which the log may be compacted now. There are none without a
-    /// session, because `config` may then be outdated.
+    /// Returns the options with which the log may be compacted now. There are none while `config`
+    /// may be outdated.
     fn allowed_compaction(&self, config: &TopicConfig) -> Option<CompactionOptions> {
         let buffer_bytes = self.services.config.get(broker_config::LOG_CLEANER_DEDUPE_BUFFER_SIZE);
         // A smaller buffer only takes more rounds.
         let buffer_bytes = buffer_bytes.min((memory_limit() / 64).max(1 << 20));
-        compaction_options(config, buffer_bytes).filter(|_| self.services.has_session())
+        compaction_options(config, buffer_bytes).filter(|_| self.services.has_current_settings())
     }
 
     /// Plans a compaction if the topic requires one and there is enough to remove. Blocks.
@@ -234,6 +234,11 @@ mod tests {
     #[test]
     fn compaction_removes_nothing_without_a_session() {
         assert_canceled_by(|it| it.services.set_session(None));
+    }
+
+    #[test]
+    fn compaction_removes_nothing_with_outdated_settings() {
+        assert_canceled_by(|it| it.services.set_settings_expiry(None));
     }
 
     #[test]

@@ -20,7 +20,7 @@ impl Partition {
     /// Deletes some records that exceed the topic's retention limits. Returns whether there may be
     /// more. Nothing is deleted by age while the wall clock is unconfirmed. Blocks.
     ///
-    /// A leader without a session deletes nothing, because it may have missed a longer retention.
+    /// A leader deletes nothing while it may have missed a longer retention.
     /// A follower deletes only what its leader has deleted.
     pub(in crate::partition) fn apply_retention(self: &Arc<Self>) -> bool {
         let now = self.services.now();
@@ -39,7 +39,7 @@ impl Partition {
         }
         log.expire_producers(now.monotonic_ms, expiration);
         let job = match &*replica {
-            Replica::Leader(_) if !self.services.has_session() => Ok(None),
+            Replica::Leader(_) if !self.services.has_current_settings() => Ok(None),
             Replica::Leader(leader) => {
                 let range = log.log_start()..log.log_end();
                 let end = tier.deletable_end(&range, leader.high_watermark(), |offset| log.epoch_at(offset));

@@ -110,7 +110,7 @@ impl Partition {
         }
         let (now, retention) = (self.services.now(), retention_limits(&state.desired.config));
         let (log, leader) = state.running()?.serving_leader(&self.services, now)?;
-        let expired_end = match retention {
+        let expired_end = match retention.filter(|_| self.services.has_current_settings()) {
             Some(retention) => {
                 log.expired_end(&retention, now.wall.confirmed_ms(), leader.high_watermark())?
             }

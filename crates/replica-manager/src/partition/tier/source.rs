@@ -98,6 +98,9 @@ impl Partition {
         if !(tier.is_used() || self.may_have_unlisted_copies(&mut state)) || self.name().topic.is_internal() {
             return None;
         }
+        if tier.is_disabled && !self.services.has_current_settings() {
+            return None;
+        }
         let config = Arc::clone(&state.desired.config);
         let recovery = state.desired.metadata.partition.tier_recovery.as_deref().copied();
         // The object store may end up holding the only copy of the records.
@@ -113,8 +116,7 @@ impl Partition {
         let is_continued = tier.is_continued_by(&range, |offset| log.epoch_at(offset));
         let limit = leader.positions(&LogView(log)).last_stable();
         let copied_end = tier.copied_end(range.start);
-        // Without a session, the limits may be outdated.
-        let total = total_retention(&config).filter(|_| self.services.has_session());
+        let total = total_retention(&config).filter(|_| self.services.has_current_settings());
         let expired_end = |limits: Option<RetentionOptions>| match limits {
             Some(limits) => log.expired_end(&limits, confirmed_ms, limit).ok(),
             None => Some(range.start),
