@@ -55,6 +55,9 @@ pub struct RestoreTopicRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(example = "orders-old")]
     pub topic_name: Option<String>,
+    /// Restore the topic even if its default retention or compaction may have become stricter.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub force: bool,
 }
 
 /// `POST /api/v1/metadata/leader-epochs`.

@@ -166,7 +166,9 @@ impl TopicClient {
         }
         tracing::info!("{topic} is deleted");
         self.pause_during_faults(if fastrand::bool() { 20 } else { 1_500 }).await;
-        let undone = self.decide(api::restore_topic(id, &RestoreTopicRequest::default())).await;
+        // A controller that has received a snapshot cannot compare the defaults.
+        let request = RestoreTopicRequest { topic_name: None, force: true };
+        let undone = self.decide(api::restore_topic(id, &request)).await;
         undone.map_err(|problem| format!("the deletion of {topic} cannot be undone: {problem}"))?;
         tracing::info!("the deletion of {topic} is undone");
         Effect::DeletionsUndone.count(1);

@@ -1,26 +1,19 @@
 //! `dmq topic delete`, `dmq topic deleted` and `dmq topic restore`.
 
 use std::{
-    collections::BTreeSet,
     io::{self, Write},
     time::Duration,
 };
 
 use backup::cut::Controllers;
 use clap::Args;
-use common::{BrokerStatus, Topic, TopicId};
+use common::{BrokerStatus, TopicId};
 use http_api::{
     ErrorCode,
-    broker_configs::AllBrokerConfigs,
-    query::ClusterQuery,
     topics::{DeletedTopic, RestoreTopicRequest},
 };
 use metadata_client::{CallError, MetadataClient, api};
 use serde::Serialize;
-use settings::{
-    Configs, TopicConfig,
-    broker_config::{LOG_CLEANUP_PAUSED, topic_defaults},
-};
 use tokio::time::{sleep, timeout};
 
 use super::{trim::is_unused, utc};
@@ -151,10 +144,7 @@ impl RestoreArgs {
                 )));
             }
         }
-        if !self.force {
-            check_defaults(&client, found).await?;
-        }
-        let request = RestoreTopicRequest { topic_name: self.new_name };
+        let request = RestoreTopicRequest { topic_name: self.new_name, force: self.force };
         let topic = match client.call(&api::restore_topic(found.topic.topic_id, &request)).await {
             Err(error) if error.code() == Some(ErrorCode::TopicAlreadyExists) => {
                 return Err(Failure::failed(format!("{error}; choose another name with --as")));
@@ -165,47 +155,6 @@ impl RestoreArgs {
         say!("restored topic `{}`", topic.topic_name);
         connection.output.emit(&topic)
     }
-}
-
-/// Refuses an undo after which stricter defaults would remove records. An operator who lowers a
-/// default can exempt live topics, but not deleted ones.
-async fn check_defaults(client: &MetadataClient, deleted: &DeletedTopic) -> Result<(), Failure> {
-    let query = ClusterQuery { version: Some(deleted.deleted_at), ..ClusterQuery::default() };
-    let images = (client.call(&api::cluster_image(&query)).await, client.call(&api::latest_cluster()).await);
-    let (before, now) = match images {
-        (Ok(before), Ok(now)) => (before.broker_configs, now.broker_configs),
-        // An undo must not depend on the history, or on the permission to read it.
-        (Err(error), _) | (_, Err(error)) => {
-            say!("warning: cannot check whether the default retention has changed: {error}");
-            return Ok(());
-        }
-    };
-    let Some(setting) = stricter_default(&deleted.topic, &before, &now) else { return Ok(()) };
-    let name = &deleted.topic.topic_name;
-    Err(Failure::failed(format!(
-        "the default of `{setting}` has changed since topic `{name}` was deleted, and could remove its \
-         records; run `dmq cluster config -c log.cleanup.paused=true`, restore the topic, give it its own \
-         setting, and end the pause. To accept the default, add --force"
-    )))
-}
-
-/// Returns a setting with which the topic now loses records that it kept before.
-fn stricter_default(
-    topic: &Topic,
-    before: &AllBrokerConfigs,
-    now: &AllBrokerConfigs,
-) -> Option<&'static str> {
-    if LOG_CLEANUP_PAUSED.read(now.cluster.get(LOG_CLEANUP_PAUSED.name()).map(String::as_str)) {
-        return None;
-    }
-    let none = Configs::new();
-    let brokers: BTreeSet<_> = topic.partitions.iter().flat_map(|it| it.replicas.iter().copied()).collect();
-    brokers.iter().find_map(|id| {
-        let config = |all: &AllBrokerConfigs| {
-            TopicConfig::of(topic, &topic_defaults(&[all.brokers.get(id).unwrap_or(&none), &all.cluster]))
-        };
-        config(before).stricter_setting_in(&config(now))
-    })
 }
 
 /// Waits until the brokers have the latest metadata, or warns. Until then, a broker can store

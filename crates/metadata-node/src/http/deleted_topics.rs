@@ -1,9 +1,9 @@
 //! Deleted topics: list them, restore one, or delete its data.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use axum::{Json, extract::State, http::StatusCode, response::Response};
-use common::TopicId;
+use common::{Topic, TopicId};
 use http_api::{
     ErrorCode, Problem, TopicInfo, paths,
     query::{ReadQuery, WriteQuery},
@@ -11,10 +11,15 @@ use http_api::{
 };
 use metadata_core::{Command, CommandOutcome, DeletedTopic};
 use runtime::{Permissions, http::JsonBody};
+use settings::{
+    Configs, TopicConfig,
+    broker_config::{LOG_CLEANUP_PAUSED, topic_defaults},
+};
 
 use super::{
     api::Api,
     params::{PathParams, QueryParams},
+    past::{self, Moment},
     problem_response::{ApiResult, ProblemResponse},
     proposer::{Proposer, unexpected_outcome},
     responses::{ReadProblems, WriteProblems},
@@ -38,7 +43,8 @@ pub(super) async fn list(
 
 /// Restore a deleted topic
 ///
-/// The topic regains all of its records and settings, and keeps its id.
+/// The topic regains all of its records and settings, and keeps its id. Without `force`, the
+/// request fails with `INVALID_CONFIG` if defaults that remove records may have become stricter.
 #[utoipa::path(
     post, operation_id = "restoreTopic", path = paths::DELETED_TOPIC, tag = "topics",
     params(WriteQuery, ("id" = TopicId, Path)),
@@ -71,11 +77,64 @@ pub(super) async fn restore(
         Some(name) => topic_name(name)?,
         None => former_name,
     };
+    if !request.force {
+        Box::pin(check_defaults(&api, topic_id)).await?;
+    }
     let command = Command::RestoreTopic { topic_id, topic_name };
     match proposer.propose(command).await {
         Err(problem) if problem.code() == ErrorCode::UnknownTopic => Err(not_deleted(topic_id)),
         result => topic_response(result?.0, StatusCode::OK, &permissions),
     }
+}
+
+/// Refuses an undo after which stricter defaults could remove records. An operator who lowers a
+/// default can exempt live topics, but not deleted ones.
+async fn check_defaults(api: &Api, topic_id: TopicId) -> ApiResult<()> {
+    let turn = api.images.past.lock().await;
+    // A new controller may not have applied the deletion or the latest defaults yet.
+    api.consensus.linearizable().await?;
+    let now = api.consensus.read(metadata_core::State::clone);
+    let Some(deleted) = now.deleted_topics().get(topic_id) else { return Ok(()) };
+    if now.broker_configs().cluster_value(LOG_CLEANUP_PAUSED) {
+        return Ok(());
+    }
+    let reason = match past::state_at(api, &turn, Moment::Version(deleted.deleted_at)).await {
+        Ok(before) => match stricter_default(&deleted.topic, &before, &now) {
+            Some(setting) => format!("the default of `{setting}` has become stricter since its deletion"),
+            None => return Ok(()),
+        },
+        Err(problem) if problem.code() == ErrorCode::HistoryGone => {
+            "the controller no longer knows the defaults at the time of its deletion".to_owned()
+        }
+        Err(problem) => return Err(problem),
+    };
+    let name = &deleted.topic.topic_name;
+    let detail = format!(
+        "topic `{name}` could lose records, because {reason}; run `dmq cluster config -c \
+         log.cleanup.paused=true`, restore the topic, give it its own settings, and end the pause. To \
+         accept the current defaults, add --force (REST: `force`)"
+    );
+    Err(ProblemResponse::from_code(ErrorCode::InvalidConfig, detail))
+}
+
+/// Returns a setting with which the topic now loses records that it kept before.
+fn stricter_default(
+    topic: &Topic,
+    before: &metadata_core::State,
+    now: &metadata_core::State,
+) -> Option<&'static str> {
+    let none = Configs::new();
+    let brokers: BTreeSet<_> = topic.partitions.iter().flat_map(|it| it.replicas.iter().copied()).collect();
+    brokers.into_iter().find_map(|id| {
+        let config = |state: &metadata_core::State| {
+            let stored = state.broker_configs();
+            TopicConfig::of(
+                topic,
+                &topic_defaults(&[stored.broker(id).unwrap_or(&none), stored.cluster_wide()]),
+            )
+        };
+        config(before).stricter_setting_in(&config(now))
+    })
 }
 
 /// Delete the records of a deleted topic

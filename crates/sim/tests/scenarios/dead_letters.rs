@@ -525,7 +525,12 @@ fn a_redrive_follows_a_topic_that_is_restored_with_another_name() {
         let broker = start(cluster).await;
         let id = reject_and_replace_topic(cluster, &broker).await;
         assert_eq!(redrive_all(&broker).await["problem"]["code"], "UNKNOWN_TOPIC");
-        cluster.call(api::restore_topic(id, &RestoreTopicRequest { topic_name: Some("old".into()) })).await;
+        cluster
+            .call(api::restore_topic(
+                id,
+                &RestoreTopicRequest { topic_name: Some("old".into()), force: false },
+            ))
+            .await;
         assert_eq!(redrive_all(&broker).await["topic"], "old");
         let page: Value =
             broker.get("/api/v1/topics/old/partitions/0/records?offset=3").await.json().unwrap();

@@ -322,7 +322,12 @@ fn a_share_group_keeps_its_offset_in_a_renamed_topic() {
         assert_eq!(consume(&broker, "work", false).await, 2);
         let id = cluster.call(api::topic("work")).await.topic_id;
         cluster.call(api::delete_topic("work")).await;
-        cluster.call(api::restore_topic(id, &RestoreTopicRequest { topic_name: Some("new".into()) })).await;
+        cluster
+            .call(api::restore_topic(
+                id,
+                &RestoreTopicRequest { topic_name: Some("new".into()), force: false },
+            ))
+            .await;
         sleep_ms(3_000).await;
         let check = async |broker: &BrokerFixture| {
             let group: Value = broker.get("/api/v1/groups/g").await.json().unwrap();

@@ -177,6 +177,21 @@ fn an_unassigned_replica_is_kept_if_the_cleanup_is_paused() {
 }
 
 #[test]
+fn the_controller_refuses_an_undo_with_a_stricter_default() {
+    scenario(async |cluster| {
+        let broker = BrokerFixture::start(cluster, &[]).await;
+        fill(&broker, "orders", &[]).await;
+        let id = cluster.call(api::topic("orders")).await.topic_id;
+        delete_topic(cluster, "orders").await;
+        configure(cluster, "log.retention.ms", "1000").await;
+        let undo = |force| api::restore_topic(id, &RestoreTopicRequest { topic_name: None, force });
+        let refusal = undo(false).send(&HttpClient::default(), &cluster.url(1)).await.unwrap_err();
+        assert!(refusal.to_string().contains("`retention.ms`"), "{refusal}");
+        cluster.call(undo(true)).await;
+    });
+}
+
+#[test]
 fn an_undo_whose_response_is_lost_can_be_repeated() {
     scenario(async |cluster| {
         let broker = BrokerFixture::start(cluster, &[]).await;

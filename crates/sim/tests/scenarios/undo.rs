@@ -146,7 +146,7 @@ async fn read_all(broker: &BrokerFixture, topic: &str) -> String {
 }
 
 async fn restore_as(broker: &BrokerFixture, id: TopicId, name: &str) {
-    let request = RestoreTopicRequest { topic_name: Some(name.to_owned()) };
+    let request = RestoreTopicRequest { topic_name: Some(name.to_owned()), force: false };
     broker.cluster.call(api::restore_topic(id, &request)).await;
     sleep_ms(1_000).await;
 }

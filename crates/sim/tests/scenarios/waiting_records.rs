@@ -254,7 +254,12 @@ fn a_delay_topic_keeps_an_unreadable_record_while_its_dead_job_exists() {
         let id = cluster.call(api::topic("orders")).await.topic_id;
         cluster.call(api::delete_topic("orders")).await;
         create(cluster, "orders", &[101]).await;
-        cluster.call(api::restore_topic(id, &RestoreTopicRequest { topic_name: Some("old".into()) })).await;
+        cluster
+            .call(api::restore_topic(
+                id,
+                &RestoreTopicRequest { topic_name: Some("old".into()), force: false },
+            ))
+            .await;
         sleep_ms(ROUNDS_MS).await;
         assert_eq!(log_start("old").await, 0, "the hold follows the id of the topic");
         assert!(broker.delete(&job).await.status.is_success());
@@ -281,7 +286,12 @@ fn a_renamed_delay_topic_keeps_the_records_that_its_queue_has_not_reached() {
         let id = cluster.call(api::topic("orders")).await.topic_id;
         for (from, to, delivered) in [("orders", "old", 1), ("old", "orders", 4)] {
             cluster.call(api::delete_topic(from)).await;
-            cluster.call(api::restore_topic(id, &RestoreTopicRequest { topic_name: Some(to.into()) })).await;
+            cluster
+                .call(api::restore_topic(
+                    id,
+                    &RestoreTopicRequest { topic_name: Some(to.into()), force: false },
+                ))
+                .await;
             set_quota(cluster, &all_client_ids(), QuotaKey::ConsumerByteRate, None).await;
             sleep_ms(2 * ROUNDS_MS).await;
             let page = broker.get("/api/v1/topics/due/partitions/0/records?offset=0").await;

@@ -113,7 +113,10 @@ fn a_deny_follows_a_restored_topic_until_it_is_purged() {
         for (former, name) in [("payroll", "old"), ("old", "older"), ("older", "older")] {
             delete_topic(cluster, former).await;
             cluster
-                .call(api::restore_topic(id, &RestoreTopicRequest { topic_name: Some(name.into()) }))
+                .call(api::restore_topic(
+                    id,
+                    &RestoreTopicRequest { topic_name: Some(name.into()), force: false },
+                ))
                 .await;
             wait_for_metadata(cluster, &broker).await;
             assert!(is_denied(&broker, name).await, "{name}");
@@ -142,7 +145,12 @@ fn a_read_that_waits_for_a_restored_topic_is_denied() {
         let id = TopicId(id_of_topic(cluster, "payroll").await);
         delete_topic(cluster, "payroll").await;
         wait_for_metadata(cluster, &broker).await;
-        cluster.call(api::restore_topic(id, &RestoreTopicRequest { topic_name: Some("old".into()) })).await;
+        cluster
+            .call(api::restore_topic(
+                id,
+                &RestoreTopicRequest { topic_name: Some("old".into()), force: false },
+            ))
+            .await;
         // The check at the start of the request would return 401.
         assert_eq!(broker.get("/api/v1/topics/old/partitions/0/records").await.status, 403);
     });
