@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use backup::{defaults::BrokerDefaults, replicas::ReplicaPolicy};
 use explain::text::count;
 use http_api::TopicInfo;
-use kafka_client::{ErrorCode, cluster::TopicMetadata};
+use kafka_client::{ErrorCode, IsolationLevel, OffsetSpec, TopicPartition, cluster::TopicMetadata};
 use metadata_client::api;
 use settings::{TopicConfig, topic_config::is_read_only};
 
@@ -13,6 +13,7 @@ use super::{Check, CurrentTopics, Selection, or_failure};
 use crate::{
     Mirror, MirrorError,
     definition::{MirroredTopic, REPLACED_TOPIC, matches_pattern},
+    offsets,
     origin::check_epochs,
     topic_settings::DesiredTopic,
 };
@@ -145,8 +146,37 @@ async fn check_ends(
         return Vec::new();
     }
     let subject = format!("topic {}", source.name);
-    let reason = check_epochs(mirror, source, here).await;
+    let reason = match check_epochs(mirror, source, here).await {
+        Ok(None) => Ok(check_starts(mirror, source, here).await),
+        other => other,
+    };
     or_failure(&subject, reason.map(|it| it.into_iter().map(|it| Check::failure(&subject, it)).collect()))
+}
+
+/// Returns a reason if the copy starts after its source. The lag does not show a trimmed copy.
+async fn check_starts(mirror: &Mirror, source: &TopicMetadata, here: &TopicInfo) -> Option<String> {
+    let partitions = |name: &str| -> Vec<TopicPartition> {
+        let ids = here.partitions.iter().map(|it| it.id).filter(|id| source.partition(*id).is_some());
+        ids.map(|id| TopicPartition::new(name, id)).collect()
+    };
+    let (local, remote) = (partitions(here.topic_name.as_str()), partitions(&source.name));
+    let isolation = IsolationLevel::ReadUncommitted;
+    // Read the copy first, because its start follows that of the source.
+    let local = offsets::read(&mirror.target.cluster, local, OffsetSpec::Earliest, isolation).await;
+    let remote = offsets::read(&mirror.source.cluster, remote, OffsetSpec::Earliest, isolation).await;
+    local.into_iter().zip(remote.into_values()).find_map(|((partition, copy), original)| {
+        let id = partition.partition;
+        let Some((copy, original)) = copy.zip(original) else {
+            return Some(format!("the first offset of partition {id} is unknown; {WAIT}"));
+        };
+        (copy > original).then(|| {
+            format!(
+                "partition {id} starts at offset {copy} here, but at {original} at the source; delete the \
+                 topic here to copy it again, or add --accept 'topic {}'",
+                source.name
+            )
+        })
+    })
 }
 
 /// Finds the problems that the copying process has not seen, because it is stopped or slow.

@@ -121,6 +121,20 @@ async fn changes_while_the_mirror_is_stopped_are_noticed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_trimmed_copy_prevents_a_promotion() {
+    let ((source, old), (_target, new)) = tokio::join!(Box::pin(start()), Box::pin(start()));
+    command(&old, "topic create orders -p 1").await;
+    produce(&old, "orders", "first\nsecond\n").await;
+    command(&new, &format!("mirror start old --from {}", addresses(&source))).await;
+    expect(&new, "consume orders", 0, &["second"]).await;
+    let trim = "topic trim orders --before-offset 1 --execute";
+    command(&new, trim).await;
+    expect(&new, PROMOTE, 1, &["FAIL  topic orders", "starts at offset 1 here"]).await;
+    command(&old, trim).await;
+    expect(&new, PROMOTE, 0, &[]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn waiting_records_prevent_a_promotion() {
     let ((source, old), (_target, new)) = tokio::join!(Box::pin(start()), Box::pin(start()));
     for topic in ["orders", "later", "dlq.mailer"] {
