@@ -32,7 +32,11 @@ struct Partition {
 
 impl Partition {
     fn new(memory: &TransactionMemory) -> Self {
-        let config = TransactionConfig { memory_bytes_max: MAX, ..TransactionConfig::default() };
+        Self::with_limit(memory, MAX)
+    }
+
+    fn with_limit(memory: &TransactionMemory, memory_bytes_max: usize) -> Self {
+        let config = TransactionConfig { memory_bytes_max, ..TransactionConfig::default() };
         let transactions = Transactions::new(config).with_memory(memory.clone());
         Self {
             transactions,
@@ -146,6 +150,18 @@ fn ended_ids_make_room_but_open_transactions_stay() {
     assert_eq!(memory.evictions() as usize + partition.log.len(), 2_001);
     partition.fail_over();
     assert_eq!(partition.commit("job-9-0", open), Ok(()));
+}
+
+/// With `DMQ_ENDED_IDS=5000000`, the memory has its default limit.
+#[test]
+fn any_number_of_ended_ids_leaves_room_for_new_ones() {
+    let count = std::env::var("DMQ_ENDED_IDS").map_or(20_000, |count| count.parse().unwrap());
+    let limit = TransactionConfig::default().memory_bytes_max * count / 5_000_000;
+    let memory = TransactionMemory::default();
+    let mut partition = Partition::with_limit(&memory, limit);
+    partition.checkpoints("ann", count, flink);
+    partition.checkpoints("bob", 100, unrelated);
+    assert!(memory.evictions() > 0 && memory.refusals() == 0 && memory.used() <= limit);
 }
 
 #[test]
