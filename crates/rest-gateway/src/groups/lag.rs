@@ -20,14 +20,14 @@ use crate::context::Context;
 pub(super) const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Start and end offsets of logs.
-pub(super) type LogBounds = BTreeMap<TopicPartition, (i64, i64)>;
+pub(crate) type LogBounds = BTreeMap<TopicPartition, (i64, i64)>;
 
 /// Queries the leaders for the log start and end offsets, as seen by a reader with this isolation
 /// level.
 ///
 /// The result omits partitions whose leader does not respond in time. It also omits partitions that
 /// do not exist, because member assignments can name arbitrary partitions.
-pub(super) async fn log_bounds(
+pub(crate) async fn log_bounds(
     context: &Context,
     isolation: IsolationLevel,
     partitions: &[TopicPartition],

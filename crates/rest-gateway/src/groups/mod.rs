@@ -51,7 +51,7 @@ pub(super) use dead_letters::{__path_list_dead, list_dead};
 pub(super) use delete::{__path_delete, delete};
 pub(super) use describe::{__path_describe, describe};
 pub(super) use finished::{__path_list_finished, __path_list_share_states, list_finished, list_share_states};
-pub(super) use lag::fetch_page;
+pub(super) use lag::{fetch_page, log_bounds};
 pub use list::ListLimits;
 pub(super) use list::{__path_list, list};
 pub(super) use metrics::{GroupMetrics, encode_family};

@@ -30,6 +30,7 @@ use http_api::{
     ErrorCode, Problem,
     records::{JsonBytes, NewRecord, ReadRecord, RecordHeader, RequestedFormat},
 };
+use kafka_client::{IsolationLevel, TopicPartition};
 use runtime::{
     TaskHandle, TaskKind, Tasks,
     budget::{Owner, Turn},
@@ -248,21 +249,21 @@ impl Delivery {
         }
     }
 
-    /// Gives a queue that cannot read yet its first position. Only a position links the queue to a
-    /// topic that gets another name.
-    async fn store_start_if_paused(&self, source: SourcePartition) -> Result<Option<Offset>, Problem> {
+    /// Stores the first position without a read, which a pause or a quota can prevent. Only a
+    /// position links the queue to a topic that gets another name.
+    async fn store_start(&self, source: SourcePartition) -> Result<Offset, Problem> {
         let (context, name) = (&self.context, &self.topic.name);
-        if requests::call(context, name, CountReadable { queue: name.clone() }).await.is_ok() {
-            return Ok(None);
-        }
-        let (partition, query) = (PartitionId(source.partition), "offset=latest&maxWaitMs=0");
+        let partitions = [TopicPartition::new(name.as_str(), PartitionId(source.partition))];
         self.check_topic_id()?;
-        let (page, _) = groups::fetch_page(context, name.as_str(), partition, query, READ_TIMEOUT).await?;
+        let bounds = groups::log_bounds(context, IsolationLevel::ReadUncommitted, &partitions).await;
         self.check_topic_id()?;
-        let source = Some(SourceRange { partition: source, from: None, to: page.log_start_offset });
+        let Some((start, _)) = bounds.into_values().next() else {
+            return Err(Problem::new(ErrorCode::NotReady, "the leader has not reported the first offset"));
+        };
+        let source = Some(SourceRange { partition: source, from: None, to: Offset(start) });
         let request = EnqueueJobs { queue: name.clone(), creates_queue: false, jobs: Vec::new(), source };
         requests::call(context, name, request).await?;
-        Ok(Some(page.log_start_offset))
+        Ok(Offset(start))
     }
 
     /// Enqueues the next records of a partition. Waits if there are none. A page is at most 8 MiB,
@@ -271,14 +272,14 @@ impl Delivery {
         let DelayTopic { name, id, .. } = &self.topic;
         let source = SourcePartition { topic_id: *id, partition };
         let positions = requests::call(&self.context, name, FetchPositions { queue: name.clone() }).await?;
-        let mut from = positions.into_iter().find(|known| known.source == source).map(|known| known.next);
-        if from.is_none() {
-            from = self.store_start_if_paused(source).await?;
-        }
+        let mut from = match positions.into_iter().find(|known| known.source == source) {
+            Some(known) => known.next,
+            None => self.store_start(source).await?,
+        };
         loop {
             let records_max = self.wait_for_room().await?;
             let page = self.fetch(partition, from, records_max).await.or_else(|problem| {
-                match records::offset_after_undecodable(&problem).filter(|next| Some(*next) > from) {
+                match records::offset_after_undecodable(&problem).filter(|next| *next > from) {
                     Some(next) => Ok(FetchedRecords {
                         records: Vec::new(),
                         next,
@@ -291,7 +292,7 @@ impl Delivery {
             if self.is_read_only() {
                 return Ok(());
             }
-            if from == Some(page.next) {
+            if from == page.next {
                 self.pause_if_stopping().await;
                 continue;
             }
@@ -301,24 +302,23 @@ impl Delivery {
                 jobs.push(self.new_job(record).await?);
             }
             if let Some(reason) = page.undecodable {
-                let unread = UnreadRecords { partition, first: from.unwrap_or_default() };
+                let unread = UnreadRecords { partition, first: from };
                 jobs.push(self.unread_job(unread, page.next, &reason).await?);
             }
-            let source = SourceRange { partition: source, from, to: page.next };
+            let source = SourceRange { partition: source, from: Some(from), to: page.next };
             let request =
                 EnqueueJobs { queue: name.clone(), creates_queue: false, jobs, source: Some(source) };
             requests::call(&self.context, name, request).await?;
-            from = Some(page.next);
+            from = page.next;
         }
     }
 
     async fn fetch(
         &self,
         partition: i32,
-        from: Option<Offset>,
+        from: Offset,
         records_max: usize,
     ) -> Result<FetchedRecords, Problem> {
-        let Some(from) = from else { return self.fetch_from(partition, "earliest", records_max).await };
         match self.fetch_from(partition, &from.to_string(), records_max).await {
             Err(problem) if problem.code == ErrorCode::OffsetOutOfRange => {
                 let topic = &self.topic.name;
