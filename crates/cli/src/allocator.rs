@@ -37,10 +37,12 @@ fn is_for_mimalloc(bytes: usize) -> bool {
 
 #[expect(unsafe_code, reason = "each block returns to the allocator that it came from")]
 unsafe impl GlobalAlloc for AllocatorBySize {
+    #[inline]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         unsafe { if is_for_mimalloc(layout.size()) { MiMalloc.alloc(layout) } else { System.alloc(layout) } }
     }
 
+    #[inline]
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
         unsafe {
             if is_for_mimalloc(layout.size()) {
@@ -51,6 +53,7 @@ unsafe impl GlobalAlloc for AllocatorBySize {
         }
     }
 
+    #[inline]
     unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
         unsafe {
             // A small block can be from the time before mimalloc was enabled.
@@ -62,6 +65,7 @@ unsafe impl GlobalAlloc for AllocatorBySize {
         }
     }
 
+    #[inline]
     unsafe fn realloc(&self, block: *mut u8, layout: Layout, new_size: usize) -> *mut u8 {
         unsafe {
             if !is_for_mimalloc(layout.size()) {

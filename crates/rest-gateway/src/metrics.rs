@@ -1,15 +1,21 @@
 //! Metrics of the REST API: request durations, consumer groups and job queues.
 
+use std::{
+    borrow::Cow,
+    task::{Context, Poll},
+};
+
 use axum::{
-    extract::{MatchedPath, Request, State},
-    middleware::Next,
+    extract::{MatchedPath, Request},
     response::Response,
 };
+use futures_util::{TryFutureExt as _, future::BoxFuture};
 use prometheus_client::{
     metrics::{family::Family, gauge::Gauge, histogram::Histogram},
     registry::{Registry, Unit},
 };
 use tokio::time::Instant;
+use tower::{Layer, Service};
 
 use super::{
     groups::{GroupMetrics, WaitQueues},
@@ -24,7 +30,14 @@ const LATENCY_BUCKETS: [f64; 12] =
 /// The path label for requests that match no route.
 const NO_PATH: &str = "none";
 
-type Labels = [(&'static str, String); 3];
+const METHODS: [&str; 7] = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"];
+
+const STATUS_CLASSES: [&str; 5] = ["1xx", "2xx", "3xx", "4xx", "5xx"];
+
+/// Unknown methods share this label, because clients can send arbitrary text.
+const OTHER: &str = "other";
+
+type Labels = [(&'static str, Cow<'static, str>); 3];
 
 /// All metrics of this crate. Clones share their values.
 #[derive(Debug, Clone, Default)]
@@ -81,23 +94,43 @@ impl RequestMetrics {
     }
 }
 
-/// Measures the duration of a request. The label contains the route template, not the actual path.
-pub(super) async fn observe(State(metrics): State<RequestMetrics>, request: Request, next: Next) -> Response {
-    let started = Instant::now();
-    let path = request.extensions().get::<MatchedPath>().map_or(NO_PATH, MatchedPath::as_str).to_owned();
-    let method = method(request.method()).to_owned();
-    let response = next.run(request).await;
-    let status = format!("{}xx", response.status().as_u16() / 100);
-    let labels = [("method", method), ("path", path), ("status", status)];
-    metrics.requests.get_or_create(&labels).observe(started.elapsed().as_secs_f64());
-    response
+impl<S> Layer<S> for RequestMetrics {
+    type Service = MeasuredService<S>;
+
+    fn layer(&self, inner: S) -> Self::Service {
+        MeasuredService { inner, metrics: self.clone() }
+    }
 }
 
-/// Returns the label for a method. Unknown methods share one label, because clients can send
-/// arbitrary text.
-fn method(method: &axum::http::Method) -> &str {
-    match method.as_str() {
-        known @ ("GET" | "HEAD" | "POST" | "PUT" | "PATCH" | "DELETE" | "OPTIONS") => known,
-        _ => "other",
+/// Measures the duration of each request. A middleware function of axum would clone all inner
+/// layers for each one.
+#[derive(Clone)]
+pub(super) struct MeasuredService<S> {
+    inner: S,
+    metrics: RequestMetrics,
+}
+
+impl<S: Service<Request, Response = Response, Future: Send + 'static>> Service<Request>
+    for MeasuredService<S>
+{
+    type Response = Response;
+    type Error = S::Error;
+    type Future = BoxFuture<'static, Result<Response, S::Error>>;
+
+    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
+        self.inner.poll_ready(context)
+    }
+
+    fn call(&mut self, request: Request) -> Self::Future {
+        let (started, requests) = (Instant::now(), self.metrics.requests.clone());
+        let template =
+            request.extensions().get::<MatchedPath>().map_or(NO_PATH, MatchedPath::as_str).to_owned();
+        let method = METHODS.into_iter().find(|known| request.method() == *known).unwrap_or(OTHER);
+        Box::pin(self.inner.call(request).inspect_ok(move |response| {
+            let class = usize::from(response.status().as_u16() / 100).saturating_sub(1);
+            let status = STATUS_CLASSES.get(class).copied().unwrap_or(OTHER);
+            let labels = [("method", method.into()), ("path", template.into()), ("status", status.into())];
+            requests.get_or_create(&labels).observe(started.elapsed().as_secs_f64());
+        }))
     }
 }

@@ -22,7 +22,7 @@ use utoipa::OpenApi;
 
 use super::{
     audit, compaction_pause, connections, context::Context, groups, health, holds, jobs, kv, logs,
-    marker_hold, metrics, push, quotas, records, recovery, status, would_refuse,
+    marker_hold, push, quotas, records, recovery, status, would_refuse,
 };
 
 /// Default maximum size of a JSON body in bytes. Notifications from the controller are a few
@@ -102,7 +102,7 @@ pub fn router(context: Arc<Context>, livez: Router) -> Router {
     );
     let of_all_requests = (
         Extension(JsonBytesMax(BODY_BYTES_MAX)),
-        from_fn_with_state(requests, metrics::observe),
+        requests,
         only_if(
             |request| request.headers().contains_key(headers::CLUSTER_ID),
             from_fn_with_state(Arc::clone(&context), check_cluster),
