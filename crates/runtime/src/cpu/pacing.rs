@@ -11,7 +11,7 @@ pub(super) const PERIOD: Duration = Duration::from_millis(100);
 const OVERLOADED: f64 = 0.85;
 
 /// Below this average utilization, an overloaded period is a burst, which anyone can cause.
-const BUSY: f64 = 0.65;
+const BUSY: f64 = 0.6;
 
 /// The utilization of cores without idle time. Only this starts the pacing.
 const SATURATED: f64 = 0.95;
@@ -95,6 +95,11 @@ impl UserLoad {
         self.has_login && !self.is_guest && self.heavy_periods == 0 && self.average < HEAVY_LOAD && is_steady
     }
 
+    /// Whether the user has worked in the latest period.
+    pub(super) fn is_active(&self) -> bool {
+        self.activity & 1 == 1
+    }
+
     pub(super) fn is_idle(&self) -> bool {
         self.activity == 0
     }
@@ -134,6 +139,8 @@ impl Pacer {
             None if utilization >= SATURATED => 0.0,
             None => return None,
             Some(limit) if utilization > OVERLOADED && self.average_utilization > BUSY => limit * 0.7,
+            // Each search for the highest limit ends with an overload, so it must be rare.
+            Some(limit) if self.average_utilization > BUSY => limit * 1.01,
             Some(limit) => limit * 1.04,
         };
         // Otherwise, a client with exempt work could push a paced user out.

@@ -124,8 +124,10 @@ impl CpuScheduler {
         let times = (self.is_pacing_enabled && loads.clone().any(UserLoad::is_light)).then(CpuTimes::read);
         let samples = times.zip(std::mem::replace(&mut state.times, times));
         let utilization = samples.map_or(0.0, |(now, then)| now.utilization_since(then, elapsed, self.cores));
+        let active_users = loads.clone().filter(|load| load.is_active()).count();
         let limit = state.pacer.next_limit(loads, utilization, self.cores);
         for (share, load) in state.users.values() {
+            share.set_alone(active_users == 1 && load.is_active());
             share.set_limit(limit.filter(|_| load.is_paced()), now);
         }
         let Some(user) = paused_user else { return };

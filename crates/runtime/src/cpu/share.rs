@@ -18,6 +18,9 @@ use crate::lock::abort_if_poisoned;
 /// The time that a user computes on each thread before the other tasks run.
 const QUANTUM: Duration = Duration::from_micros(250);
 
+/// The factor for the turns of the only active user. They still end, for nodes and new users.
+const QUANTA_IF_ALONE: u32 = 8;
+
 /// Shorter pauses add up first, because timers have a resolution of one millisecond.
 const PAUSE_MIN: Duration = Duration::from_millis(4);
 
@@ -40,11 +43,17 @@ pub(super) struct CpuShare {
 struct ChargedTime {
     of_turn: Duration,
     of_period: PeriodWork,
+    /// Whether no other user has worked in the previous period.
+    is_alone: bool,
     /// The number of threads that the user may keep busy, and the end of its pause.
     pace: Option<(f64, Instant)>,
 }
 
 impl ChargedTime {
+    fn is_turn_over(&self, quantum: Duration) -> bool {
+        self.of_turn >= if self.is_alone { quantum * QUANTA_IF_ALONE } else { quantum }
+    }
+
     fn pause_end(&mut self, now: Instant) -> Option<Instant> {
         let end = self.pace.map(|(_, end)| end).filter(|end| *end > now + PAUSE_MIN);
         self.of_period.has_paused |= end.is_some();
@@ -83,7 +92,7 @@ impl CpuShare {
     pub(super) fn must_wait(&self, is_paced: bool, now: Instant) -> bool {
         let mut time = self.lock();
         // New requests would otherwise overtake the paused ones for as long as they keep coming.
-        time.of_turn >= self.quantum
+        time.is_turn_over(self.quantum)
             || (is_paced && (time.pause_end(now).is_some() || self.paced.available_permits() == 0))
     }
 
@@ -97,7 +106,7 @@ impl CpuShare {
             }
         }
         let _turn = self.turns.acquire().await;
-        if self.lock().of_turn >= self.quantum {
+        if self.lock().is_turn_over(self.quantum) {
             // Tokio first runs the other ready tasks, and polls the sockets and timers.
             yield_now().await;
             self.lock().of_turn = Duration::ZERO;
@@ -106,6 +115,10 @@ impl CpuShare {
 
     pub(super) fn end_period(&self) -> PeriodWork {
         std::mem::take(&mut self.lock().of_period)
+    }
+
+    pub(super) fn set_alone(&self, is_alone: bool) {
+        self.lock().is_alone = is_alone;
     }
 
     /// Sets the number of threads that the user may keep busy.

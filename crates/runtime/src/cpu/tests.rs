@@ -73,6 +73,22 @@ async fn a_thousand_busy_connections_delay_another_user_like_one() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn turns_are_longer_while_no_other_user_works() {
+    let scheduler = CpuScheduler::new(false);
+    let [alice, bob] = ["alice", "bob"].map(|name| scheduler.share_of(&user(name), Class::Ordinary).unwrap());
+    for (of_alice, of_bob, must_wait) in
+        [(MS, 0, false), (MS / 10, 1, true), (MS / 10, 0, false), (MS, 0, true)]
+    {
+        sleep(PERIOD).await;
+        let now = Instant::now();
+        alice.charge(of_alice, Duration::ZERO, now);
+        bob.charge(of_bob * MS, Duration::ZERO, now);
+        scheduler.adjust_if_due(now);
+        assert_eq!(alice.must_wait(true, now), must_wait);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_wait_that_is_no_longer_polled_stops_no_other_connection() {
     let (scheduler, mut tasks) = (Arc::new(CpuScheduler::new(false)), JoinSet::new());
     tasks.spawn(connection(&scheduler, "alice", async {
@@ -153,6 +169,8 @@ fn granted(class: Class, base: f64, weight: f64, other: fn(usize) -> Option<f64>
 fn the_limit_settles_just_below_overload_and_ends_with_the_light_user() {
     let loads = granted(Class::Ordinary, 0.25, 1.0, |number| (number < 300).then_some(0.01));
     assert!(loads[100..300].iter().all(|load| (0.4..0.65).contains(load)), "{loads:?}");
+    let overloads = loads[100..300].iter().filter(|load| **load > 0.6).count();
+    assert!(overloads <= 6, "{overloads}");
     assert!(loads[310..].iter().all(|load| *load == 1.0));
 }
 
