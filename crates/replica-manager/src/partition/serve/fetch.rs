@@ -156,7 +156,9 @@ impl Partition {
         let now = self.services.now();
         let mut state = self.lock();
         let tier = TierRange::of(&state.desired);
-        let is_start_unknown = self.may_have_unlisted_copies(&mut state);
+        // A search that finds no manifest never ends, so then only the pause makes consumers wait.
+        let is_start_unknown =
+            state.desired.config.is_cleanup_paused && self.may_have_unlisted_copies(&mut state);
         let may_be_trimmed = self.awaits_tier_search(&mut state);
         let running = state.running()?;
         running.replica.check_epoch(leader_epoch)?;

@@ -10,7 +10,7 @@ use record_batch::{Batch, BatchBuilder};
 use replica::{Acks, Isolation, LeaderResponse};
 use runtime::{StopSignal, Tasks, clock::unix_ms};
 use settings::topic_config::{CleanupPolicy, TopicConfig};
-use tiered_storage::{PointerStore, PublishError, TierReader, TierWriter};
+use tiered_storage::{PointerStore, PublishError, TierError, TierReader, TierWriter};
 use tokio::time::Instant;
 use uuid::Uuid;
 
@@ -576,4 +576,22 @@ async fn recovered_copies_are_not_read_until_the_store_is_searched_for_trims() {
     assert_eq!(read(&partition, 0).await, Err(PartitionError::OffsetNotAvailable));
     partition.set_copied_bytes(1);
     read(&partition, 0).await.unwrap();
+}
+
+#[tokio::test]
+async fn consumers_stop_waiting_for_a_search_that_finds_no_manifest() {
+    let (partition, mut writer) = tiered_leader();
+    writer.copy(Offset(0), Offset(END), 0).await.unwrap();
+    retain(&partition).await;
+    publish(&partition, TierPointer { end: Offset(1), ..writer.pointer.unwrap() });
+    let mut desired = partition.lock().desired.clone();
+    let recovery = TierRecovery { first_epoch: LeaderEpoch(0), end_epoch: LeaderEpoch(0), log_start: None };
+    desired.metadata.partition.tier_recovery = Some(Box::new(recovery));
+    partition.assign(desired);
+    assert_eq!(read(&partition, 0).await, Err(PartitionError::OffsetNotAvailable));
+
+    let loss = TierError::Damaged { name: "manifest".to_owned(), reason: "it is empty".to_owned() };
+    partition.set_copy_error(Some(&loss));
+    let result = read(&partition, 0).await;
+    assert!(matches!(result, Err(PartitionError::OffsetOutOfRange { .. })), "{result:?}");
 }
