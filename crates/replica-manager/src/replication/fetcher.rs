@@ -25,6 +25,10 @@ use crate::partition::{FetchOutcome, Partition, PartitionError, Services};
 /// Responses with more record bytes than this are applied on a blocking thread.
 const INLINE_BYTES_MAX: usize = 64 * 1024;
 
+/// The time after a response in which the fetcher may begin deletions. All partitions of the leader
+/// wait for them.
+const DELETION_TIME_MAX: Duration = Duration::from_millis(20);
+
 /// The context that all fetchers of a broker share.
 #[derive(Debug, Clone)]
 pub(super) struct FetcherContext {
@@ -235,11 +239,13 @@ impl Fetcher {
             PartitionResponse::Refused(_) => false,
         };
         let (partitions, metrics) = (Arc::clone(&self.partitions), self.context.metrics.clone());
+        let deletions_end = Instant::now() + DELETION_TIME_MAX;
+        let apply_result = move |result| apply_one(&partitions, &metrics, result, deletions_end);
         if bytes <= INLINE_BYTES_MAX && !results.iter().any(blocks) {
-            results.into_iter().for_each(|result| apply_one(&partitions, &metrics, result));
+            results.into_iter().for_each(apply_result);
             return;
         }
-        let apply = move || results.into_iter().for_each(|result| apply_one(&partitions, &metrics, result));
+        let apply = move || results.into_iter().for_each(apply_result);
         blocking::run(apply).await;
     }
 
@@ -264,7 +270,12 @@ impl Fetcher {
     }
 }
 
-fn apply_one(partitions: &FetchedPartitions, metrics: &ReplicationMetrics, result: FetchedPartition) {
+fn apply_one(
+    partitions: &FetchedPartitions,
+    metrics: &ReplicationMetrics,
+    result: FetchedPartition,
+    deletions_end: Instant,
+) {
     let FetchedPartition { key, partition, position, response, .. } = result;
     let (name, leader) = (partition.name(), position.leader);
     let failed = || partitions.record_failure(&key, None, Instant::now());
@@ -273,7 +284,7 @@ fn apply_one(partitions: &FetchedPartitions, metrics: &ReplicationMetrics, resul
             if !records.is_empty() && partition.has_clean_mark() {
                 partition.remove_clean_mark();
             }
-            partition.apply_fetch(&position, &result, &records)
+            partition.apply_fetch_until(&position, &result, &records, Some(deletions_end))
         }
         PartitionResponse::Refused(error) => {
             if partitions.record_failure(&key, Some(error), Instant::now()) {

@@ -7,6 +7,7 @@ use commit_log::{LogError, ProducerSnapshot};
 use common::{BrokerId, Offset};
 use replica::{FetchPosition, LeaderResponse, LogAction, Replica};
 use settings::broker_config;
+use tokio::time::Instant;
 
 use crate::partition::{
     Partition, PartitionError,
@@ -103,6 +104,18 @@ impl Partition {
         response: &LeaderResponse,
         records: &Bytes,
     ) -> Result<FetchOutcome, PartitionError> {
+        self.apply_fetch_until(position, response, records, None)
+    }
+
+    /// Like [`apply_fetch`](Self::apply_fetch), but from `deletions_end` on, it leaves a new log
+    /// start to the maintenance task. A deletion needs several syncs.
+    pub(crate) fn apply_fetch_until(
+        self: &Arc<Self>,
+        position: &FetchPosition,
+        response: &LeaderResponse,
+        records: &Bytes,
+        deletions_end: Option<Instant>,
+    ) -> Result<FetchOutcome, PartitionError> {
         let producers = leader_producers(response, records)?;
         let mut state = self.lock();
         if let Some(outcome) = self.rebuild_if_overtaken(&mut state, position, response, records)? {
@@ -137,7 +150,9 @@ impl Partition {
                     self.wake_readers();
                 }
                 if let Some(start) = progress.log_start {
-                    let allowed = deletion_guard.limit(self, tier, start);
+                    let is_late = deletions_end.is_some_and(|end| end <= Instant::now());
+                    let allowed =
+                        if is_late { log.log_start() } else { deletion_guard.limit(self, tier, start) };
                     *leader_log_start = (allowed < start).then_some((position.leader_epoch, start));
                     log_start_job = (allowed > log.log_start()).then(|| log.plan_log_start(allowed));
                 }
@@ -213,6 +228,22 @@ mod tests {
         let response = LeaderResponse::Records { high_watermark: Offset(1), log_start: Offset(0) };
         assert_eq!(follower.apply_fetch(&position, &response, &batch), Ok(FetchOutcome::Progress));
         assert!(news.notified().now_or_never().is_some());
+    }
+
+    #[test]
+    fn a_late_deletion_is_left_to_the_maintenance_task() {
+        let replicas = [BrokerId(2), ME];
+        let follower = partition(&SimDisk::new(), &Default::default(), &[], &replicas, &replicas);
+        let log_start = || follower.lock().running().unwrap().log.log_start();
+        let NextFetch::Fetch { position, .. } = follower.next_fetch() else { panic!("the replica follows") };
+        let batch = BatchBuilder::default().record(0, None, None).build(Offset(0)).unwrap().into();
+        let response = LeaderResponse::Records { high_watermark: Offset(1), log_start: Offset(1) };
+        follower.apply_fetch_until(&position, &response, &batch, Some(Instant::now())).unwrap();
+        while follower.flush() {}
+        assert_eq!(log_start(), Offset(0));
+        assert!(follower.has_deleted_records());
+        follower.run_retention_passes();
+        assert_eq!(log_start(), Offset(1));
     }
 
     #[test]
