@@ -36,6 +36,8 @@ pub struct OpenFiles {
     scratch: Arc<ScratchMemory>,
     /// The remainder of [`allow_rapid_segments`](Self::allow_rapid_segments).
     rapid_segments: AtomicUsize,
+    /// The number of calls of that method.
+    round: AtomicUsize,
 }
 
 /// A file that a log holds open for appends.
@@ -96,13 +98,20 @@ impl OpenFiles {
             held_max: 0,
             scratch: Arc::default(),
             rapid_segments: AtomicUsize::new(usize::MAX),
+            round: AtomicUsize::new(0),
         }
     }
 
-    /// Limits how often, until the next call, the logs may end a small segment before its
-    /// predecessor is synced. After that, such a segment grows beyond the limits of its log.
+    /// Begins a round, and limits how often in it the logs may end a small segment soon after its
+    /// predecessor. After that, such a segment grows beyond the limits of its log.
     pub fn allow_rapid_segments(&self, count: usize) {
         self.rapid_segments.store(count, Ordering::Relaxed);
+        self.round.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Returns the number of the current round.
+    pub(crate) fn round(&self) -> usize {
+        self.round.load(Ordering::Relaxed)
     }
 
     /// Counts one such segment. Returns `false` if none is left.

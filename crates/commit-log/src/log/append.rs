@@ -26,6 +26,9 @@ const COPY_BYTES_MAX: usize = 32 * 1024;
 /// segment with each batch, and a truncation can also start at an earlier snapshot.
 const PENDING_SNAPSHOT_BYTES_MAX: usize = 64 * 1024;
 
+/// After this many rounds, a log may end a small segment even if other logs use up the allowance.
+const RAPID_ROUNDS: usize = 60;
+
 /// Prepares a batch for [`Log::append`] that is a slice of a buffer with `buffer_bytes`. The log
 /// caches a large batch without a copy, which would keep the whole buffer in memory.
 pub fn detach_batch(batch: Bytes, buffer_bytes: usize) -> Bytes {
@@ -382,13 +385,15 @@ impl Log {
         let Some(last) = self.segments.last() else { return false };
         let LogOptions { segment_bytes, index_bytes, .. } = self.options;
         (self.fits_time_limit(header) && last.has_room(header, segment_bytes, index_bytes))
-            || (last.has_room(header, SMALL_BYTES, SMALL_BYTES) && !self.admit_small_segment(last))
+            || (last.has_room(header, SMALL_BYTES, SMALL_BYTES) && !self.admit_small_segment())
     }
 
-    /// Whether `last` may end although it is small. Each segment needs its own sync, and a follower
-    /// fetches for no partition until all of them are synced.
-    fn admit_small_segment(&self, last: &Segment) -> bool {
-        !self.has_many_segments() && (last.base <= self.durable().offset() || self.files.take_rapid_segment())
+    /// Whether the last segment may end although it is small. Each segment needs its own sync, and
+    /// a follower fetches for no partition until all of them are synced.
+    fn admit_small_segment(&self) -> bool {
+        let round = self.files.round();
+        let is_rapid = self.flush.roll_round.is_some_and(|last| round.wrapping_sub(last) < RAPID_ROUNDS);
+        !self.has_many_segments() && (!is_rapid || self.files.take_rapid_segment())
     }
 
     /// Whether the last segment can take the batch without exceeding `segment.ms`.
@@ -440,6 +445,7 @@ impl Log {
         if let Some(full) = self.segments.last_mut() {
             full.store_frames(files, 0).map_err(|error| self.context.fence(error))?;
             full.release_memory();
+            self.flush.roll_round = Some(files.round());
         }
         let segment = Segment::empty(self.dir.clone(), base);
         let path = segment.log_path();

@@ -31,6 +31,8 @@ pub(super) struct FlushState {
     frames_required_end: Offset,
     /// When the oldest unsynced write was first noticed.
     unsynced_since_ms: Option<i64>,
+    /// The [round](crate::OpenFiles::allow_rapid_segments) in which the log last ended a segment.
+    pub(super) roll_round: Option<usize>,
 }
 
 impl FlushState {

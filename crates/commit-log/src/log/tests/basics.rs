@@ -601,12 +601,17 @@ fn the_cache_counts_the_entries_of_tiny_batches() {
 }
 
 #[test]
-fn small_segments_do_not_outrun_their_syncs() {
+fn small_segments_in_rapid_succession_need_an_allowance() {
     let (mut log, _) = open(&SimDisk::new(), LogOptions { segment_bytes: 14, ..options() }).unwrap();
     log.files().allow_rapid_segments(3);
     append(&mut log, &vec![plain(0, 1); 100], EPOCH).unwrap();
     assert_eq!(log.segment_count(), 5);
     log.flush().unwrap();
     append(&mut log, &[plain(0, 1)], EPOCH).unwrap();
-    assert_eq!(log.segment_count(), 6, "a synced log needs no allowance");
+    assert_eq!(log.segment_count(), 5, "hundreds of logs could end a segment after each sync");
+    for _ in 0..60 {
+        log.files().allow_rapid_segments(0);
+    }
+    append(&mut log, &vec![plain(0, 1); 10], EPOCH).unwrap();
+    assert_eq!(log.segment_count(), 6, "other logs cannot prevent an occasional segment");
 }

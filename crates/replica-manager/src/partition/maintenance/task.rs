@@ -29,7 +29,7 @@ const FEW_PARTITIONS: usize = 1_000;
 /// The maximum memory for caching a partition's most recent batches, in bytes. More would not help.
 const TAIL_BYTES_MAX: usize = 1 << 20;
 
-/// How many small segments all logs together may end in one round without waiting for their syncs.
+/// How many small segments all logs together may end in one round soon after their predecessors.
 const RAPID_SEGMENTS_PER_ROUND: usize = 128;
 
 /// The maximum number of retention passes for one partition in one round.
