@@ -116,7 +116,7 @@ impl Jobs {
                 None => break None,
                 Some(_) if jobs.len() >= request.limit || bytes >= PAGE_BYTES => break last,
                 Some((place, id)) => {
-                    bytes += queue.jobs.get(id).map_or(0, |it| it.job.content.body.inline_bytes());
+                    bytes += queue.jobs.get(id).map_or(0, |it| it.job.content.body.escaped_bytes());
                     jobs.extend(queue.describe_job(id));
                     last = Some(*place);
                 }

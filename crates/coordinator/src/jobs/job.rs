@@ -11,8 +11,16 @@ const EXPIRY_CHECK_MS: i64 = 10_000;
 const JOB_BYTES: usize = 768;
 
 /// The total body size at which a list of jobs is cut off, in bytes. The encoded response can be
-/// six times as large.
+/// twice as large.
 pub(super) const PAGE_BYTES: usize = 8 << 20;
+
+impl JobBody {
+    /// Returns the size that counts for [`PAGE_BYTES`]. A control character has six bytes in JSON.
+    pub(super) fn escaped_bytes(&self) -> usize {
+        let Self::Inline(bytes) = self else { return 0 };
+        bytes.len() + 5 * bytes.iter().filter(|byte| **byte < b' ').count()
+    }
+}
 
 /// The state of a job. Listings are sorted in this order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -202,4 +210,15 @@ pub(super) fn job_memory_bytes(id: &JobId, body: &JobBody) -> usize {
         JobBody::Stored(stored) => stored.offsets.len().saturating_mul(size_of::<i64>()),
     };
     JOB_BYTES.saturating_add(id.as_str().len()).saturating_add(body)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_page_counts_control_characters_with_their_escapes() {
+        let sizes = [b'x', 1].map(|byte| JobBody::Inline(vec![byte; 10].into()).escaped_bytes());
+        assert_eq!(sizes, [10, 60]);
+    }
 }

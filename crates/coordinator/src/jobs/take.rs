@@ -185,7 +185,7 @@ impl Queue {
                 let size = if request.deliver_to.is_some() {
                     usize::try_from(body.size_bytes()).unwrap_or(usize::MAX)
                 } else {
-                    body.inline_bytes()
+                    body.escaped_bytes()
                 };
                 bytes = size.saturating_add(bytes);
                 jobs.push(id);

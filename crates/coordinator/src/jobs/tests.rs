@@ -415,7 +415,7 @@ fn large_records_end_a_delivery() {
 fn large_bodies_end_a_list() {
     let mut partition = Partition::with_queue();
     for id in ["a", "b", "c"] {
-        let body = JobBody::Inline(Bytes::from(vec![0; 5 << 20]));
+        let body = JobBody::Inline(Bytes::from(vec![b'x'; 5 << 20]));
         partition.enqueue(NewJob { body, ..new_job(id) }).unwrap();
     }
     let list = ListJobs { queue: queue(), state: None, limit: 100, after: None };
