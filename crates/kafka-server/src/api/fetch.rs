@@ -131,6 +131,9 @@ pub(super) async fn handle(context: RequestContext, mut request: FetchRequest) -
 async fn read_and_respond(fetch: Fetch, mut request: FetchRequest, session: FetchContext) -> RequestOutcome {
     let result = fetch.read_until_enough(&mut request, &session).await;
     session.set_idle(result.caught_up);
+    if result.bytes >= result.bytes_max / 2 {
+        session.move_to_front(&result.without_backlog);
+    }
     if fetch.follower.is_none() {
         cpu::credit_records(result.bytes);
         // As in Kafka, a response has either records or a throttle time.
@@ -220,6 +223,8 @@ struct FetchResult {
     memory: Reservation,
     /// The partitions in which a follower lacks nothing.
     caught_up: Vec<CaughtUpPartition>,
+    /// The partitions in which a follower lacks at most the high watermark.
+    without_backlog: Vec<(TopicId, i32)>,
 }
 
 /// The response for one partition.
@@ -450,6 +455,9 @@ impl Fetch {
         let reader = self.reader(requested, readable);
         let mut planned = partition.plan_client_read(reader, from, bytes_max, self.context.arrived).await?;
         let caught_up = planned.caught_up.take().map(|revision| CaughtUpPartition::new(partition, revision));
+        if planned.has_all_records {
+            result.without_backlog.push((partition.name().topic_id, requested.partition));
+        }
         let offsets = planned.offsets.clone();
         result.urgent |= offsets.diverged.is_some() || offsets.has_new_high_watermark || preferred.is_some();
         let is_first = result.bytes == 0;

@@ -5,7 +5,7 @@ use std::{
     sync::{Arc, Mutex, MutexGuard},
 };
 
-use common::pool::Owner;
+use common::{TopicId, pool::Owner};
 use kafka_wire::{
     ErrorCode,
     messages::{
@@ -60,9 +60,10 @@ struct SessionState {
     epoch: i32,
     /// Partitions in the order in which responses are filled. A partition that returned records
     /// moves to the end, so that all partitions get their turn.
-    partitions: BTreeMap<u64, SessionPartition>,
-    positions: HashMap<PartitionKey, u64>,
-    next_position: u64,
+    partitions: BTreeMap<i64, SessionPartition>,
+    positions: HashMap<PartitionKey, i64>,
+    first_position: i64,
+    next_position: i64,
     /// The combined length of the topic names of all partitions.
     name_bytes: usize,
 }
@@ -302,6 +303,24 @@ impl FetchContext {
         }
     }
 
+    /// Serves the next records of these partitions first, as FQ-CoDel does with sparse flows
+    /// (RFC 8290). They would otherwise wait for the turn of each partition with a backlog.
+    pub(crate) fn move_to_front(&self, moved: &[(TopicId, i32)]) {
+        let Self::Incremental(ActiveSession { session, .. }) = self else { return };
+        let no_name: Arc<str> = "".into();
+        let mut state = session.lock();
+        let SessionState { partitions, positions, first_position, .. } = &mut *state;
+        for (topic_id, partition) in moved.iter().rev() {
+            if let Some(position) = positions.get_mut(&(Arc::clone(&no_name), topic_id.0, *partition))
+                && let Some(entry) = partitions.remove(position)
+            {
+                *first_position -= 1;
+                *position = *first_position;
+                partitions.insert(*position, entry);
+            }
+        }
+    }
+
     /// Returns a response without partitions. It does not change the session.
     pub(crate) fn empty_response(&self) -> FetchResponse {
         let session_id = match self {
@@ -352,4 +371,23 @@ impl FetchContext {
 /// Returns the topic name for the partition key, or an empty name if the id identifies the topic.
 fn key_name(by_id: bool, name: &str) -> &str {
     if by_id { "" } else { name }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn partitions_without_a_backlog_overtake_the_others() {
+        let partitions = (0..4).map(|partition| FetchPartition { partition, ..FetchPartition::default() });
+        let topics = vec![FetchTopic { partitions: partitions.collect(), ..FetchTopic::default() }];
+        let request = FetchRequest { topics, ..FetchRequest::default() };
+        let session = Arc::new(Session::new(1, true, &request, &FetchResponse::default()));
+        let context = FetchContext::Incremental(ActiveSession { session: Arc::clone(&session), epoch: 1 });
+        for (moved, expected) in [([1, 3], [1, 3, 0, 2]), ([3, 9], [3, 1, 0, 2])] {
+            context.move_to_front(&moved.map(|partition| (TopicId(Uuid::nil()), partition)));
+            let order: Vec<_> = session.lock().topics()[0].partitions.iter().map(|it| it.partition).collect();
+            assert_eq!(order, expected);
+        }
+    }
 }

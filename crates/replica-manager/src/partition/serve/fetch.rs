@@ -54,7 +54,9 @@ pub struct PlannedRead {
     pub(in crate::partition) throttled: bool,
     /// The offsets for the response.
     pub offsets: PartitionOffsets,
-    /// Set if the reader is a member of the ISR that has all records and knows the high watermark.
+    /// Whether the reader is a member of the ISR that has all records.
+    pub has_all_records: bool,
+    /// Set if such a reader also knows the high watermark.
     /// While this revision is current, the same fetch has the same result. It then only shows that
     /// the follower is still alive.
     pub caught_up: Option<Revision>,
@@ -271,9 +273,15 @@ impl Partition {
             // The follower receives the offsets only, and fetches again.
             None => None,
         };
-        let is_caught_up = !is_behind && from == log.log_end() && !offsets.has_new_high_watermark;
-        let caught_up = is_caught_up.then(|| self.revision());
-        Ok(PlannedRead { plan, throttled, caught_up, ..PlannedRead::without_records(self, from, offsets) })
+        let has_all_records = !is_behind && from == log.log_end();
+        let caught_up = (has_all_records && !offsets.has_new_high_watermark).then(|| self.revision());
+        Ok(PlannedRead {
+            plan,
+            throttled,
+            has_all_records,
+            caught_up,
+            ..PlannedRead::without_records(self, from, offsets)
+        })
     }
 }
 
@@ -328,6 +336,7 @@ impl PlannedRead {
             aborted: None,
             throttled: false,
             offsets,
+            has_all_records: false,
             caught_up: None,
         }
     }
