@@ -138,13 +138,17 @@ impl ConsumerGroup {
         // The protocol may differ if the member joined while this was a classic group. It does not
         // matter, because the coordinator computes the assignment.
         let protocol_name = request.protocol_name.clone().unwrap_or_else(|| protocol_name(member));
-        let is_other_type = request.protocol_type.as_ref().is_some_and(|given| given != "consumer");
-        if is_other_type || !supports_protocol(member, &protocol_name) {
+        if request.protocol_type.as_ref().is_some_and(|given| given != "consumer") {
             return Err(GroupError::InconsistentGroupProtocol);
         }
         if self.epoch > member.current.epoch && member.current.state != MemberState::UnrevokedPartitions {
             self.start_step_timer(ctx, member_id);
             return Err(GroupError::RebalanceInProgress);
+        }
+        // REBALANCE_IN_PROGRESS takes precedence, because consumers cannot recover from this error.
+        // The record of a classic group has one protocol, so a failover forgets a member's others.
+        if !supports_protocol(member, &protocol_name) {
+            return Err(GroupError::InconsistentGroupProtocol);
         }
         let assignment = encode_assignment(member.assignment_version(), &member.current.assigned, ctx.topics);
         ctx.timers.cancel(self.step_timer(member_id));
