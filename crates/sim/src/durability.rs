@@ -78,8 +78,8 @@ impl SyncedRecords {
         }
     }
 
-    /// Records that a broker has lost power, or could not sync an index. A flush also syncs the
-    /// index and the directory, so recovery may truncate the batches synced in this millisecond.
+    /// Records that a broker has lost power, or could not sync a file. A flush syncs several
+    /// files and the directory, so recovery may truncate the batches synced in this millisecond.
     pub(crate) fn interrupt_flushes(&self, broker: u16) {
         let mut copies = self.lock();
         let now_ms = copies.now_ms;

@@ -238,9 +238,12 @@ impl DiskFile for ObservedSegment {
 
     fn sync(&self) -> io::Result<()> {
         let result = self.file.sync();
-        if self.is_index {
+        if result.is_err() {
             // The broker never confirms the batches of this flush, and recovery may truncate them.
-            return result.inspect_err(|_| self.observer.synced.interrupt_flushes(self.observer.broker));
+            self.observer.synced.interrupt_flushes(self.observer.broker);
+        }
+        if self.is_index {
+            return result;
         }
         let mut segments = self.observer.segments();
         let segment = segments.entry(self.path.clone()).or_default();
