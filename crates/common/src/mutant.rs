@@ -32,11 +32,17 @@ pub enum Mutant {
     ForgetQueuedRequests,
     /// A coordinator does not store the new ids of static members that return in a rebalance.
     ForgetStaticMembers,
+    /// A broker acknowledges the records of a group before it syncs the journal.
+    AcknowledgeBeforeJournalSync,
+    /// A journal file is reused before the segments with its records are synced.
+    ReuseJournalEarly,
+    /// Recovery replays journal entries from before a truncation.
+    ReplayAcrossTruncation,
 }
 
 impl Mutant {
     /// All mutants.
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 13] = [
         Self::RestoreLeader,
         Self::ReadWithoutQuorum,
         Self::ExpireSessions,
@@ -47,6 +53,9 @@ impl Mutant {
         Self::LimitBatchesPerLeader,
         Self::ForgetQueuedRequests,
         Self::ForgetStaticMembers,
+        Self::AcknowledgeBeforeJournalSync,
+        Self::ReuseJournalEarly,
+        Self::ReplayAcrossTruncation,
     ];
 
     /// Adds the bug to this process. A process can have only one.
