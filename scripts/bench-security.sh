@@ -11,12 +11,12 @@
 # RUNS      number of runs with each system, 3 by default, or 1 with -q
 # RECORDS   number of records, 300000 by default, or 60000 with -q
 # CLIENTS   number of clients that connect at once, 10000 by default, or 2000 with -q
-# SKIP      measurements to skip: `kafka`, `code` or both
+# SKIP      measurements to skip: `code`
 #
 # | mode | connections |
 # |---|---|
 # | plain | without TLS, in a cluster without security |
-# | tls | TLS with the certificate of the administrator; Apache Kafka: TLS without a login |
+# | tls | TLS with the certificate of the administrator |
 # | login | TLS, and the password of a user whose permissions are ACLs |
 # | acls | the same with 10,000 more ACLs |
 # | code | none: the time of a single authorization, from `cargo bench -p access` |
@@ -26,8 +26,7 @@
 # Each result is printed immediately. The medians and the goals follow at the end, also after an
 # interruption or a failure. The results remain in target/bench-security/.
 #
-# Needs cargo, python3 and curl. Apache Kafka needs Java 17 and mvn, which downloads it from Maven
-# Central.
+# Needs cargo, python3 and curl.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -72,9 +71,6 @@ measure_records() {
     shift
     options=("$@")
     topic=(--topic "bench-$mode" --partitions 6 --replication-factor 1)
-    # By default, Kafka confirms records before they are on the disk, and its cluster requires two
-    # replicas.
-    [ "$system" != kafka ] || topic+=(--config flush.messages=1 --config min.insync.replicas=1)
     bench produce "${topic[@]}" --append -n "$records" --warm-up "$((records / 10))" | result "written records/s" recordsPerSecond
     bench consume "${topic[@]}" -n "$records" | result "read records/s" recordsPerSecond
 }
@@ -181,13 +177,6 @@ measure_secure() {
     measure_changes
 }
 
-# create_keystore: creates the files of KAFKA_TLS.
-create_keystore() {
-    "$client" cert node broker-1 --host 127.0.0.1 --ca "$out/tls/ca" --out "$out/tls" >/dev/null
-    cat "$out/tls/broker-1.key" "$out/tls/broker-1.crt" >"$out/tls/keystore.pem"
-}
-
-skipped kafka || create_keystore
 for _ in $(seq "$runs"); do
     for system in ${old:+old} new; do
         program=$client
@@ -195,9 +184,6 @@ for _ in $(seq "$runs"); do
         DMQ=$program with_cluster scripts/bench/our-cluster.sh measure plain
         DMQ=$program SECURE=1 with_cluster scripts/bench/our-cluster.sh measure_secure
     done
-    system=kafka
-    skipped kafka || KAFKA_TLS=$out/tls with_cluster scripts/bench/kafka-cluster.sh \
-        measure_records tls --security-directory "$out/tls"
 done
 skipped code || attempt measure_authorizations
 exit "$failed"

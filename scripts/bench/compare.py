@@ -1,6 +1,6 @@
 """Prints the median, minimum and maximum of each measurement for DistributedMQ and for each other system,
 and the ratio of the medians. Then prints the measurements of DistributedMQ that have absolute goals. Reads the
-results of bench-vs-kafka.sh, bench-kv-vs-etcd.sh or bench-queues.sh.
+results of bench-kv-vs-etcd.sh or bench-queues.sh.
 
 usage: compare.py RESULTS.jsonl...
 """
@@ -11,46 +11,16 @@ import sys
 
 # Measurement, field, and the goal for the ratio to the other system's value: a minimum, a maximum or none.
 GOALS = [
-    ("produce-rf3", "recordsPerSecond", ">=", 2.0),
-    ("produce-rf1", "recordsPerSecond", ">=", 2.0),
-    ("own-rf3", "recordsPerSecond", ">=", 2.0),
-    ("own-rf1", "recordsPerSecond", ">=", 2.0),
-    ("latency-rf3", "p50Ms", "<=", 0.5),
-    ("latency-rf3", "p99Ms", "<=", 0.33),
-    ("own-latency-rf3", "p50Ms", "<=", 0.5),
-    ("own-latency-rf3", "p99Ms", "<=", 0.33),
-    ("history", "recordsPerSecond", ">=", 1.5),
-    ("own-history", "recordsPerSecond", ">=", 1.5),
-    ("tail", "recordsPerSecond", ">=", 1.5),
-    ("end-to-end", "p99Ms", "<=", 0.33),
-    ("produce-rf3", "brokersCpuSecondsPerGb", "<=", 0.5),
-    ("produce-rf3", "brokerPeakMiB", "<=", 0.15),
-    ("ready", "readyMs", "<=", 0.1),
-    ("restart-1000", "readyMs", "<=", 0.1),
     ("put-256", "perSecond", ">=", 1.0),
     ("put-1", "p50Ms", "<=", 1.0),
     ("get-64", "perSecond", ">=", 1.0),
     ("get-linearizable-64", "perSecond", ">=", 1.0),
     ("failover", "p99Ms", "<=", 1.0),
-    ("share-1", "recordsPerSecond", ">=", 2.0),
-    ("share-8", "recordsPerSecond", ">=", 2.0),
-    ("share-32", "recordsPerSecond", ">=", 2.0),
-    ("share-java", "recordsPerSecond", ">=", 2.0),
-    ("share-1", "p99Ms", "<=", 0.33),
-    ("share-8", "p99Ms", "<=", 0.33),
-    ("share-32", "p99Ms", "<=", 0.33),
-    ("share-1", "brokersCpuMs", "<=", 0.5),
-    ("share-8", "brokersCpuMs", "<=", 0.5),
-    ("share-32", "brokersCpuMs", "<=", 0.5),
-    ("sharing", "recordsPerSecond", ">=", 0.7),
     ("jobs-100", "jobsPerSecond", ">=", 1.0),
     ("job", "p50Ms", "", None),
     ("jobs-100-one-copy", "jobsPerSecond", ">=", 0.5),
     ("job-one-copy", "p50Ms", "<=", 2.0),
 ]
-
-# Compared with an older binary, no result may be more than 5 % worse.
-GOALS_OF_RELEASE = {">=": 0.95, "<=": 1.05}
 
 # Measurement of DistributedMQ, field, and the goal for its value. `p99ToIdle` is the ratio to an idle store.
 ABSOLUTE_GOALS = [
@@ -86,8 +56,6 @@ def verdict(value, sign, goal):
 
 def compare(results, other):
     """Prints the measurements that DistributedMQ and the other system have in common."""
-    if other == "kafka":
-        print("Kafka's JVM is cold in these runs. A warm Kafka is several times faster.")
     print(f"{'way':<11} {'measurement':<20} {'field':<22} {other:>34} {'dmq':>34} {'ratio':>7}  goal")
     for way in sorted({result["way"] for result in results}):
         for measurement, field, sign, goal in GOALS:
@@ -95,8 +63,6 @@ def compare(results, other):
             if not theirs or not ours or not statistics.median(theirs):
                 continue
             ratio = statistics.median(ours) / statistics.median(theirs)
-            if other == "old":
-                goal = GOALS_OF_RELEASE.get(sign)
             result = f"{sign} {goal}x {verdict(ratio, sign, goal)}" if goal else "-"
             print(
                 f"{way:<11} {measurement:<20} {field:<22} {summary(theirs):>34} {summary(ours):>34} {ratio:>6.2f}x  "

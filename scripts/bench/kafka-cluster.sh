@@ -15,19 +15,20 @@
 # milliseconds.
 #
 # KAFKA_TLS is a directory with ca.crt, the certificate of a CA, and keystore.pem, the key and the
-# certificate of the brokers for 127.0.0.1. Clients and brokers then connect to brokers with TLS.
+# certificate of the brokers for 127.0.0.1. Brokers then have a second listener with TLS, whose
+# addresses are in DIR/bootstrap-tls.
 #
 # The settings become part of each node's configuration. KAFKA_HEAP sets -Xms and -Xmx. The default
 # is 1g, as in Kafka's own start script.
 #
-# KAFKA_FEATURE enables a feature in a new cluster, for example `share.version=1`.
+# KAFKA_JARS is a directory with the jars of another release than that of scripts/kafka-tools.sh.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
 action=${1:?start, stop or pids}
 dir=${2:?a directory}
 shift 2
-jars=$(scripts/kafka-tools.sh jars)
+jars=${KAFKA_JARS:-$(scripts/kafka-tools.sh jars)}
 
 free_ports() {
     python3 - "$1" <<'PY'
@@ -40,8 +41,7 @@ PY
 }
 
 tls_settings() {
-    echo "listener.security.protocol.map=SSL:SSL,CONTROLLER:PLAINTEXT"
-    echo "security.inter.broker.protocol=SSL"
+    echo "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SSL:SSL,CONTROLLER:PLAINTEXT"
     echo "ssl.keystore.type=PEM"
     echo "ssl.keystore.location=$KAFKA_TLS/keystore.pem"
     echo "ssl.truststore.type=PEM"
@@ -52,9 +52,8 @@ tls_settings() {
 configure() {
     [ -e "$dir/bootstrap" ] && return
     mkdir -p "$dir"
-    local ports voters cluster node protocol=${KAFKA_TLS:+SSL}
-    protocol=${protocol:-PLAINTEXT}
-    read -r -a ports <<<"$(free_ports 6)"
+    local ports voters cluster node listeners
+    read -r -a ports <<<"$(free_ports 9)"
     voters=1@127.0.0.1:${ports[0]},2@127.0.0.1:${ports[1]},3@127.0.0.1:${ports[2]}
     # An id that starts with a dash would be read as an option.
     cluster=$(python3 -c 'import base64, uuid; print("x" + base64.urlsafe_b64encode(uuid.uuid4().bytes).decode().rstrip("=")[1:])')
@@ -67,13 +66,14 @@ appender.out.layout.type=PatternLayout
 appender.out.layout.pattern=%d %p %m (%c)%n
 CONF
     for node in 1 2 3; do
+        listeners=PLAINTEXT://127.0.0.1:${ports[$((node + 2))]}${KAFKA_TLS:+,SSL://127.0.0.1:${ports[$((node + 5))]}}
         {
             echo "process.roles=broker,controller"
             echo "node.id=$node"
             echo "controller.quorum.voters=$voters"
             echo "controller.listener.names=CONTROLLER"
-            echo "listeners=$protocol://127.0.0.1:${ports[$((node + 2))]},CONTROLLER://127.0.0.1:${ports[$((node - 1))]}"
-            echo "advertised.listeners=$protocol://127.0.0.1:${ports[$((node + 2))]}"
+            echo "listeners=$listeners,CONTROLLER://127.0.0.1:${ports[$((node - 1))]}"
+            echo "advertised.listeners=$listeners"
             echo "log.dirs=$dir/data-$node"
             echo "offsets.topic.replication.factor=3"
             echo "min.insync.replicas=2"
@@ -81,17 +81,20 @@ CONF
             printf '%s\n' "$@"
         } >"$dir/node-$node.properties"
         java -cp "$jars/*" "-Dlog4j2.configurationFile=$dir/log4j2.properties" kafka.tools.StorageTool format \
-            --cluster-id "$cluster" --config "$dir/node-$node.properties" ${KAFKA_FEATURE:+--feature "$KAFKA_FEATURE"} \
+            --cluster-id "$cluster" --config "$dir/node-$node.properties" \
             >"$dir/format-$node.log" 2>&1 || { cat "$dir/format-$node.log" >&2; exit 1; }
     done
+    [ -z "${KAFKA_TLS:-}" ] || echo "127.0.0.1:${ports[6]},127.0.0.1:${ports[7]},127.0.0.1:${ports[8]}" >"$dir/bootstrap-tls"
     echo "127.0.0.1:${ports[3]},127.0.0.1:${ports[4]},127.0.0.1:${ports[5]}" >"$dir/bootstrap"
 }
 
 # launch NODE: starts its process.
 launch() {
-    # The options of Kafka's own start script.
+    # The options of Kafka's own start script. Compiler threads must not end, because their CPU time
+    # shows whether the JVM is warm.
     java "-Xms${KAFKA_HEAP:-1g}" "-Xmx${KAFKA_HEAP:-1g}" -server -XX:+UseG1GC -XX:MaxGCPauseMillis=20 \
         -XX:InitiatingHeapOccupancyPercent=35 -XX:+ExplicitGCInvokesConcurrent -Djava.awt.headless=true \
+        -XX:MaxInlineLevel=15 -XX:-UseDynamicNumberOfCompilerThreads \
         -cp "$jars/*" "-Dlog4j2.configurationFile=$dir/log4j2.properties" kafka.Kafka "$dir/node-$1.properties" \
         >>"$dir/node-$1.log" 2>&1 &
     echo $! >"$dir/node-$1.pid"

@@ -28,7 +28,7 @@ attempt() {
 }
 
 # with_cluster SCRIPT COMMAND...: runs a measurement with a new cluster. `dir` contains its
-# directory, and `servers` the output of its start. `settings` contains arguments for the start.
+# directory, and `servers` the output of its start.
 with_cluster() { attempt run_with_cluster "$@"; }
 
 run_with_cluster() {
@@ -37,7 +37,7 @@ run_with_cluster() {
     dir=$(mktemp -d)
     trap end_cluster EXIT
     # shellcheck disable=SC2086 # The script can have an argument.
-    servers=$($cluster start "$dir" ${settings:-})
+    servers=$($cluster start "$dir")
     "$@"
 }
 

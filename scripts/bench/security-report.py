@@ -2,7 +2,7 @@
 
 usage: security-report.py RESULTS
 
-Each line of the results has a system (`new`, `old` or `kafka`), a mode, a measurement and a value, separated
+Each line of the results has a system (`new` or `old`), a mode, a measurement and a value, separated
 by tabs.
 """
 
@@ -16,8 +16,6 @@ P99, P99_OF_CONNECTED = "p99 at 2,000 records/s, ms", "the same while clients co
 GOALS = [
     ("write with TLS, of plain", ("new", "tls", WRITTEN), ("new", "plain", WRITTEN), ">=", 0.85),
     ("read with TLS, of plain", ("new", "tls", READ), ("new", "plain", READ), ">=", 0.75),
-    ("write with TLS, of Kafka with TLS", ("new", "tls", WRITTEN), ("kafka", "tls", WRITTEN), ">=", 2),
-    ("read with TLS, of Kafka with TLS", ("new", "tls", READ), ("kafka", "tls", READ), ">=", 2),
     ("all clients log in at once, ms", ("new", "login", "all clients at once, ms"), None, "<=", 15_000),
     ("p99 while they do, of before", ("new", "login", P99_OF_CONNECTED), ("new", "login", P99), "<=", 2),
     ("authorization with 10,000 ACLs, us", ("new", "code", "authorization, us"), None, "<=", 2),
@@ -38,14 +36,14 @@ def read_medians(path):
 
 
 def print_medians(medians):
-    print(f"\n{'mode':<6} {'median of':<36} {'kafka':>12} {'old':>12} {'new':>12} {'new/old':>8} {'new/plain':>10}")
+    print(f"\n{'mode':<6} {'median of':<36} {'old':>12} {'new':>12} {'new/old':>8} {'new/plain':>10}")
     for mode, measurement in dict.fromkeys(key[1:] for key in medians):
-        kafka, old, new = (medians.get((system, mode, measurement)) for system in ("kafka", "old", "new"))
+        old, new = (medians.get((system, mode, measurement)) for system in ("old", "new"))
         plain = medians.get(("new", "plain", measurement))
         number = lambda value: "-" if value is None else f"{value:,.2f}"
         ratio = lambda other: number(new / other if new is not None and other else None)
         print(
-            f"{mode:<6} {measurement:<36} {number(kafka):>12} {number(old):>12} {number(new):>12} "
+            f"{mode:<6} {measurement:<36} {number(old):>12} {number(new):>12} "
             f"{ratio(old):>8} {ratio(plain):>10}"
         )
 

@@ -16,6 +16,18 @@ macro_rules! tests {
     };
 }
 
+/// The short form of `scripts/bench-vs-kafka.sh`. It checks the benchmark, not the speed.
+#[test]
+fn the_benchmark_measures_a_cluster() {
+    let out = tempfile::tempdir().unwrap();
+    let options = ["--no-kafka", "--no-plots", "--runs=1", "--seconds=2", "--out"];
+    let workload = [out.path().to_str().unwrap(), "partitions-1000"];
+    let report = run_with_dmq("bench-vs-kafka.sh", &[&options[..], &workload].concat());
+    for row in ["| failed |  | 0 |", "| idleCores |", "| restartSeconds |"] {
+        assert!(report.contains(row), "{row} is missing:\n{report}");
+    }
+}
+
 mod smoke {
     use super::run_with_dmq;
 

@@ -1,0 +1,167 @@
+"""Clusters of three brokers of either system."""
+
+import json
+import os
+import shutil
+import signal
+import subprocess
+import tempfile
+import time
+import urllib.request
+from pathlib import Path
+
+from counters import Window
+
+SCRIPTS = Path(__file__).resolve().parents[1]
+TARGET = SCRIPTS.parents[1] / "target"
+DMQ = Path(os.environ.get("DMQ", TARGET / "release/dmq")).resolve()
+KAFKA_JARS = TARGET / "kafka-4.4.0"
+KAFKA_POM = SCRIPTS.parent / "mirror-secured/pom.xml"
+
+# The only settings of both systems that are not defaults. Retention must run within a measurement, and
+# deleted files must be gone before the next one.
+SETTINGS = [
+    "default.replication.factor=3",
+    "group.initial.rebalance.delay.ms=500",
+    "log.retention.check.interval.ms=5000",
+    "log.segment.delete.delay.ms=0",
+]
+
+
+def run(*command, env=None):
+    """Returns the standard output of a command that must succeed."""
+    command = [str(part) for part in command]
+    return subprocess.run(command, env=os.environ | (env or {}), stdout=subprocess.PIPE, text=True, check=True).stdout
+
+
+def wait_until(what, condition, seconds=300):
+    deadline = time.monotonic() + seconds
+    while not condition():
+        if time.monotonic() > deadline:
+            raise TimeoutError(f"waited {seconds} s until {what}")
+        time.sleep(0.25)
+
+
+class Cluster:
+    """Runs inside a `with` statement, and deletes its data at the end."""
+
+    def __init__(self, name, script):
+        self.name, self.script = name, SCRIPTS / script
+        self.dir = Path(tempfile.mkdtemp(prefix=f"bench-{name}-"))
+        self.env = {}
+
+    def __enter__(self):
+        try:
+            self.start()
+        except BaseException:
+            self.__exit__()
+            raise
+        return self
+
+    def __exit__(self, *_):
+        self.control("stop")
+        shutil.rmtree(self.dir)
+
+    def control(self, action, *arguments):
+        return run(self.script, action, self.dir, *arguments, env=self.env).strip()
+
+    def pids(self):
+        return [int(pid) for pid in self.control("pids").split()]
+
+    def settle(self):
+        """Gives the cluster up to a minute to finish the work of a measurement."""
+        pids = self.pids()
+        for _ in range(120):
+            window = Window(pids)
+            time.sleep(0.5)
+            if window.close()["serverCores"] < 0.2:
+                break
+        os.sync()
+
+    def evict(self, topic):
+        """Removes the segments of a topic from the page cache."""
+        os.sync()
+        for path in self.dir.glob(f"*/{topic}-*/*.log"):
+            with open(path) as file:
+                os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+
+
+class Kafka(Cluster):
+    def __init__(self):
+        super().__init__("kafka", "kafka-cluster.sh")
+        self.security = self.dir / "tls"
+        self.env = {"KAFKA_JARS": str(KAFKA_JARS), "KAFKA_TLS": str(self.security)}
+
+    def start(self):
+        if not (KAFKA_JARS / "complete").exists():
+            run("mvn", "--quiet", "--batch-mode", "--file", KAFKA_POM, "dependency:copy-dependencies",
+                "-DincludeScope=runtime", f"-DoutputDirectory={KAFKA_JARS}")
+            (KAFKA_JARS / "complete").touch()
+        run(DMQ, "cert", "node", "broker-1", "--host", "127.0.0.1", "--ca", self.security / "ca", "--out", self.security)
+        parts = [(self.security / f"broker-1.{kind}").read_text() for kind in ("key", "crt")]
+        (self.security / "keystore.pem").write_text("".join(parts))
+        self.bootstrap = self.control("start", *SETTINGS)
+        self.tls_bootstrap = (self.dir / "bootstrap-tls").read_text().strip()
+        self.settle()
+
+    def failover_options(self):
+        hook = f"env KAFKA_JARS={KAFKA_JARS} {self.script} hook {self.dir}"
+        return ["--bootstrap", self.bootstrap, "--hook", hook]
+
+
+class Dmq(Cluster):
+    def __init__(self, env):
+        super().__init__("dmq", "our-cluster.sh")
+        self.security = self.dir / "data/security"
+        (self.dir / "tier").mkdir()
+        settings = [*SETTINGS, f"remote.storage.url={self.dir / 'tier'}"]
+        self.env = {"DMQ": str(DMQ), "DMQ_SET": ",".join(settings), "DMQ_FILE_DELETE_DELAY_MS": "0", **env}
+        self.restarted = None
+
+    def start(self):
+        self.bootstrap = self.tls_bootstrap = self.control("start")
+        login = ["--security-directory", self.security] if "SECURE" in self.env else []
+        run(DMQ, "--services", self.dir / "services.json", *login, "cluster", "config", "-c", "log.deletion.retention.ms=0")
+        self.settle()
+
+    def __exit__(self, *error):
+        if self.restarted:
+            self.restarted.kill()
+            self.restarted.wait()
+        super().__exit__(*error)
+
+    def pids(self):
+        return super().pids() + ([self.restarted.pid] if self.restarted else [])
+
+    def failover_options(self):
+        return ["--ephemeral"]
+
+    def metric(self, services, name):
+        """Returns the sum of a metric of all `metadata-services` or `storage-services`."""
+        values = []
+        for node in json.loads((self.dir / "services.json").read_text())["services"][services]:
+            with urllib.request.urlopen(f"{node['url']}/metrics", timeout=60) as response:
+                lines = response.read().decode().splitlines()
+            values += [float(line.split()[-1]) for line in lines if line.startswith(name)]
+        if not values:
+            raise LookupError(f"no node reports the metric {name}")
+        return sum(values)
+
+    def restart_broker(self):
+        """Returns the seconds from the SIGTERM of a broker until all replicas are in sync again."""
+        commands = {pid: Path(f"/proc/{pid}/cmdline").read_text().split("\0")[:-1] for pid in self.pids()}
+        pid = [pid for pid, command in commands.items() if "broker" in command][-1]
+        directory = os.readlink(f"/proc/{pid}/cwd")
+        start = time.monotonic()
+        os.kill(pid, signal.SIGTERM)
+        if self.restarted:
+            self.restarted.wait()
+        wait_until("the broker has stopped", lambda: not Path(f"/proc/{pid}").exists())
+        lagging = lambda: self.metric("metadata-services", "dmq_under_replicated_partitions")
+        wait_until("the broker has left the ISR", lagging)
+        with open(self.dir / "restarted.log", "a") as log:
+            self.restarted = subprocess.Popen(
+                commands[pid], cwd=directory, env=os.environ | self.env, stdin=subprocess.PIPE, stdout=log, stderr=log
+            )
+        wait_until("all replicas are in sync", lambda: not lagging())
+        return time.monotonic() - start

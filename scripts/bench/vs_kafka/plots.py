@@ -1,0 +1,59 @@
+"""Draws the medians of the runs."""
+
+import matplotlib
+from matplotlib.figure import Figure
+
+from report import P50, P99, number
+
+SYSTEMS = {"kafka": ("Kafka, without fsync", "#8c8c8c"), "dmq": ("DistributedMQ, with fsync", "#1f6fb2")}
+BY_WORKLOAD = {
+    P50: "end to end p50, ms",
+    P99: "end to end p99, ms",
+    "recordsPerSecond": "records/s",
+    "diskWritesPerSecond": "disk writes/s",
+    "serverCores": "CPU cores",
+}
+BY_PARTITIONS = {
+    "readySeconds": "creation until all have a record, s",
+    "idleCores": "idle CPU cores",
+    "idleRssMiB": "largest process, MiB",
+    P99: "p99 of steady, ms",
+    "restartSeconds": "restart until in sync, s",
+}
+
+
+def bars(axes, results, names, field):
+    for index, (system, (label, color)) in enumerate(SYSTEMS.items()):
+        rows = [(row, value) for row, name in enumerate(names) if (value := results.median(system, name, field))]
+        if rows:
+            positions, values = [row + 0.4 * index - 0.2 for row, _ in rows], [value for _, value in rows]
+            drawn = axes.barh(positions, values, height=0.4, color=color, label=label)
+            axes.bar_label(drawn, [number(value) for value in values], padding=2, fontsize=8)
+    axes.set_yticks(range(len(names)), names)
+    axes.set_ylim(len(names) - 0.5, -0.5)
+    axes.margins(x=0.25)
+    axes.label_outer()
+
+
+def curves(axes, results, names, field):
+    for system, (label, color) in SYSTEMS.items():
+        points = [(results.median(system, name, "partitions"), results.median(system, name, field)) for name in names]
+        if points := [point for point in points if None not in point]:
+            axes.plot(*zip(*points), marker="o", color=color, label=label)
+    axes.set_xlabel("partitions")
+    axes.set_ylim(bottom=0)
+
+
+def draw(results, directory):
+    matplotlib.rcParams["svg.fonttype"] = "none"
+    having = lambda field: [name for name in results.workloads() if results.values("dmq", name, field)]
+    pictures = [("workloads", bars, BY_WORKLOAD, "recordsPerSecond"), ("partitions", curves, BY_PARTITIONS, "partitions")]
+    for file, plot, fields, required in pictures:
+        if not (names := having(required)):
+            continue
+        figure = Figure(figsize=(14, 2 + 0.35 * len(names)), layout="constrained")
+        for axes, (field, title) in zip(figure.subplots(ncols=len(fields)), fields.items()):
+            plot(axes, results, names, field)
+            axes.set_title(title, fontsize=10)
+        figure.legend(*figure.axes[2].get_legend_handles_labels(), loc="outside lower center", ncols=2)
+        figure.savefig(directory / f"{file}.svg", metadata={"Date": None, "Creator": None})

@@ -1,0 +1,185 @@
+"""The workloads. Each one takes a cluster and the seconds of a measurement, and returns numbers by name."""
+
+import contextlib
+import json
+import subprocess
+import time
+from collections.abc import Callable
+from dataclasses import dataclass
+from functools import partial
+
+import slow_disk
+from clusters import DMQ, TARGET, run
+from counters import Window, synced_bandwidth
+
+LOAD = TARGET / "kafka-load"
+REPLICAS = 3
+BACKLOG_RATE = 50_000
+SMALL_SEGMENTS = f"segment.bytes={2**20}"
+
+STEADY = {"partitions": 6, "producers": 4, "rate": 5000, "linger": 0, "consume": True}
+KEYED_MAX = {"partitions": 300, "producers": 50, "keyed": True}
+KEYED = KEYED_MAX | {"rate": 5000, "consume": True}
+
+
+@dataclass
+class Workload:
+    measure: Callable
+    with_kafka: bool = True
+    # Timeouts determine the results of failovers and rebalances, and a killed JVM starts cold.
+    needs_warm_jvm: bool = True
+    # Returns additional variables for the processes of DistributedMQ.
+    environment: Callable = dict
+
+
+def load_command(cluster, command, **options):
+    flags = [f"-{name.replace('_', '-')}={value}" for name, value in options.items()]
+    return [LOAD, f"-brokers={cluster.bootstrap}", *flags, command]
+
+
+def step(cluster, command, **options):
+    """Creates, fills or deletes topics. Returns the seconds that it took."""
+    return json.loads(run(*load_command(cluster, command, **options)))["seconds"]
+
+
+def new_name():
+    return f"load{time.time_ns()}"
+
+
+@contextlib.contextmanager
+def filled_topic(cluster, size=0, **options):
+    options["topic"] = new_name()
+    step(cluster, "create", **options)
+    try:
+        step(cluster, "fill", size=size, **options)
+        yield options["topic"]
+    finally:
+        step(cluster, "delete", **options)
+
+
+def records(cluster, seconds, partitions, settings="", **options):
+    with filled_topic(cluster, partitions=partitions, settings=settings) as topic:
+        pids = cluster.pids()
+        times = {"duration": f"{seconds}s", "warm_up": f"{min(seconds, 3)}s"}
+        command = load_command(cluster, "measure", topic=topic, **times, **options)
+        with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as client:
+            client.stdout.readline()
+            window = Window(pids)
+            client.stdout.readline()
+            result = window.close() | json.load(client.stdout)
+    if stored := result.pop("bytes") / seconds / 1e6:
+        result["storedMBPerSecond"] = REPLICAS * stored
+        result["cpuSecondsPerGB"] = result["serverCores"] / stored * 1000
+        if "diskWrittenMBPerSecond" in result:
+            result["writeAmplification"] = result["diskWrittenMBPerSecond"] / result["storedMBPerSecond"]
+    return result
+
+
+def bulk(cluster, seconds):
+    bandwidth = synced_bandwidth()
+    cluster.settle()
+    result = records(cluster, seconds, partitions=6, producers=2)
+    return result | {"shareOfDisk": result.get("storedMBPerSecond", 0) / bandwidth}
+
+
+def keyed_on_slow_disk(cluster, seconds):
+    with slow_disk.limited_writes(cluster.pids()):
+        return records(cluster, seconds, **KEYED)
+
+
+def backlog(cluster, seconds):
+    with filled_topic(cluster, partitions=6, size=1024, records=BACKLOG_RATE * seconds // 6) as topic:
+        cluster.evict(topic)
+        return records(cluster, seconds, **STEADY, backlog=topic, backlog_rate=BACKLOG_RATE)
+
+
+def many_topics(cluster, _seconds):
+    options = {"topic": new_name(), "topics": 5000, "partitions": 1, "size": 0}
+    return {f"{command}Seconds": step(cluster, command, **options) for command in ("create", "fill", "delete")}
+
+
+def idle_partitions(cluster, seconds, count):
+    isr_changes = lambda: cluster.metric("storage-services", "dmq_replication_isr_changes")
+    before = isr_changes() if cluster.name == "dmq" else None
+    start = time.monotonic()
+    with filled_topic(cluster, topics=count // 1000, partitions=1000):
+        result = {"partitions": count, "readySeconds": time.monotonic() - start}
+        cluster.settle()
+        window = Window(cluster.pids())
+        time.sleep(seconds)
+        idle = window.close()
+        result |= {"idleCores": idle["serverCores"], "idleRssMiB": idle["largestRssMiB"]}
+        result |= records(cluster, seconds, **STEADY)
+        # A restart would leave Kafka with a cold JVM.
+        if cluster.name == "dmq":
+            result["isrChanges"] = isr_changes() - before
+            result["restartSeconds"] = cluster.restart_broker()
+    return result
+
+
+def dmq_bench(*arguments):
+    return json.loads(run(DMQ, "bench", *arguments, "-o", "json"))
+
+
+def flatten(report):
+    fields = ("perSecond", "p50Ms", "p99Ms", "refused")
+    return {f"{one['name']}: {field}": one[field] for one in report["figures"] for field in fields if one.get(field)}
+
+
+def coordinator(cluster, seconds, arguments):
+    window = Window(cluster.pids())
+    report = dmq_bench(*arguments.split(), "--seconds", seconds, "--bootstrap", cluster.bootstrap)
+    return window.close() | flatten(report)
+
+
+def failover(cluster, seconds, arguments):
+    return flatten(dmq_bench(*arguments.split(), "--within", 3 * seconds, *cluster.failover_options()))
+
+
+def write_and_read(cluster, seconds, tls):
+    """Uses one replica, because Kafka's brokers replicate without TLS."""
+    topic = new_name()
+    address = [cluster.tls_bootstrap, "--security-directory", cluster.security] if tls else [cluster.bootstrap]
+    options = ["--topic", topic, "--records", 50_000 * seconds, "--bootstrap", *address]
+    layout = ["--partitions", 6, "--replication-factor", 1, "--config", "min.insync.replicas=1"]
+    window = Window(cluster.pids())
+    result = {
+        "writtenPerSecond": dmq_bench("produce", *options, *layout)["recordsPerSecond"],
+        "readPerSecond": dmq_bench("consume", *options)["recordsPerSecond"],
+        **window.close(),
+    }
+    if cluster.name == "kafka":
+        step(cluster, "delete", topic=topic)
+    return result
+
+
+# In the order in which they run. Those that may leave Kafka overloaded or cold are last.
+WORKLOADS = {
+    "steady": Workload(partial(records, **STEADY)),
+    "keyed": Workload(partial(records, **KEYED)),
+    "keyed-light": Workload(partial(records, **KEYED | {"rate": 500})),
+    "keyed-max": Workload(partial(records, **KEYED_MAX)),
+    "bulk": Workload(bulk),
+    "bulk-small": Workload(partial(records, partitions=6, producers=2, size=100)),
+    "slow-disk": Workload(keyed_on_slow_disk, environment=slow_disk.environment),
+    "retention": Workload(partial(records, **STEADY, settings=f"{SMALL_SEGMENTS},retention.ms=1000")),
+    "tier": Workload(
+        partial(records, **STEADY, settings=f"{SMALL_SEGMENTS},remote.storage.enable=true,local.retention.ms=1000"),
+        with_kafka=False,
+    ),
+    "backlog": Workload(backlog),
+    "plaintext": Workload(partial(write_and_read, tls=False)),
+    "tls": Workload(partial(write_and_read, tls=True), environment=lambda: {"SECURE": "1"}),
+    "commits": Workload(partial(coordinator, arguments="groups --parts commits")),
+    "transactions": Workload(partial(coordinator, arguments="transactions --parts sequential,concurrent,throughput")),
+    "share-groups": Workload(partial(coordinator, arguments="share-groups --consumers 4 --records 1000000")),
+    "rebalances": Workload(partial(coordinator, arguments="groups --parts start,join --times 3"), needs_warm_jvm=False),
+    "wide": Workload(partial(records, partitions=3000, producers=10, keyed=True, rate=2000, consume=True)),
+    "topics": Workload(many_topics, with_kafka=False),
+    "partitions-1000": Workload(partial(idle_partitions, count=1000)),
+    "partitions-10000": Workload(partial(idle_partitions, count=10_000)),
+    # Kafka needs two memory maps for each replica, and Linux allows 65,530 by default.
+    "partitions-100000": Workload(partial(idle_partitions, count=100_000), with_kafka=False),
+    "group-failover": Workload(partial(failover, arguments="groups --parts outage"), needs_warm_jvm=False),
+    "transaction-failover": Workload(partial(failover, arguments="transactions --parts outage"), needs_warm_jvm=False),
+}
