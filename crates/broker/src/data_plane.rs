@@ -20,7 +20,7 @@ use replica_manager::{
     directories::{
         DirectoryMonitor, DirectoryReconciler, DiskCheck, LogDir, LogDirs, ReplicaDirs, ReplicaMover,
     },
-    partition::{PartitionCollector, PartitionReconciler, Partitions, TieredStorage},
+    partition::{PartitionCollector, PartitionReconciler, Partitions, TieredStorage, UnsureReplicaTask},
     replication::{self, Replication, ReplicationMetrics},
 };
 use runtime::{StartError, TaskKind, Tasks, blocking, budget::PoolCollector, http::BindError};
@@ -85,6 +85,7 @@ impl DataPlane {
         tasks.spawn(TaskKind::LogFlush, "replica-directories", move |stop| manager.run(stop));
         ReplicaMover::start(tasks, &partitions);
         DiskCheck::start(tasks, &partitions);
+        UnsureReplicaTask::start(tasks, &partitions, &directories);
         let replication = Replication {
             options: settings.replication(),
             partitions: partitions.clone(),

@@ -10,6 +10,7 @@
 //! - `compact`: decides which records remain in a compacted log.
 //! - [`inspect`]: examines a directory without changing it.
 //! - [`tier`]: log objects, which contain a part of a log in object storage.
+//! - [`unsure`]: the mark of a log whose recovery may have discarded durable records.
 //! - [`disk`]: the file system interface, and a simulated disk that fails like real ones.
 //!
 //! `OVERVIEW.md` describes the model and the crash safety. `docs/data-files.md` describes the file
@@ -27,6 +28,7 @@ mod segment;
 pub mod disk;
 pub mod inspect;
 pub mod tier;
+pub mod unsure;
 
 pub use derived::{
     AbortedTransaction, AbortedTransactions, EpochEnd, OpenTransaction, PRODUCERS_KEPT, ProducerBatch,

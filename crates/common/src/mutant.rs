@@ -26,6 +26,8 @@ pub enum Mutant {
     TrustEarlierEpochs,
     /// A follower truncates its log to its high watermark when the leader changes.
     TruncateToHighWatermark,
+    /// A replica that has discarded the end of its log leads without comparing it with another.
+    LeadWhileUnsure,
     /// A producer limits its in-flight batches per leader rather than per partition.
     LimitBatchesPerLeader,
     /// A request that is queued while its connection closes gets no result.
@@ -42,7 +44,7 @@ pub enum Mutant {
 
 impl Mutant {
     /// All mutants.
-    pub const ALL: [Self; 13] = [
+    pub const ALL: [Self; 14] = [
         Self::RestoreLeader,
         Self::ReadWithoutQuorum,
         Self::ExpireSessions,
@@ -50,6 +52,7 @@ impl Mutant {
         Self::ShrinkIsrEarly,
         Self::TrustEarlierEpochs,
         Self::TruncateToHighWatermark,
+        Self::LeadWhileUnsure,
         Self::LimitBatchesPerLeader,
         Self::ForgetQueuedRequests,
         Self::ForgetStaticMembers,

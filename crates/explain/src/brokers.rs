@@ -23,6 +23,9 @@ const CLEANUP_CHECK: &str = "cleanup";
 /// Name of the check that exists while tiered storage has a problem.
 const TIER_CHECK: &str = "tier";
 
+/// The check that reports leaders that wait for another replica after a crash.
+const UNSURE_CHECK: &str = "unsure";
+
 /// Name of the check that fails while a broker has no controller.
 const CONTROLLER_CHECK: &str = "controller";
 
@@ -130,6 +133,11 @@ fn impaired(broker: &BrokerInfo, check: &Check) -> Option<Problem> {
         CLEANUP_CHECK => (
             ProblemKind::BrokerImpaired,
             "dmq cluster config --reset log.cleanup.paused   # first check the settings of all topics"
+                .to_owned(),
+        ),
+        UNSURE_CHECK => (
+            ProblemKind::BrokerImpaired,
+            "dmq cluster config -c unsure.replica.wait.ms=0   # if the other broker will not return"
                 .to_owned(),
         ),
         TIER_CHECK => (

@@ -9,6 +9,7 @@
 //! - [`Replica`]: the role, and how new metadata changes it.
 //! - [`Leader`]: follower fetches, high watermark, ISR changes, fencing, acknowledgements.
 //! - [`Follower`]: what to fetch next, and how a response changes the log.
+//! - [`UnsureReplica`]: when a replica can lead after it has discarded the end of its log.
 //! - [`Positions`]: `log start <= last stable offset <= high watermark <= log end`, checked.
 //!
 //! `OVERVIEW.md` lists the rules and explains why no acknowledged record is lost.
@@ -20,6 +21,7 @@ mod log;
 mod partition_metadata;
 mod positions;
 mod replica;
+mod unsure;
 
 pub use epochs::EpochEnd;
 pub use follower::{FetchPosition, Follower, FollowerProgress, LeaderResponse, LogAction};
@@ -31,3 +33,4 @@ pub use log::ReplicaLog;
 pub use partition_metadata::{PartitionMetadata, ReplicaSettings};
 pub use positions::{Isolation, Positions};
 pub use replica::{Replica, RoleChange};
+pub use unsure::{LogComparison, UnsureReplica};

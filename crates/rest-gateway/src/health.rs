@@ -70,6 +70,7 @@ pub(super) async fn readyz(
         shutdown(&link),
     ];
     checks.extend(failed_data_dirs(&context.partitions));
+    checks.extend(unsure_leaders(&context.partitions));
     checks.extend(paused_cleanup(&context.partitions));
     checks.extend(tiered_storage(&context.partitions));
     checks.extend(runtime::security::check());
@@ -332,6 +333,11 @@ fn paused_cleanup(partitions: &Partitions) -> Option<Check> {
 /// The broker still serves its local records, so this check never fails.
 fn tiered_storage(partitions: &Partitions) -> Option<Check> {
     Some(Check { degraded: true, ..check("tier", true, partitions.tier_problem()?) })
+}
+
+/// The broker stays ready, because the replicas that it waits for must be able to reach it.
+fn unsure_leaders(partitions: &Partitions) -> Option<Check> {
+    Some(Check { degraded: true, ..check("unsure", true, partitions.services().unsure_leaders()?) })
 }
 
 fn shutdown(link: &LinkStatus) -> Check {

@@ -177,6 +177,7 @@ fn purpose(name: &str) -> &'static str {
             "the list of segments that are being replaced; the next start finishes this"
         }
         _ if name == "cleaned" => "the offset up to which the log was compacted",
+        _ if name == "unsure" => "recovery discarded data; the log is compared with another before it leads",
         _ if name == "unapplied" => "the derived state before records that were lost",
         _ if name == "fenced" => {
             "a write or sync failed; the next start copies records that may not be durable"

@@ -7,6 +7,7 @@
 //! ever durable: they lie beyond the recovery point and beyond every durable size recorded in the
 //! frames. A torn tail is truncated. All other damage is bit rot: the valid batches are kept, the
 //! others are reported as missing, and the damaged file is renamed.
+//! Bit rot in the last sync passes for a torn tail, so the log is first marked as [`unsure`].
 //!
 //! **Missing files.** Each segment ends where the next one begins. Offsets between two segments, or
 //! before the first one, belonged to a lost file and are missing. A batch that extends into the
@@ -48,6 +49,7 @@ use crate::{
     open_files::OpenFiles,
     options::LogOptions,
     segment::{NEW_SUFFIX, ScanEnd, Segment, file_name, parse_file_name},
+    unsure::{self, UNSURE_NAME},
 };
 
 /// The result of opening a log.
@@ -57,7 +59,7 @@ pub struct RecoveryReport {
     pub clean: bool,
     /// Size of the batches that were read and validated.
     pub scanned_bytes: u64,
-    /// Size of the torn tail that was truncated. It was never durable.
+    /// Size of the torn tail that was truncated. Nothing shows that it was durable.
     pub cut_bytes: u64,
     /// Segments whose index was rebuilt.
     pub indexes_rebuilt: Vec<Offset>,
@@ -84,6 +86,7 @@ pub(super) struct LogRecovery {
     /// The log was fenced. Unsynced data may exist only in the page cache, in pages that may be
     /// marked as clean.
     was_fenced: bool,
+    is_unsure: bool,
     /// The offset up to which the log was compacted, if it ever was.
     cleaned: Option<Offset>,
     /// The checkpoint is missing. The state of the log at the start of the scan may be unknown too.
@@ -140,6 +143,7 @@ impl LogRecovery {
             snapshots: Vec::new(),
             report: RecoveryReport::default(),
             was_fenced: false,
+            is_unsure: false,
             cleaned: None,
             checkpoint_lost: false,
             unapplied: None,
@@ -185,6 +189,7 @@ impl LogRecovery {
                 Some((base, "frames")) => segment_files.entry(base).or_default().frames = entry.size,
                 Some((base, "snapshot")) => self.snapshots.push(base),
                 _ if entry.name == FENCED_NAME => was_fenced = true,
+                _ if entry.name == UNSURE_NAME => self.is_unsure = true,
                 _ if entry.name == CLEANED_NAME => cleaned = Some(read_cleaned(files, dir)?),
                 _ if entry.name == UNAPPLIED_NAME => unapplied = UnappliedLoss::read(files, dir)?,
                 _ if [".tmp", NEW_SUFFIX, DELETED_SUFFIX].iter().any(|end| entry.name.ends_with(end)) => {
@@ -368,6 +373,11 @@ impl LogRecovery {
             ScanEnd::Invalid(reason) => (false, Some(reason)),
             ScanEnd::Done => (false, Some(format!("the file ends at position {}", segment.size))),
         };
+        // A salvage cannot report the loss of last batches that have no frames.
+        if torn || (rot.is_some() && self.checkpoint.state != State::Clean) {
+            unsure::mark(&self.files, &self.dir)?;
+            self.is_unsure = true;
+        }
         match rot {
             Some(reason) => segment = self.salvage(&segment, &indexed, log_bytes, next, reason)?,
             None => segment.adopt_stored_frames(&indexed),
@@ -591,6 +601,7 @@ impl LogRecovery {
             missing,
             unapplied: self.unapplied,
             loss_accepted: false,
+            is_unsure: self.is_unsure,
             flush: FlushState::default(),
             recovery: RecoveryState::default(),
             snapshots: Snapshots::stored(self.snapshots),

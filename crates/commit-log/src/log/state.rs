@@ -71,6 +71,8 @@ pub struct Log {
     /// The log end offset and when it last changed. The time is `None` once memory has been
     /// released.
     pub(super) idle: (Offset, Option<i64>),
+    /// See [`unsure`](crate::unsure).
+    pub(crate) is_unsure: bool,
     /// Information about the age of segments.
     pub(super) ages: SegmentAges,
     /// When idle producers were last expired, in ms on the monotonic clock.

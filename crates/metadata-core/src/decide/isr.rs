@@ -8,6 +8,9 @@
 //!
 //! A replica that lacks committed records requests an empty ISR. It leaves the ISR even as the last
 //! member. A replica outside the ISR sends the same request before it restarts with an empty log.
+//!
+//! A leader that may lack committed records requests an ISR of one eligible replica. That replica
+//! then leads, and the former leader stays eligible.
 
 use common::{Broker, BrokerEpoch, BrokerId, BrokerStatus, Partition, limits::ISR_CHANGES_PER_COMMAND_MAX};
 
@@ -127,6 +130,12 @@ fn only_removes_sender(current: &Partition, sender: BrokerId, change: &IsrChange
         && current.isr.contains(&sender)
 }
 
+/// Whether the leader passes its role to another replica that has all committed records.
+fn is_handover(current: &Partition, sender: BrokerId, change: &IsrChange) -> bool {
+    let [IsrMember { broker_id, .. }] = change.new_isr.as_slice() else { return false };
+    current.leader == Some(sender) && current.eligible_leader_replicas.contains(broker_id)
+}
+
 /// Checks that the sender leads the partition or removes itself from the ISR, and knows the current
 /// epochs.
 fn check_sender(current: &Partition, sender: BrokerId, change: &IsrChange) -> Result<(), Rejection> {
@@ -178,6 +187,7 @@ fn check_members(
         |what: String| Err(Rejection::IneligibleReplica { detail: format!("{subject}: {what}") });
     if !new_isr.iter().any(|member| member.broker_id == sender)
         && !only_removes_sender(current, sender, change)
+        && !is_handover(current, sender, change)
     {
         return invalid(format!("the new ISR does not contain the leader, broker {sender}"));
     }

@@ -57,6 +57,7 @@ pub use maintenance::{
     compaction_pauses::CompactionPauses,
     holds::{CleanupHolds, ExpiredRecords},
     metrics::IntegrityMetrics,
+    unsure::UnsureReplicaTask,
 };
 pub use metrics::PartitionCollector;
 pub use partition::{Partition, PartitionEvent, PartitionName};

@@ -17,7 +17,7 @@ use tokio::{
 use super::{
     PartitionError, Services,
     durability::clean_mark::CleanMark,
-    maintenance::full_or_failed_disk::ReopenSchedule,
+    maintenance::{full_or_failed_disk::ReopenSchedule, unsure::role_metadata},
     options::{log_options, retention, unsynced_records_max},
     revision::{Revision, RevisionCounter},
     serve::{
@@ -180,6 +180,8 @@ impl Partition {
         let me = self.services.settings.broker_id;
         log.set_restored_in(metadata.partition.restored_in);
         let is_older_copy = self.is_older_copy(&state.desired, &settings, &log, high_watermark);
+        let mut unsure = self.unsure_at_start(&log);
+        let metadata = role_metadata(&mut unsure, &settings, metadata, now.monotonic_ms);
         if metadata.partition.leader == Some(me) && !is_older_copy {
             self.continue_after_copied(&state.desired, &mut log);
         }
@@ -201,6 +203,7 @@ impl Partition {
             in_role_since_ms: now.monotonic_ms,
             rebuilding: false,
             is_older_copy,
+            unsure,
             oldest_transaction: None,
             delete_before: None,
             copied_bytes: None,
@@ -218,7 +221,16 @@ impl Partition {
 
     /// Applies a new desired state.
     pub(super) fn assign(self: &Arc<Self>, desired: DesiredState) {
-        let mut state = self.lock();
+        let change = self.update_role(&mut self.lock(), desired);
+        self.announce_role(change);
+    }
+
+    /// Like [`assign`](Self::assign), but the caller [announces](Self::announce_role) the result.
+    pub(super) fn update_role(
+        self: &Arc<Self>,
+        state: &mut PartitionState,
+        mut desired: DesiredState,
+    ) -> RoleChange {
         let now = self.services.now();
         let settings = self.services.replica_settings(&desired.config, &desired.metadata);
         self.work.set(&desired.config);
@@ -229,7 +241,7 @@ impl Partition {
             holds.forget_expired(&self.name);
         }
         state.desired = desired.clone();
-        let Ok(running) = state.running() else { return };
+        let Ok(running) = state.running() else { return RoleChange::None };
         let mut options = log_options(&desired.config, running.log.options().tail_bytes);
         options.small_segments_max = running.log.options().small_segments_max;
         if *running.log.options() != options {
@@ -240,6 +252,7 @@ impl Partition {
         running.unsynced_records_max = unsynced_records_max(&desired.config);
         let me = self.services.settings.broker_id;
         running.is_older_copy &= desired.metadata.relies_on(me);
+        desired.metadata = role_metadata(&mut running.unsure, &settings, desired.metadata, now.monotonic_ms);
         if !running.is_older_copy && running.replica.is_elected_by(me, &desired.metadata) {
             self.continue_after_copied(&desired, &mut running.log);
         }
@@ -260,8 +273,12 @@ impl Partition {
             state.acks.fail(&PartitionError::NotLeader);
             state.confirmed.clear();
         }
-        self.apply_effects(&mut state, effects);
-        drop(state);
+        self.apply_effects(state, effects);
+        change
+    }
+
+    /// Wakes the tasks that depend on the role or the ISR.
+    pub(super) fn announce_role(self: &Arc<Self>, change: RoleChange) {
         if change != RoleChange::None {
             self.services.role_changes.add(self);
             self.services.role_changed.notify_waiters();
@@ -323,12 +340,14 @@ impl Partition {
     /// yet. If the replica has to leave the ISR, that is the ISR without it.
     pub fn isr_proposal(&self) -> Option<IsrProposal> {
         let feature_level = self.services.config().feature_level();
-        let mut state = self.lock();
+        let state = self.lock();
         if let Some(leaving) = state.isr_without(self.services.settings.broker_id, feature_level) {
             return Some(leaving);
         }
-        match state.running() {
-            Ok(Running { replica: Replica::Leader(leader), .. }) => leader.proposal().cloned(),
+        let Stage::Running(running) = &state.stage else { return None };
+        match &**running {
+            Running { replica: Replica::Leader(leader), .. } => leader.proposal().cloned(),
+            Running { unsure: Some(unsure), .. } => unsure.handover(&state.desired.metadata),
             _ => None,
         }
     }

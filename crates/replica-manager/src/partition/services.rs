@@ -32,7 +32,9 @@ use crate::{
 
 use super::{
     CleanupHolds, CompactionPauses, Decompression, IntegrityMetrics, Partition, Peers, ProducerPools,
-    Throttles, durability::sync_threads::SyncThreads, maintenance::segment_limit::SegmentPool,
+    Throttles,
+    durability::sync_threads::SyncThreads,
+    maintenance::{segment_limit::SegmentPool, unsure::UnsureReplicas},
     serve::confirmations::Confirmations,
 };
 
@@ -93,6 +95,7 @@ pub struct Services {
     pub(super) repairs: PartitionQueue,
     pub(super) age_checks: PartitionQueue,
     pub(super) segments: SegmentPool,
+    pub(super) unsure: UnsureReplicas,
     /// Partitions whose records in object storage have to be deleted.
     pub(super) tier_requests: PartitionQueue,
     /// Partitions whose objects have to be confirmed before local records are deleted.
@@ -151,6 +154,7 @@ impl Services {
             repairs: PartitionQueue::default(),
             age_checks: PartitionQueue::default(),
             segments: SegmentPool::default(),
+            unsure: UnsureReplicas::default(),
             tier_requests: PartitionQueue::default(),
             tier_confirmations: PartitionQueue::default(),
             tier_store_error: Mutex::default(),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use commit_log::{Log, RetentionOptions};
 use common::{BrokerId, LeaderEpoch, Offset};
-use replica::{Leader, PartitionMetadata, Replica, ReplicaLog};
+use replica::{Leader, PartitionMetadata, Replica, ReplicaLog, UnsureReplica};
 use settings::topic_config::TopicConfig;
 use tiered_storage::TierError;
 
@@ -86,6 +86,8 @@ pub(super) struct Running {
     /// Whether the log lacks committed records although the controllers rely on it, see
     /// [`older_copy`](super::maintenance::older_copy).
     pub(super) is_older_copy: bool,
+    /// Set while the log may lack committed records, see [`unsure`](super::maintenance::unsure).
+    pub(super) unsure: Option<Box<UnsureReplica>>,
     /// Whether the log had records when it was opened, and has not caught up with a leader since.
     /// Its files may then come from a snapshot of any age.
     pub(super) may_be_restored: bool,

@@ -105,6 +105,11 @@ impl MemoryLog {
         self.update_epochs();
     }
 
+    /// Discards the last records, although they are confirmed.
+    pub(crate) fn lose_newest(&mut self, records: u8) {
+        self.truncate(Offset((self.log_end().0 - i64::from(records)).max(self.start)));
+    }
+
     pub(crate) fn read(&self, from: Offset, max_records: usize) -> Vec<Record> {
         assert!(from >= self.log_start());
         self.records[from.0 as usize..].iter().take(max_records).copied().collect()

@@ -288,6 +288,9 @@ impl Partition {
             event = "partition.reopened", partition = %self.name(), log_end = %log.log_end(),
             "the disk has recovered; the log accepts records again",
         );
+        if log.is_unsure() {
+            self.services.unsure.queue.add(self);
+        }
         running.log = log;
         running.disk_error = None;
         state.retry.failures = 0;

@@ -12,6 +12,7 @@
 //! - [`full_or_failed_disk`] reopens logs after their disk failed or filled up.
 //! - [`relocation`] moves a log to another data directory.
 //! - [`older_copy`] detects that the disk holds an older copy of the log.
+//! - [`unsure`] keeps a replica from leading if a crash may have cost it acknowledged records.
 //! - [`open_transactions`] reports transactions that stay open.
 //! - [`after_panic`] closes a partition after a panic.
 //! - [`metrics`] counts damage and repairs.
@@ -33,3 +34,4 @@ pub(super) mod scrub;
 pub(super) mod segment_age;
 pub(super) mod segment_limit;
 pub(super) mod task;
+pub(super) mod unsure;

@@ -56,12 +56,14 @@ impl Partition {
         is_older
     }
 
-    /// Steps down if a follower's fetch shows that this leader lacks committed records.
+    /// Steps down if a follower's fetch shows that this leader lacks committed records. An
+    /// [`unsure`](super::unsure) replica can become the leader instead.
     pub(in crate::partition) fn step_down_if_behind(
         self: &Arc<Self>,
         state: &mut PartitionState,
         fetch: &FollowerFetch,
     ) {
+        self.compare_if_unsure(state, fetch);
         let Ok(Running { replica: Replica::Leader(leader), is_older_copy, .. }) = state.running() else {
             return;
         };

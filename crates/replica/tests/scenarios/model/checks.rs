@@ -101,11 +101,14 @@ impl Cluster {
         }
     }
 
-    /// Each replica that the controller can elect has all committed records on its disk.
+    /// Each replica that the controller can elect has all committed records on its disk, unless
+    /// bit rot has destroyed some and the replica still refuses to lead.
     fn check_isr(&self) {
         let partition = self.controller.partition();
         for id in partition.isr.iter().chain(&partition.eligible_leader_replicas) {
-            let log = &self.nodes[usize::try_from(id.0).unwrap()].log;
+            let Node { log, has_bit_rot: false, .. } = &self.nodes[usize::try_from(id.0).unwrap()] else {
+                continue;
+            };
             let (start, records) = log.all_records();
             let committed = &self.clients.committed;
             let confirmed = log.confirmed().0 as usize;

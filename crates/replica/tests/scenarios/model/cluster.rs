@@ -3,8 +3,8 @@
 use common::{BrokerEpoch, LeaderEpoch, Offset};
 use replica::{
     AckStatus, Acks, Effects, FetchDecision, FetchError, FetchPosition, FollowerFetch, IsrProposal,
-    IsrResult, LeaderResponse, LogAction, PartitionMetadata, Replica, ReplicaLog, ReplicaSettings,
-    RoleChange,
+    IsrResult, LeaderResponse, LogAction, LogComparison, PartitionMetadata, Replica, ReplicaLog,
+    ReplicaSettings, RoleChange, UnsureReplica,
 };
 
 use super::{
@@ -61,6 +61,12 @@ pub(crate) enum Step {
         node: u8,
         kept: u8,
     },
+    /// All brokers crash and start again. Bit rot destroys the newest records of `node`.
+    PowerFailure {
+        node: u8,
+        kept: u8,
+        records: u8,
+    },
     Start {
         node: u8,
     },
@@ -108,6 +114,10 @@ pub(crate) struct Node {
     pub(crate) broker_epoch: BrokerEpoch,
     /// The high watermark that was stored before the last crash.
     stored_high_watermark: Offset,
+    /// Survives crashes, like the mark on the disk.
+    unsure: Option<UnsureReplica>,
+    /// Whether bit rot has shortened the log since the replica was last sure.
+    pub(crate) has_bit_rot: bool,
     /// The metadata that this broker knows.
     metadata: PartitionMetadata,
     /// Whether the log has to be emptied and fetched again.
@@ -117,6 +127,15 @@ pub(crate) struct Node {
     proposal_key: u128,
     /// The records that producers wait for: offset and value.
     pending_acks: Vec<(Offset, u64)>,
+}
+
+impl Node {
+    /// Returns the metadata that determines the role.
+    fn role_metadata(&mut self, settings: &ReplicaSettings, now_ms: i64) -> PartitionMetadata {
+        self.unsure = self.unsure.take().and_then(|unsure| unsure.update(settings, &self.metadata, now_ms));
+        self.has_bit_rot &= self.unsure.is_some();
+        self.unsure.iter().fold(self.metadata.clone(), |metadata, unsure| unsure.without_leadership(metadata))
+    }
 }
 
 enum Message {
@@ -147,6 +166,8 @@ impl Cluster {
             stored_high_watermark: Offset(0),
             metadata: controller.metadata(),
             rebuilding: false,
+            unsure: None,
+            has_bit_rot: false,
             last_fetch_epoch: None,
             proposal_key: 0,
             pending_acks: Vec::new(),
@@ -202,6 +223,7 @@ impl Cluster {
             Step::Wait { seconds } => self.wait(seconds),
             Step::RetryProposal { node } => self.send_proposal(node.into()),
             Step::Crash { node, kept } => self.crash(node.into(), kept),
+            Step::PowerFailure { node, kept, records } => self.cut_power(node.into(), kept, records),
             Step::Start { node } => self.start(node.into()),
             Step::FailDisk { node } => {
                 let node = &mut self.nodes[usize::from(node)];
@@ -288,7 +310,7 @@ impl Cluster {
         let (replica, effects) = Replica::new(
             BROKERS[index],
             self.settings,
-            node.metadata.clone(),
+            node.role_metadata(&self.settings, self.now_ms),
             &node.log,
             node.stored_high_watermark,
             self.now_ms,
@@ -298,10 +320,16 @@ impl Cluster {
     }
 
     fn update_metadata(&mut self, index: usize) {
+        if self.nodes[index].replica.is_some() {
+            self.nodes[index].metadata = self.controller.metadata();
+            self.update_role(index);
+        }
+    }
+
+    fn update_role(&mut self, index: usize) {
         let node = &mut self.nodes[index];
+        let metadata = node.role_metadata(&self.settings, self.now_ms);
         let Some(replica) = &mut node.replica else { return };
-        let metadata = self.controller.metadata();
-        node.metadata = metadata.clone();
         let (change, effects) =
             replica.update(BROKERS[index], self.settings, metadata, &node.log, self.now_ms);
         if matches!(change, RoleChange::SteppedDown | RoleChange::Elected) {
@@ -455,7 +483,36 @@ impl Cluster {
         }
         node.pending_acks.clear();
         (node.rebuilding, node.last_fetch_epoch) = (false, None);
+        let end = node.log.log_end();
         node.log.crash(usize::from(kept));
+        if node.unsure.is_some() || node.log.log_end() < end {
+            node.unsure = Some(UnsureReplica::new(BROKERS[index]));
+        }
+    }
+
+    fn cut_power(&mut self, damaged: usize, kept: u8, records: u8) {
+        (0..3).for_each(|index| self.crash(index, kept));
+        // Committed records must have another copy.
+        if self.settings.min_insync_replicas > 1 && self.nodes.iter().all(|node| !node.has_bit_rot) {
+            let node = &mut self.nodes[damaged];
+            node.log.lose_newest(records);
+            node.stored_high_watermark = node.stored_high_watermark.min(node.log.log_end());
+            (node.unsure, node.has_bit_rot) = (Some(UnsureReplica::new(BROKERS[damaged])), true);
+        }
+        (0..3).for_each(|index| self.start((index + usize::from(kept)) % 3));
+    }
+
+    fn compare_logs(&mut self, index: usize, fetch: &FollowerFetch) {
+        let node = &mut self.nodes[index];
+        let (Some(unsure), Some(_)) = (&mut node.unsure, &node.replica) else { return };
+        if unsure.on_fetch(&node.metadata, fetch, &node.log) == Some(LogComparison::Complete) {
+            node.unsure = None;
+            self.update_role(index);
+        } else if let Some(proposal) = unsure.handover(&node.metadata) {
+            self.last_key += 1;
+            let (broker_epoch, key) = (node.broker_epoch, self.last_key);
+            self.messages.push(Message::IsrProposal { from: index, broker_epoch, key, proposal });
+        }
     }
 
     fn start(&mut self, index: usize) {
@@ -502,8 +559,6 @@ impl Cluster {
 
     fn handle_fetch(&mut self, from: usize, requested: &FetchPosition, broker_epoch: BrokerEpoch) {
         let index = usize::try_from(requested.leader.0).unwrap();
-        let node = &mut self.nodes[index];
-        let Some(Replica::Leader(leader)) = &mut node.replica else { return };
         let fetch = FollowerFetch {
             broker_id: BROKERS[from],
             broker_epoch,
@@ -513,6 +568,9 @@ impl Cluster {
             log_start: requested.log_start,
             high_watermark: requested.high_watermark,
         };
+        self.compare_logs(index, &fetch);
+        let node = &mut self.nodes[index];
+        let Some(Replica::Leader(leader)) = &mut node.replica else { return };
         assert!(!leader.lacks_committed(&fetch), "a leader with all records would step down for {fetch:?}");
         let log_start = node.log.log_start();
         let (response, records, effects) = match leader.on_fetch(&fetch, &node.log, self.now_ms) {

@@ -29,6 +29,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
         5 => (1..8_u8).prop_map(|seconds| Step::Wait { seconds }),
         3 => node.clone().prop_map(|node| Step::RetryProposal { node }),
         2 => (node.clone(), index).prop_map(|(node, kept)| Step::Crash { node, kept }),
+        1 => (node.clone(), index, 0..6_u8).prop_map(|(node, kept, records)| Step::PowerFailure { node, kept, records }),
         5 => node.clone().prop_map(|node| Step::Start { node }),
         2 => node.clone().prop_map(|node| Step::FailDisk { node }),
         4 => node.clone().prop_map(|node| Step::LeaveIsr { node }),
