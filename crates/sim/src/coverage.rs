@@ -22,7 +22,7 @@ use tracing_subscriber::{
 use crate::triggers::Logged;
 
 /// The log events of rare situations. Each must be reached by at least one run of a long search.
-const RARE: [&str; 17] = [
+const RARE: [&str; 18] = [
     "broker.data_lost",
     "broker.silent",
     "controller.deposed",
@@ -30,6 +30,7 @@ const RARE: [&str; 17] = [
     "coordinator.loaded",
     "link.registration_lost",
     "partition.compacted",
+    "partition.handed_over",
     "partition.recovered",
     "partition.reopened",
     "partition.repaired",

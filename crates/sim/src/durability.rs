@@ -105,6 +105,19 @@ impl SyncedRecords {
         self.lock().damaged_brokers.contains(&broker)
     }
 
+    /// Returns the offset after the last record that `broker` and two others have synced.
+    pub(crate) fn replicated_end(&self, broker: u16, partition: PartitionId) -> Option<Offset> {
+        let is_replicated = |all: &[SyncedCopy]| {
+            let kept = || all.iter().filter(|copy| copy.truncated_ms.is_none() && !copy.is_exempt);
+            let own = kept().find(|copy| copy.broker == broker).map(|copy| copy.batch);
+            let same = kept().filter(|copy| Some(copy.batch) == own);
+            same.map(|copy| copy.broker).collect::<BTreeSet<u16>>().len() > 2
+        };
+        let copies = self.lock();
+        let mut records = copies.by_offset.range((partition, Offset(0))..(partition, Offset(i64::MAX)));
+        records.rfind(|(_, all)| is_replicated(all)).map(|((_, offset), _)| *offset + 1)
+    }
+
     /// Checks a record whose acknowledgement arrived at `at_ms`.
     ///
     /// # Errors

@@ -55,6 +55,8 @@ pub(crate) enum Fault {
     PowerCutInDiskCall { after_calls: u64 },
     /// One bit of a committed record changes on the disk of a broker.
     BitRot,
+    /// Bit rot in the newest replicated batch of each partition, where it looks like a torn write.
+    BitRotAtEnd,
     /// The connection to the database breaks and cannot be restored.
     LostDatabase { for_ms: u64 },
     /// The wall clock jumps.
@@ -190,6 +192,7 @@ impl Fault {
             Self::Restart
             | Self::ResetConnections
             | Self::BitRot
+            | Self::BitRotAtEnd
             | Self::DiskError { .. }
             | Self::PowerCutInDiskCall { .. }
             | Self::MoveClock { .. } => 0,

@@ -164,7 +164,12 @@ impl Plan {
 
     /// Whether records on the disk of a broker are damaged.
     pub(crate) fn has_bit_rot(&self) -> bool {
-        self.faults_of_brokers().any(|fault| fault == Fault::BitRot)
+        self.faults_of_brokers().any(|fault| fault == Fault::BitRot) || self.has_bit_rot_at_end()
+    }
+
+    /// Whether the newest records of a broker are damaged just before all brokers lose power.
+    pub(crate) fn has_bit_rot_at_end(&self) -> bool {
+        self.faults_of_brokers().any(|fault| fault == Fault::BitRotAtEnd)
     }
 
     fn faults_of_brokers(&self) -> impl Iterator<Item = Fault> {
@@ -317,7 +322,24 @@ impl Plan {
                 // A broker asks for a restart if a reopened log lacks acknowledged records.
                 add(end_ms - 1, Fault::Restart);
             }
+            4 | 5 => self.cut_power_after_bit_rot(server, brokers),
             _ => {}
+        }
+    }
+
+    /// Damages the newest records of a broker, and cuts the power of all brokers. The damaged one
+    /// may crash again soon after its recovery.
+    fn cut_power_after_bit_rot(&mut self, damaged: u16, brokers: &[u16]) {
+        let random = &mut stream(self.seed, 35);
+        let at_ms = random.u64(5_000..self.duration_ms - 6_000);
+        let mut add = |at_ms, server, fault| self.faults.push(PlannedFault { at_ms, server, fault });
+        add(at_ms, damaged, Fault::BitRotAtEnd);
+        for &server in brokers {
+            let for_ms = random.u64(100..=4_000);
+            add(at_ms, server, Fault::PowerCut { for_ms });
+            if server == damaged && random.bool() {
+                add(at_ms + for_ms + duration(random, 1..=1_500), server, Fault::PowerCut { for_ms: 100 });
+            }
         }
     }
 

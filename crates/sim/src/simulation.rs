@@ -279,7 +279,8 @@ impl<'a> Simulation<'a> {
                 machine.server.fail_disk(after_calls, DiskFault::PowerCut);
             }
             Fault::ObjectStore { fault, for_ms } => machine.server.disturb_store(fault, now_ms + for_ms),
-            Fault::BitRot => machine.server.damage_record(),
+            Fault::BitRot => machine.server.damage_record(false),
+            Fault::BitRotAtEnd => machine.server.damage_record(true),
             Fault::LostDatabase { for_ms } => machine.server.disconnect_database(now_ms + for_ms),
             Fault::MoveClock { by_ms } => machine.host.move_clock(by_ms),
             Fault::EmptyDatabase { for_ms } => machine.replace_database(now_ms, now_ms + for_ms),

@@ -5,6 +5,7 @@ use std::{
     fs,
     future::ready,
     io,
+    ops::Range,
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -192,12 +193,22 @@ impl BrokerServer {
         Ok(())
     }
 
-    /// Flips a bit in a record below the stored high watermark. In later records, a restarted
-    /// broker cannot tell damage from a torn write; see `docs/guarantees.md`.
+    /// Flips a bit in a record that other brokers have, too.
     pub(super) fn damage_record(&mut self) {
         let partition = PartitionId(self.random.u16(0..PARTITIONS).into());
-        let Some(below) = self.stored_high_watermark(partition) else { return };
-        let Some((path, position)) = self.observer.choose_byte(partition, below, &mut self.random) else {
+        let end = self.observer.replicated_end(partition).max(self.stored_high_watermark(partition));
+        self.damage_batch(partition, &(Offset(0)..end.unwrap_or_default()));
+    }
+
+    pub(super) fn damage_newest_records(&mut self) {
+        for partition in (0..PARTITIONS).map(|index| PartitionId(index.into())) {
+            let Some(end) = self.observer.replicated_end(partition) else { continue };
+            self.damage_batch(partition, &(Offset(end.0 - 1)..end));
+        }
+    }
+
+    fn damage_batch(&mut self, partition: PartitionId, offsets: &Range<Offset>) {
+        let Some((path, position)) = self.observer.choose_byte(partition, offsets, &mut self.random) else {
             return;
         };
         let bit = 1 << self.random.u8(0..8);

@@ -101,10 +101,10 @@ impl Server {
         }
     }
 
-    /// Damages a committed record on the disk of a broker.
-    pub(crate) fn damage_record(&mut self) {
+    /// Damages a replicated record on the disk of a broker, or the newest one of each partition.
+    pub(crate) fn damage_record(&mut self, at_end: bool) {
         if let Self::Broker(server) = self {
-            server.damage_record();
+            if at_end { server.damage_newest_records() } else { server.damage_record() }
         }
     }
 

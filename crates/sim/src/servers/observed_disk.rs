@@ -7,6 +7,7 @@ use std::{
     collections::BTreeMap,
     fs,
     io::{self, IoSlice},
+    ops::Range,
     path::{Path, PathBuf},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
@@ -85,17 +86,23 @@ impl DiskObserver {
         self.segments().values_mut().for_each(|segment| segment.has_failed_sync = false);
     }
 
-    /// Returns the segment and the position of a random byte of a partition, below an offset.
+    /// See [`SyncedRecords::replicated_end`].
+    pub(super) fn replicated_end(&self, partition: PartitionId) -> Option<Offset> {
+        self.synced.replicated_end(self.broker, partition)
+    }
+
+    /// Returns the segment and the position of a random byte of a batch that ends in `offsets`.
     pub(super) fn choose_byte(
         &self,
         partition: PartitionId,
-        below: Offset,
+        offsets: &Range<Offset>,
         random: &mut Rng,
     ) -> Option<(PathBuf, usize)> {
         let segments = self.segments();
         let segments = segments.iter().filter(|(path, _)| partition_of_segment(path) == Some(partition));
         let all = segments.flat_map(|(path, segment)| segment.batches.iter().map(move |batch| (path, batch)));
-        let batches: Vec<_> = all.filter(|(_, batch)| batch.header.next_offset() <= below).collect();
+        let batches: Vec<_> =
+            all.filter(|(_, batch)| offsets.contains(&batch.header.last_offset())).collect();
         let (path, batch) = random.choice(batches)?;
         let position = usize::try_from(batch.end).ok()? - random.usize(1..=batch.header.size_bytes());
         Some((path.clone(), position))

@@ -33,4 +33,5 @@ mod throttle;
 mod tombstones;
 mod transactions;
 mod undo;
+mod unsure;
 mod waiting_records;

@@ -1,0 +1,99 @@
+//! Bit rot in the newest record of one replica, followed by a crash of all replicas.
+
+use common::BrokerId;
+use http_api::{CreateTopicRequest, broker_configs::AlterBrokerConfigsRequest};
+use metadata_client::api;
+use serde_json::{Value, json};
+use sim::{SimCluster, Stopwatch, eventually, scenario, sleep_ms};
+
+use crate::support::{BrokerFixture, metadata::wait_until_offline};
+
+/// Leaves broker 101 as the elected leader without the second record. Broker 102 is eligible but
+/// offline, and 103 is online but not eligible.
+async fn lose_newest_record(cluster: &SimCluster, set: &[&str]) -> BrokerFixture {
+    cluster.start_brokers(&[101, 102, 103], set).await;
+    let request = CreateTopicRequest {
+        topic_name: "orders".to_owned(),
+        assignments: Some(vec![[101, 102, 103].map(BrokerId).to_vec()]),
+        ..CreateTopicRequest::default()
+    };
+    cluster.call(api::create_topic(&request)).await;
+    cluster.stop(103).await;
+    let broker = BrokerFixture::of(cluster, 101);
+    // The second record is too large for the journal, so the segment has its only copy.
+    for bytes in [1, 600_000] {
+        let records = json!({"records": [{"value": "x".repeat(bytes)}]});
+        let written: Value = broker.post("/api/v1/topics/orders/records", &records).await.json().unwrap();
+        assert!(written[0]["offset"].is_i64(), "{written}");
+    }
+    cluster.crash(101).await;
+    cluster.crash(102).await;
+    cluster.damage_log(101, "orders-0/00000000000000000000.log", 1_000).await;
+    wait_until_offline(cluster, 102).await;
+    cluster.start(101).await;
+    cluster.start(103).await;
+    cluster.wait_until_ready(101).await;
+    sleep_ms(3_000).await;
+    assert!(problem(&broker).await.unwrap().contains("orders-0 waits for broker 102"));
+    broker
+}
+
+async fn problem(broker: &BrokerFixture) -> Option<String> {
+    broker.readiness().await.checks.into_iter().find(|check| check.name == "unsure").map(|check| check.detail)
+}
+
+async fn count_records(cluster: &SimCluster, in_sync: usize) -> usize {
+    eventually("the replicas are in sync", async || {
+        cluster.call(api::topic("orders")).await.partitions[0].isr.len() == in_sync
+    })
+    .await;
+    sleep_ms(500).await;
+    let path = "/api/v1/topics/orders/partitions/0/records?offset=earliest";
+    let page: Value = BrokerFixture::of(cluster, 101).get(path).await.json().unwrap();
+    page["records"].as_array().unwrap_or_else(|| panic!("{page}")).len()
+}
+
+#[test]
+fn the_longer_log_leads_even_after_a_second_crash() {
+    scenario(async |cluster| {
+        let broker = lose_newest_record(cluster, &[]).await;
+        cluster.crash(101).await;
+        cluster.start(101).await;
+        sleep_ms(5_000).await;
+        assert!(problem(&broker).await.is_some());
+        let watch = Stopwatch::start();
+        cluster.start(102).await;
+        assert_eq!(count_records(cluster, 3).await, 2);
+        watch.assert_ms(0..=3_000);
+
+        // The mark is gone, and a crash without a torn write leaves none.
+        sleep_ms(2_000).await;
+        cluster.stop(103).await;
+        cluster.stop(102).await;
+        cluster.crash(101).await;
+        cluster.start(101).await;
+        sleep_ms(5_000).await;
+        assert_eq!((problem(&broker).await, count_records(cluster, 1).await), (None, 2));
+    });
+}
+
+#[test]
+fn the_wait_for_a_lost_broker_is_bounded() {
+    scenario(async |cluster| {
+        lose_newest_record(cluster, &["unsure.replica.wait.ms=8000"]).await;
+        let watch = Stopwatch::start();
+        assert_eq!(count_records(cluster, 2).await, 1);
+        watch.assert_ms(4_000..=8_000);
+    });
+}
+
+#[test]
+fn an_operator_can_end_the_wait() {
+    scenario(async |cluster| {
+        let broker = lose_newest_record(cluster, &[]).await;
+        let configs = [("unsure.replica.wait.ms".to_owned(), Some("0".to_owned()))].into();
+        cluster.call(api::alter_broker_configs(None, &AlterBrokerConfigsRequest { configs })).await;
+        sleep_ms(2_000).await;
+        assert_eq!((problem(&broker).await, count_records(cluster, 2).await), (None, 1));
+    });
+}
