@@ -44,6 +44,46 @@ pub(crate) fn in_place<T>(work: impl FnOnce() -> T) -> T {
     }
 }
 
+/// Runs `work` with a low priority for the CPU, and for disks whose scheduler follows it. Blocks.
+///
+/// The work must not hold a lock that requests need, and must not start tasks or threads, which
+/// would inherit the priority. It gets a new thread, because only root can raise a priority again.
+/// That takes some 50 microseconds, so use it for work of a millisecond or more.
+///
+/// # Panics
+/// Propagates a panic of `work`.
+pub fn at_low_priority<T: Send>(work: impl FnOnce() -> T + Send) -> T {
+    let (mut work, mut output) = (Some(work), None);
+    let mut run_once = || output = output.take().or_else(|| work.take().map(|work| work()));
+    #[cfg(target_os = "linux")]
+    if has_threads() {
+        on_nice_thread(&mut run_once);
+    }
+    // The system may have refused another thread.
+    run_once();
+    output.expect("the work has run")
+}
+
+/// Only Linux has a nice value for each thread.
+#[cfg(target_os = "linux")]
+#[allow(clippy::disallowed_methods, reason = "the thread ends within this call")]
+fn on_nice_thread(work: &mut (dyn FnMut() + Send)) {
+    /// A tenth of the weight of other threads, so that a busy machine still makes progress.
+    const NICE: i32 = 10;
+    std::thread::scope(|scope| {
+        let thread =
+            std::thread::Builder::new().name("dmq-background".to_owned()).spawn_scoped(scope, || {
+                // SAFETY: The call takes only a number. If it fails, the priority stays the same.
+                #[expect(unsafe_code, reason = "`nix` has no function for this call")]
+                let _ = unsafe { nix::libc::nice(NICE) };
+                work();
+            });
+        if let Ok(Err(panic)) = thread.map(std::thread::ScopedJoinHandle::join) {
+            resume_unwind(panic);
+        }
+    });
+}
+
 /// Erases the result type, so that tokio's task code is compiled only once.
 type AnyResult = Box<dyn Any + Send>;
 
@@ -109,6 +149,17 @@ mod tests {
         let work = run(|| -> u8 { panic!("disk on fire") });
         let panic = std::panic::AssertUnwindSafe(work).catch_unwind().await.unwrap_err();
         assert_eq!(crate::tasks::panic_message(panic.as_ref()), "disk on fire");
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn a_low_priority_applies_only_to_the_work() {
+        let nice = || -> i32 {
+            let stat = std::fs::read_to_string("/proc/thread-self/stat").unwrap();
+            stat.rsplit(") ").next().unwrap().split(' ').nth(16).unwrap().parse().unwrap()
+        };
+        let before = nice();
+        assert_eq!((at_low_priority(nice), nice()), ((before + 10).min(19), before));
     }
 
     #[test]
