@@ -142,12 +142,44 @@ def layout(directory):
     return {base: files(base, base in new) for base in sorted(bases)}
 
 
-def segment(base, files, next_base):
+def journal_entries(path):
+    """Yields the intact entries of a journal file, with their batches."""
+    data, salt, at = path.read_bytes(), bytes.fromhex(path.stem.split("-")[1]), 0
+    while at + 512 <= len(data):
+        found, crc, size, count = struct.unpack_from(">8sIII", data, at)
+        position = at + 36 + 56 * count
+        if found != salt or crc != crc32c(data[at + 12:position]):
+            at += 512
+            continue
+        for *entry, length, crc in struct.iter_unpack(">16sqqqqII", data[at + 36:position]):
+            if crc == crc32c(data[position:position + length]):
+                yield *entry, data[position:position + length]
+            position += length
+        at += size
+
+
+def journaled(directory, recovery_point):
+    """Returns the batches that the journal has for a log, by segment and by the end before them."""
+    metadata = directory / "partition.metadata"
+    lines = metadata.read_text().splitlines() if metadata.exists() else []
+    current = max((int(path.stem) for path in directory.glob("*.incarnation")), default=0)
+    found = {}
+    for path in sorted((directory.resolve().parent / "journal").glob("*.journal")):
+        for log_id, incarnation, base, start, end, batches in journal_entries(path):
+            if f"log_id: {log_id.hex()}" in lines and incarnation == current and end > recovery_point:
+                found.setdefault(base, {})[start] = batches
+    return found
+
+
+def segment(base, files, next_base, copies):
     """Returns the batches of a segment. Each batch must match its frame, if it has one."""
     path, frames_path = files["log"], files["frames"]
-    data, frames = path.read_bytes(), frames_path.read_bytes() if frames_path else b""
+    data = bytearray(path.read_bytes() if path.exists() else b"")
+    frames = frames_path.read_bytes() if frames_path else b""
     batches, at, chain, end = [], 0, 0, base
-    while at < len(data):
+    while at < len(data) or end in copies:
+        if end in copies:
+            data[at:at + len(copies[end])] = copies[end]
         header = dict(zip(HEADER, struct.unpack_from(">qiibIhiqqqhii", data, at)))
         size, crc = header["length"] + 12, header["crc"]
         batch = data[at:at + size]
@@ -180,11 +212,14 @@ def main(directory):
     found = {"checkpoint": checkpoint(directory / "checkpoint"), "segments": [], "lost": [], "snapshots": {}}
     found["lost"] = [list(missing) for missing in found["checkpoint"]["missing"]]
     segments = layout(directory) if found["checkpoint"]["state"] != "EMPTYING" else {}
+    copies = journaled(directory, found["checkpoint"]["recoveryPoint"])
+    lost_files = {base: {"log": directory / f"{base:020}.log", "frames": None} for base in copies}
+    segments = dict(sorted((lost_files | segments).items()))
     expected = found["checkpoint"]["logStart"]
     for (base, files), next_base in zip(segments.items(), [*list(segments)[1:], None]):
         if base > expected and not any(start <= expected and base <= end for start, end in found["lost"]):
             found["lost"].append([expected, base])
-        found["segments"].append(segment(base, files, next_base))
+        found["segments"].append(segment(base, files, next_base, copies.get(base, {})))
         expected = max(expected, found["segments"][-1]["endOffset"])
     for path in sorted(directory.glob("*.snapshot")):
         found["snapshots"][str(int(path.stem))] = derived_state(open_checked(path, b"dmqsnp\0\1"))

@@ -20,7 +20,10 @@ use replica_manager::{
     directories::{
         DirectoryMonitor, DirectoryReconciler, DiskCheck, LogDir, LogDirs, ReplicaDirs, ReplicaMover,
     },
-    partition::{PartitionCollector, PartitionReconciler, Partitions, TieredStorage, UnsureReplicaTask},
+    partition::{
+        JournalCollector, PartitionCollector, PartitionReconciler, Partitions, TieredStorage,
+        UnsureReplicaTask,
+    },
     replication::{self, Replication, ReplicationMetrics},
 };
 use runtime::{StartError, TaskKind, Tasks, blocking, budget::PoolCollector, http::BindError};
@@ -117,6 +120,7 @@ impl DataPlane {
     pub(crate) fn register_metrics(&self, registry: &mut Registry) {
         self.server.register_metrics(registry);
         registry.register_collector(Box::new(PartitionCollector(self.partitions.clone())));
+        registry.register_collector(Box::new(JournalCollector(self.partitions.clone())));
         registry.register_collector(Box::new(GroupCollector(self.groups.clone())));
         registry.register_collector(Box::new(TransactionCollector(self.transactions.clone())));
         self.partitions.services().integrity().register(registry);

@@ -8,6 +8,7 @@
 //! - `segment`: `.log` files with batches, and `.frames` files that index and protect them.
 //! - `derived`: state derived from the batches: leader epochs, producers, transactions.
 //! - `compact`: decides which records remain in a compacted log.
+//! - [`journal`]: makes the small appends of many logs durable with one sync.
 //! - [`inspect`]: examines a directory without changing it.
 //! - [`tier`]: log objects, which contain a part of a log in object storage.
 //! - [`unsure`]: the mark of a log whose recovery may have discarded durable records.
@@ -27,6 +28,7 @@ mod segment;
 
 pub mod disk;
 pub mod inspect;
+pub mod journal;
 pub mod tier;
 pub mod unsure;
 
@@ -38,10 +40,10 @@ pub use error::{Damage, DiskError, Fence, LogError};
 pub use log::{
     AgeCheck, AgeCheckResult, AppendedBatch, CheckpointJob, CheckpointResult, CleanMarkRemoval,
     CleanMarkRemoved, CompactionJob, CompactionOptions, CompactionStep, DurableOffset, FileRange, FillError,
-    FillJob, FilledRange, FlushJob, FlushResult, IndexRebuildJob, Log, LogStartJob, Origin, ProducerSnapshot,
-    ReadPlan, ReadResult, RebuiltIndex, RecoveryReport, RejectedBatch, ReplicaError, RetentionOptions,
-    ScrubJob, ScrubResult, SwapJob, TimestampMatch, TimestampQuery, TimestampSpec, TransactionGuard,
-    TransactionMarker, detach_batch,
+    FillJob, FilledRange, FlushJob, FlushResult, IndexRebuildJob, JournalFlush, Log, LogStartJob, Origin,
+    ProducerSnapshot, ReadPlan, ReadResult, RebuiltIndex, RecoveryReport, RejectedBatch, ReplicaError,
+    RetentionOptions, ScrubJob, ScrubResult, SwapJob, TimestampMatch, TimestampQuery, TimestampSpec,
+    TransactionGuard, TransactionMarker, detach_batch,
 };
 pub use open_files::{OPEN_FILES_DEFAULT, OpenFiles};
 pub use options::{FlushPolicy, LogOptions};

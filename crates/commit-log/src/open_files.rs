@@ -134,7 +134,8 @@ impl OpenFiles {
         self.with(|open| open.young.len() + open.old.len()) + self.held.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn shared_disk(&self) -> Arc<dyn Disk> {
+    /// Returns the disk.
+    pub fn shared_disk(&self) -> Arc<dyn Disk> {
         Arc::clone(&self.disk)
     }
 

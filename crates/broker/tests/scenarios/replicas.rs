@@ -17,9 +17,10 @@ async fn start(quorum: &Quorum, dir: &TempDir) -> BrokerFixture {
     BrokerFixture::start_ready(BrokerFixture::settings(quorum.urls(), dir.path())).await
 }
 
-/// The content of `partition.metadata`, or an empty string if the file does not exist.
+/// The content of `partition.metadata` without the random log id. Empty without the file.
 fn partition_metadata(dir: &Path) -> String {
-    fs::read_to_string(dir.join("partition.metadata")).unwrap_or_default()
+    let text = fs::read_to_string(dir.join("partition.metadata")).unwrap_or_default();
+    text.split_inclusive('\n').filter(|line| !line.starts_with("log_id: ")).collect()
 }
 
 fn metadata_for(id: TopicId) -> String {

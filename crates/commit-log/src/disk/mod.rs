@@ -1,7 +1,7 @@
 //! The file system interface that logs use. It lets tests substitute a simulated disk.
 //!
-//! Files are only appended to, truncated, or replaced by renaming. They are never overwritten in
-//! place, so a crash can only damage data that was not synced.
+//! Files are only appended to, truncated, or replaced by renaming. So a crash can only damage data
+//! that was not synced. Only the journal and its replay overwrite bytes, which are obsolete.
 
 mod overlay;
 mod real;
@@ -29,6 +29,11 @@ pub trait Disk: Debug + Send + Sync {
 
     /// Opens an existing file for reading. Also works if the file system is mounted read-only.
     fn open_to_read(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
+        self.open(path)
+    }
+
+    /// Opens an existing file for [`DiskFile::write_at`].
+    fn open_to_overwrite(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
         self.open(path)
     }
 
@@ -70,11 +75,24 @@ pub trait DiskFile: Debug + Send + Sync {
     /// Appends all parts. After an error, any prefix of them may have been written.
     fn append(&self, parts: &mut [IoSlice<'_>]) -> io::Result<()>;
 
+    /// Writes `bytes` at `position`, which is at most the length of the file. The file must be
+    /// [opened for this](Disk::open_to_overwrite).
+    fn write_at(&self, bytes: &[u8], position: u64) -> io::Result<()> {
+        let _ = (bytes, position);
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
     /// Truncates the file to `size` bytes.
     fn truncate(&self, size: u64) -> io::Result<()>;
 
     /// Makes the content and the length durable.
     fn sync(&self) -> io::Result<()>;
+
+    /// Syncs all files and directories on the file system of this file. Fails if any write has
+    /// failed since this file was opened, or since the last call.
+    fn sync_file_system(&self) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
 
     /// Returns the underlying operating system file for zero-copy sends, if there is one.
     fn as_file(&self) -> Option<&File> {

@@ -21,7 +21,7 @@ use std::{
     },
 };
 
-use super::{Disk, DiskFile, FileEntry};
+use super::{Disk, DiskFile, FileEntry, read_exact_at};
 
 /// Maximum size of written data per file that is kept in memory.
 const MEMORY_BYTES_MAX: usize = 4 << 20;
@@ -232,6 +232,15 @@ impl DiskFile for OverlayFile {
             }
             _ => added.append(part),
         })
+    }
+
+    fn write_at(&self, bytes: &[u8], position: u64) -> io::Result<()> {
+        // A replay writes near the end of a file, so the rest is short.
+        let end = position + bytes.len() as u64;
+        let rest = usize::try_from(self.size()?.saturating_sub(end)).map_err(io::Error::other)?;
+        let rest = read_exact_at(self, end, rest)?;
+        self.truncate(position)?;
+        self.append(&mut [IoSlice::new(bytes), IoSlice::new(&rest)])
     }
 
     fn truncate(&self, size: u64) -> io::Result<()> {

@@ -37,6 +37,10 @@ impl Disk for RealDisk {
         Ok(Arc::new(RealFile(File::open(path)?)))
     }
 
+    fn open_to_overwrite(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
+        Ok(Arc::new(RealFile(OpenOptions::new().read(true).write(true).open(path)?)))
+    }
+
     fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
         Ok(Arc::new(RealFile(options().create_new(true).open(path)?)))
     }
@@ -152,12 +156,23 @@ impl DiskFile for RealFile {
         Ok(())
     }
 
+    fn write_at(&self, bytes: &[u8], position: u64) -> io::Result<()> {
+        self.0.write_all_at(bytes, position)
+    }
+
     fn truncate(&self, size: u64) -> io::Result<()> {
         self.0.set_len(size)
     }
 
     fn sync(&self) -> io::Result<()> {
         self.0.sync_data()
+    }
+
+    fn sync_file_system(&self) -> io::Result<()> {
+        // The second call flushes the disk's cache after the last writes of the first one, which
+        // ext4 omits if it has no journal of its own.
+        nix::unistd::syncfs(&self.0)?;
+        self.0.sync_all()
     }
 
     fn as_file(&self) -> Option<&File> {

@@ -327,6 +327,14 @@ impl Change {
 }
 
 impl Inode {
+    fn sync(&mut self) {
+        if !self.lost {
+            self.synced.truncate(self.synced_to);
+            self.synced.extend_from_slice(self.bytes.get(self.synced_to..).unwrap_or_default());
+            self.synced_to = self.bytes.len();
+        }
+    }
+
     fn crash(&mut self, random: &mut Random) {
         let (low, high) = (self.bytes.len().min(self.synced.len()), self.bytes.len().max(self.synced.len()));
         let len = low + random.below(high - low + 1);
@@ -463,6 +471,23 @@ impl DiskFile for SimFile {
         state.inode(self.inode).map(|_| ())
     }
 
+    fn write_at(&self, bytes: &[u8], position: u64) -> io::Result<()> {
+        let (mut state, mut result) = self.disk.call();
+        let start = usize::try_from(position).map_err(io::Error::other)?;
+        let size = state.inode(self.inode)?.bytes.len();
+        if start + bytes.len() > size {
+            result = result.and_then(|()| state.has_space());
+        }
+        let len = if result.is_ok() { bytes.len() } else { Random::new(state.calls).below(bytes.len() + 1) };
+        let inode = state.inode(self.inode)?;
+        inode.bytes.resize(size.max(start + len), 0);
+        if let (Some(to), Some(from)) = (inode.bytes.get_mut(start..start + len), bytes.get(..len)) {
+            to.copy_from_slice(from);
+        }
+        inode.synced_to = inode.synced_to.min(start);
+        result
+    }
+
     fn truncate(&self, size: u64) -> io::Result<()> {
         let (mut state, result) = self.disk.call();
         result?;
@@ -479,10 +504,21 @@ impl DiskFile for SimFile {
         let inode = state.inode(self.inode)?;
         inode.lost |= result.is_err();
         result?;
-        if !inode.lost && !is_ignored {
-            inode.synced.truncate(inode.synced_to);
-            inode.synced.extend_from_slice(inode.bytes.get(inode.synced_to..).unwrap_or_default());
-            inode.synced_to = inode.bytes.len();
+        if !is_ignored {
+            inode.sync();
+        }
+        Ok(())
+    }
+
+    fn sync_file_system(&self) -> io::Result<()> {
+        let (mut state, result) = self.disk.call();
+        result?;
+        if !state.ignores_syncs {
+            state.files.values_mut().for_each(Inode::sync);
+        }
+        for dir in state.dirs.values_mut() {
+            dir.synced.clone_from(&dir.names);
+            dir.unsynced.clear();
         }
         Ok(())
     }

@@ -13,10 +13,11 @@ use super::report::{
     Inspection, OtherFile, RecoveryPreview, SegmentReport,
 };
 use crate::{
-    Log, LogError, LogOptions, OPEN_FILES_DEFAULT, OpenFiles, RecoveryReport,
+    Log, LogError, OPEN_FILES_DEFAULT, OpenFiles, RecoveryReport,
     checkpoint::{CHECKPOINT_NAME, CheckpointFile, State},
     disk::{Disk, FileEntry, Overlay, ReadOnlyDisk},
     error::{Damage, DiskError, IndexError},
+    journal::JournalLink,
     log::{SWAP_NAME, SwapFile},
     segment::{Segment, file_name, parse_file_name},
 };
@@ -28,6 +29,7 @@ pub struct Inspector {
     /// Read-only access to the original files.
     pub(super) files: OpenFiles,
     disk: Arc<dyn Disk>,
+    journal: Option<JournalLink>,
 }
 
 /// Sizes of the files of a segment.
@@ -54,7 +56,14 @@ impl Inspector {
     /// Creates an inspector for a directory on `disk`, which is only read.
     pub fn on(disk: Arc<dyn Disk>, dir: &Path) -> Self {
         let files = OpenFiles::new(Arc::clone(&disk), OPEN_FILES_DEFAULT);
-        Self { dir: dir.to_owned(), files, disk }
+        Self { dir: dir.to_owned(), files, disk, journal: None }
+    }
+
+    /// Includes the log's entries in the journal of its data directory. Without them, a log can
+    /// lack durable records after a power failure.
+    #[must_use]
+    pub fn with_journal(self, journal: Option<JournalLink>) -> Self {
+        Self { journal, ..self }
     }
 
     /// Describes the directory's contents and what the next startup would find.
@@ -83,7 +92,7 @@ impl Inspector {
     pub(super) fn open(&self) -> Result<(Log, RecoveryReport), LogError> {
         let overlay = Overlay::new(Arc::clone(&self.disk));
         let files = Arc::new(OpenFiles::new(Arc::new(overlay), OPEN_FILES_DEFAULT));
-        Log::open(&self.dir, files, LogOptions::default())
+        Log::preview(&self.dir, files, self.journal.clone())
     }
 
     /// If a crash interrupted a segment swap, returns an inspector for the directory as it will be
@@ -171,6 +180,7 @@ impl Inspector {
 fn purpose(name: &str) -> &'static str {
     match parse_file_name(name).map_or("", |(_, suffix)| suffix) {
         "snapshot" => "the derived state at this offset",
+        "incarnation" => "its name counts truncations, which invalidate entries of the journal",
         "damaged" => "the original file of a damaged segment, kept for analysis; can be deleted",
         "log.new" | "frames.new" => "a new segment file; the next start installs or removes it",
         _ if name == SWAP_NAME => {
@@ -199,6 +209,7 @@ impl RecoveryPreview {
             log_end: log.log_end(),
             scanned_bytes: recovered.scanned_bytes,
             cut_bytes: recovered.cut_bytes,
+            replayed_bytes: recovered.replayed_bytes,
             indexes_rebuilt: recovered.indexes_rebuilt.clone(),
             damage: recovered.damage.iter().map(Finding::from).collect(),
         }

@@ -121,6 +121,8 @@ pub struct RecoveryPreview {
     pub scanned_bytes: u64,
     /// Size of the torn tail that would be truncated. It was never durable.
     pub cut_bytes: u64,
+    /// Size of the batches that would be restored from the journal.
+    pub replayed_bytes: u64,
     /// Segments whose index would be rebuilt.
     pub indexes_rebuilt: Vec<Offset>,
     /// Damage to durable records.
@@ -220,6 +222,8 @@ pub enum FindingKind {
     Unopenable,
     /// Not damage: a torn tail after a crash, which was never durable. The next start truncates it.
     TornTail,
+    /// Not damage: batches that only the journal has. The next start restores them.
+    Journaled,
     /// Not damage: the log is in use, or was not cleanly shut down.
     NotClosed,
     /// Not damage: a write or sync failed. Some data on disk may not be durable.
@@ -238,7 +242,7 @@ impl FindingKind {
             | Self::Checkpoint
             | Self::Snapshot
             | Self::Unopenable => true,
-            Self::TornTail | Self::NotClosed | Self::Fenced | Self::Leftover => false,
+            Self::TornTail | Self::Journaled | Self::NotClosed | Self::Fenced | Self::Leftover => false,
         }
     }
 }

@@ -12,6 +12,7 @@ use crate::{
     Log, LogError, OpenFiles, RecoveryReport,
     checkpoint::{CHECKPOINT_NAME, read_snapshot},
     error::{Damage, IndexError},
+    journal::JOURNAL_DIR,
     log::SWAP_NAME,
     segment::{ScanEnd, Segment, file_name, parse_file_name},
 };
@@ -146,6 +147,10 @@ impl Verification {
     fn check_log(&mut self, log: &Log, recovered: &RecoveryReport) -> Result<(), LogError> {
         (self.log_start, self.log_end) = (log.log_start(), log.log_end());
         recovered.damage.iter().for_each(|damage| self.add(damage.into()));
+        if recovered.replayed_bytes > 0 {
+            let detail = format!("{} bytes will be restored at the next startup", recovered.replayed_bytes);
+            self.add(Finding::new(FindingKind::Journaled, JOURNAL_DIR, detail));
+        }
         if recovered.cut_bytes > 0 {
             let last = log.segments().last().map_or(Offset(0), |segment| segment.base);
             let detail = format!(

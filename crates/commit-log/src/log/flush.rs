@@ -5,7 +5,7 @@
 //!
 //! Usually, a flush syncs one `.log` file. It also syncs the directory if there are new files, and
 //! the frames if recovery could not validate the headers without them. `recovery_point` advances
-//! the recovery point separately.
+//! the recovery point separately. A small flush can use the journal instead (`journal_flush`).
 
 use std::sync::{Arc, Weak};
 
@@ -92,33 +92,62 @@ struct SyncedSegments {
 impl FlushJob {
     /// Syncs the files. If this fails, the log is fenced.
     pub fn run(self) -> FlushResult {
-        if Arc::weak_count(&self.ticket) == 0 {
+        if self.is_canceled() {
             // The log was truncated or reopened. If this sync failed, the files' current users
             // would not notice, and their own sync might find the pages marked as clean.
             return FlushResult { ticket: self.ticket, result: Ok(None) };
         }
-        let result = self.sync().map_err(|error| self.context.fence(error)).and_then(|synced| {
-            // If another operation failed meanwhile, this flush failed too.
-            self.context.check()?;
-            Ok(Some(synced))
-        });
-        FlushResult { ticket: self.ticket, result }
+        if let Err(error) = self.sync() {
+            self.context.fence(error);
+        }
+        self.into_result()
     }
 
-    fn sync(&self) -> Result<SyncedSegments, DiskError> {
+    fn sync(&self) -> Result<(), DiskError> {
         let files = &self.context.files;
-        for segment in self.segments.iter().filter(|segment| segment.synced < segment.size) {
+        let synced = self.context.sync_deferred()?;
+        for segment in self.unsynced_segments().filter(|it| !synced.segments.contains_key(&it.base)) {
             segment.sync_log(files)?;
         }
         if self.sync_frames {
             self.segments.iter().try_for_each(|segment| segment.sync_frames(files))?;
         }
-        if self.sync_dir {
+        if self.sync_dir && !synced.dir {
             let dir = &self.context.dir;
             files.disk().sync_dir(dir).map_err(DiskError::during("sync", dir))?;
         }
-        let segments = self.segments.iter().map(|segment| (segment.base, segment.size)).collect();
-        Ok(SyncedSegments { end: self.end, segments, dir_changes: self.dir_changes })
+        Ok(())
+    }
+
+    /// Returns the result after a sync of the files or of the journal.
+    pub(crate) fn into_result(self) -> FlushResult {
+        // If another operation failed meanwhile, this flush failed too.
+        let result = self.context.check().map(|()| {
+            let segments = self.segments.iter().map(|segment| (segment.base, segment.size)).collect();
+            Some(SyncedSegments { end: self.end, segments, dir_changes: self.dir_changes })
+        });
+        FlushResult { ticket: self.ticket, result }
+    }
+
+    /// Leaves the syncs of this job to [`JobContext::sync_deferred`].
+    pub(super) fn defer_syncs(&self) {
+        let mut files = self.context.deferred.files();
+        files.dir |= self.sync_dir;
+        for segment in self.unsynced_segments() {
+            *files.segments.entry(segment.base).or_default() |= self.sync_frames;
+        }
+    }
+
+    pub(super) fn unsynced_segments(&self) -> impl Iterator<Item = &Segment> {
+        self.segments.iter().filter(|segment| segment.synced < segment.size)
+    }
+
+    pub(crate) fn is_canceled(&self) -> bool {
+        Arc::weak_count(&self.ticket) == 0
+    }
+
+    pub(crate) fn context(&self) -> &Arc<JobContext> {
+        &self.context
     }
 }
 
@@ -226,12 +255,15 @@ impl Log {
         Ok(())
     }
 
+    pub(super) fn unsynced_bytes(&self) -> u64 {
+        let unsynced = self.segments.iter().skip(self.segment_of(self.durable().offset()));
+        unsynced.map(|segment| u64::from(segment.size - segment.synced)).sum()
+    }
+
     /// Whether too many bytes are unsynced, or a completed segment is not yet synced.
     fn has_backlog(&self) -> bool {
         let durable = self.durable().offset();
-        let unsynced = self.segments.iter().skip(self.segment_of(durable));
-        let bytes: u64 = unsynced.map(|segment| u64::from(segment.size - segment.synced)).sum();
-        bytes >= self.options.unsynced_bytes_max
+        self.unsynced_bytes() >= self.options.unsynced_bytes_max
             || self.segments.last().is_some_and(|last| last.base > durable)
     }
 }

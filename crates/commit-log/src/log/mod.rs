@@ -9,6 +9,7 @@
 //! - `eviction`: frees the memory of producers.
 //! - `producer_snapshot`: passes producers to a new replica.
 //! - `flush`, `recovery_point`, `clean_mark`: durability.
+//! - `journal_flush`, `deferred_syncs`, `replay`: the log's side of the journal.
 //! - `open`, `salvage`, `read_only`: recovery after a crash.
 //! - `retention`, `log_start`, `deleted_files`: delete old records.
 //! - `compaction`, `segment_swap`, `swap_file`: replace segments.
@@ -17,10 +18,12 @@
 mod append;
 mod clean_mark;
 mod compaction;
+mod deferred_syncs;
 mod deleted_files;
 mod eviction;
 mod flush;
 mod index_rebuild;
+mod journal_flush;
 mod log_start;
 mod open;
 mod positions;
@@ -30,6 +33,7 @@ mod read;
 mod read_only;
 mod recovery_point;
 mod repair;
+mod replay;
 mod retention;
 mod salvage;
 mod scrub;
@@ -47,6 +51,7 @@ pub use clean_mark::{CleanMarkRemoval, CleanMarkRemoved};
 pub use compaction::{CompactionJob, CompactionOptions, CompactionStep};
 pub use flush::{FlushJob, FlushResult};
 pub use index_rebuild::{IndexRebuildJob, RebuiltIndex};
+pub use journal_flush::JournalFlush;
 pub use log_start::LogStartJob;
 pub use open::RecoveryReport;
 pub use positions::DurableOffset;
@@ -61,6 +66,7 @@ pub use state::Log;
 pub use transaction_guards::TransactionGuard;
 pub use transactional::TransactionMarker;
 
+pub(crate) use state::JobContext;
 pub(crate) use swap_file::{SWAP_NAME, SwapFile};
 
 #[cfg(test)]

@@ -25,11 +25,14 @@ use common::Offset;
 use super::{
     Log,
     compaction::{CLEANED_NAME, CompactionState, forget_transactions_without_marker, read_cleaned},
+    deferred_syncs::DeferredSyncs,
     deleted_files::{DELETED_SUFFIX, DeletedFiles},
     flush::FlushState,
+    journal_flush::INCARNATION_SUFFIX,
     positions::Positions,
     ranges::{add_ranges, push_range, uncovered},
     recovery_point::{RecoveryState, Snapshots},
+    replay::Replay,
     retention::SegmentAges,
     salvage,
     segment_swap::PendingSwap,
@@ -46,6 +49,7 @@ use crate::{
     },
     derived::{BatchSummary, DerivedState},
     error::{Damage, DiskError, IndexError, LogError},
+    journal::JournalLink,
     open_files::OpenFiles,
     options::LogOptions,
     segment::{NEW_SUFFIX, ScanEnd, Segment, file_name, parse_file_name},
@@ -61,6 +65,8 @@ pub struct RecoveryReport {
     pub scanned_bytes: u64,
     /// Size of the torn tail that was truncated. Nothing shows that it was durable.
     pub cut_bytes: u64,
+    /// Size of the batches that were restored from the journal.
+    pub replayed_bytes: u64,
     /// Segments whose index was rebuilt.
     pub indexes_rebuilt: Vec<Offset>,
     /// Damage to durable records. Their offsets are now in [`Log::missing`].
@@ -72,6 +78,17 @@ pub struct RecoveryReport {
 struct Sizes {
     log: Option<u64>,
     frames: u64,
+}
+
+/// The part of a segment that a scan reads.
+#[derive(Debug, Clone, Copy)]
+struct ScanRange {
+    /// The position at which it ends.
+    bytes: u64,
+    /// The offset at which it ends, because the journal has the following batches.
+    until: Option<Offset>,
+    /// Whether the checksum of the journal has verified the offsets and epochs.
+    is_verified: bool,
 }
 
 /// The progress of opening a log.
@@ -92,6 +109,7 @@ pub(super) struct LogRecovery {
     /// The checkpoint is missing. The state of the log at the start of the scan may be unknown too.
     checkpoint_lost: bool,
     unapplied: Option<UnappliedLoss>,
+    replay: Replay,
     /// The changes are temporary, so batches do not have to be copied.
     pub(super) is_temporary: bool,
 }
@@ -104,27 +122,41 @@ impl Log {
         options: LogOptions,
     ) -> Result<(Self, RecoveryReport), LogError> {
         files.disk().create_dir(dir).map_err(DiskError::during("create", dir))?;
-        Self::recover(dir, &files, options)
+        Self::recover(dir, &files, options, None)
     }
 
     /// Like [`open`](Self::open), but returns an error if the directory does not exist. A missing
     /// directory means that its disk was removed, and creating an empty log would hide that.
+    ///
+    /// A log that has used a journal must be opened with it, unless it was closed cleanly.
     pub fn open_existing(
         dir: &Path,
         files: Arc<OpenFiles>,
         options: LogOptions,
+        journal: Option<JournalLink>,
     ) -> Result<(Self, RecoveryReport), LogError> {
         files.disk().list(dir).map_err(DiskError::during("list", dir))?;
-        Self::recover(dir, &files, options)
+        Self::recover(dir, &files, options, journal)
+    }
+
+    /// Opens a log on a temporary layer over its disk. The journal keeps the log's entries.
+    pub(crate) fn preview(
+        dir: &Path,
+        files: Arc<OpenFiles>,
+        journal: Option<JournalLink>,
+    ) -> Result<(Self, RecoveryReport), LogError> {
+        LogRecovery::new(dir, files, journal)?.recover_all(LogOptions::default())
     }
 
     fn recover(
         dir: &Path,
         files: &Arc<OpenFiles>,
         options: LogOptions,
+        journal: Option<JournalLink>,
     ) -> Result<(Self, RecoveryReport), LogError> {
-        let recovery = LogRecovery::new(dir, Arc::clone(files))?;
-        recovery.recover_all(options).inspect_err(|error| {
+        let recovery = LogRecovery::new(dir, Arc::clone(files), journal)?;
+        let release = |(log, _): &(Self, _)| log.journal_link().into_iter().for_each(JournalLink::release);
+        recovery.recover_all(options).inspect(release).inspect_err(|error| {
             if let LogError::Disk(error) = error {
                 mark_fenced(files, dir, error);
             }
@@ -133,7 +165,11 @@ impl Log {
 }
 
 impl LogRecovery {
-    pub(super) fn new(dir: &Path, files: Arc<OpenFiles>) -> Result<Self, DiskError> {
+    pub(super) fn new(
+        dir: &Path,
+        files: Arc<OpenFiles>,
+        journal: Option<JournalLink>,
+    ) -> Result<Self, DiskError> {
         Ok(Self {
             dir: dir.into(),
             checkpoint: CheckpointFile::read(&files, dir)?.unwrap_or_default(),
@@ -147,6 +183,7 @@ impl LogRecovery {
             cleaned: None,
             checkpoint_lost: false,
             unapplied: None,
+            replay: Replay::new(journal),
             is_temporary: false,
         })
     }
@@ -166,6 +203,7 @@ impl LogRecovery {
             self.snapshots.push(start);
         }
         self.find_recovery_point(segment_files.keys().next().copied())?;
+        self.prepare_replay(&mut segment_files)?;
         self.recover_segments(&segment_files)?;
         self.finish(options)
     }
@@ -188,6 +226,7 @@ impl LogRecovery {
                 Some((base, "log")) => segment_files.entry(base).or_default().log = Some(entry.size),
                 Some((base, "frames")) => segment_files.entry(base).or_default().frames = entry.size,
                 Some((base, "snapshot")) => self.snapshots.push(base),
+                Some((Offset(number), INCARNATION_SUFFIX)) => self.replay.incarnation = number,
                 _ if entry.name == FENCED_NAME => was_fenced = true,
                 _ if entry.name == UNSURE_NAME => self.is_unsure = true,
                 _ if entry.name == CLEANED_NAME => cleaned = Some(read_cleaned(files, dir)?),
@@ -240,6 +279,25 @@ impl LogRecovery {
         Ok(())
     }
 
+    /// Reads the log's entries in the journal, and creates their segments if a crash lost them.
+    fn prepare_replay(&mut self, segment_files: &mut BTreeMap<Offset, Sizes>) -> Result<(), DiskError> {
+        // Without the real recovery point, any segment but the last may have been compacted.
+        let last =
+            segment_files.keys().next_back().filter(|_| self.checkpoint_lost && self.cleaned.is_some());
+        self.replay.load(self.checkpoint.recovery_point.max(last.copied().unwrap_or_default()))?;
+        self.was_fenced |= self.replay.link.as_ref().is_some_and(JournalLink::follows_failed_sync);
+        for base in self.replay.bases() {
+            (self.checkpoint.state, self.report.clean) = (State::Open, false);
+            let sizes = segment_files.entry(base).or_default();
+            if sizes.log.is_none() {
+                let path = self.dir.join(file_name(base, "log"));
+                self.files.create(&path).map_err(DiskError::during("create", &path))?;
+                (sizes.log, self.replay.needs_sync) = (Some(0), true);
+            }
+        }
+        Ok(())
+    }
+
     fn recover_segments(&mut self, segment_files: &BTreeMap<Offset, Sizes>) -> Result<(), LogError> {
         let mut bases = segment_files.iter().peekable();
         // Offset where the next segment should begin.
@@ -272,8 +330,9 @@ impl LogRecovery {
             self.report.clean = false;
             // Without a checkpoint, it is unknown what was durable, but any segment other than the
             // last probably was.
-            let was_durable =
-                ends_before || (self.checkpoint_lost && next.is_some()) || self.any_synced(bases.clone())?;
+            let was_durable = ends_before
+                || next.is_some_and(|next| self.checkpoint_lost || next <= self.replay.durable_end())
+                || self.any_synced(bases.clone())?;
             if !self.recover(segment, *sizes, next, was_durable)? {
                 return self.remove_segments(bases.map(|(base, sizes)| (*base, *sizes)));
             }
@@ -360,8 +419,10 @@ impl LogRecovery {
         if segment.end < recovery_point.min(next.unwrap_or(recovery_point)) {
             self.report.indexes_rebuilt.push(segment.base);
         }
-        let end = self.scan(&mut segment, &indexed, log_bytes, next)?;
-        let short = segment.size < durable_bytes || (next.is_none() && segment.end < recovery_point);
+        let (end, log_bytes) = self.scan_and_replay(&mut segment, &indexed, log_bytes, next)?;
+        let short = segment.size < durable_bytes
+            || segment.end < self.replay.durable_end_of(segment.base)
+            || (next.is_none() && segment.end < recovery_point);
         // The file may have been truncated exactly at a batch boundary while the next segment still
         // exists.
         let noted_end =
@@ -412,12 +473,41 @@ impl LogRecovery {
         }
     }
 
+    /// Scans a segment, and restores the batches that the journal has. Also returns the new size of
+    /// the file.
+    fn scan_and_replay(
+        &mut self,
+        segment: &mut Segment,
+        indexed: &Segment,
+        log_bytes: u64,
+        next: Option<Offset>,
+    ) -> Result<(ScanEnd, u64), LogError> {
+        let mut all = ScanRange { bytes: log_bytes, until: None, is_verified: false };
+        for copy in self.replay.take_copies(segment.base) {
+            let start = copy.offsets.start;
+            if segment.end < start {
+                self.scan(segment, indexed, ScanRange { until: Some(start), ..all }, next)?;
+            }
+            if segment.end < start {
+                break;
+            }
+            let (bytes, was_written) = copy.write_after(&self.files, segment)?;
+            if was_written {
+                self.report.replayed_bytes += bytes - u64::from(segment.size);
+                self.replay.needs_sync = true;
+            }
+            all.bytes = all.bytes.max(bytes);
+            self.scan(segment, indexed, ScanRange { bytes, until: None, is_verified: true }, next)?;
+        }
+        Ok((self.scan(segment, indexed, all, next)?, all.bytes))
+    }
+
     /// Validates the batches after those that `segment` already contains.
     fn scan(
         &mut self,
         segment: &mut Segment,
         indexed: &Segment,
-        log_bytes: u64,
+        range: ScanRange,
         next: Option<Offset>,
     ) -> Result<ScanEnd, LogError> {
         let from = segment.size;
@@ -425,7 +515,10 @@ impl LogRecovery {
         let strict = !self.checkpoint_lost;
         let (files, derived, missing) = (&self.files, &mut self.derived, &self.checkpoint.missing);
         let file = segment.open_log(files)?;
-        let end = segment.extend_from_log(file, log_bytes, |segment, batch| {
+        let end = segment.extend_from_log(file, range.bytes, |segment, batch| {
+            if range.until.is_some_and(|until| segment.end >= until) {
+                return Ok(Err("the journal has the next batch".to_owned()));
+            }
             let applied = match (segment.check_header(files, indexed, batch)?, BatchSummary::of(batch)) {
                 (Ok(()), Ok(applied)) => applied,
                 (Err(reason), _) => return Ok(Err(reason)),
@@ -448,7 +541,9 @@ impl LogRecovery {
             let follows_loss = missing.iter().any(|missing| missing.end == header.base_offset);
             let is_predictable =
                 header.base_offset == segment.end && (latest == epoch || (follows_loss && latest < epoch));
-            if strict && segment.frame_count() >= indexed.frame_count() && !is_predictable {
+            let lacks_proof = segment.frame_count() >= indexed.frame_count() && !is_predictable;
+            self.replay.needs_sync |= lacks_proof && range.is_verified;
+            if strict && lacks_proof && !range.is_verified {
                 return Ok(Err(format!(
                     "the offset or epoch of the batch after offset {} cannot be verified",
                     segment.end
@@ -500,7 +595,7 @@ impl LogRecovery {
         reason: String,
     ) -> Result<Segment, LogError> {
         let saved = salvage::copy_valid(&self.files, good, indexed, log_bytes)?;
-        let end = indexed.end.max(self.checkpoint.recovery_point);
+        let end = indexed.end.max(self.checkpoint.recovery_point).max(self.replay.durable_end());
         let end = next.unwrap_or(end).max(saved.segment.end);
         let mut ranges = saved.missing;
         // Offsets at the end of the segment may be absent because of either compaction or damage.
@@ -558,6 +653,10 @@ impl LogRecovery {
         let start = self.checkpoint.log_start;
         self.ensure_active_segment(start)?;
         let end = self.segments.last().map_or(start, |segment| segment.end);
+        if self.replay.may_lack_records(end) {
+            unsure::mark(&self.files, &self.dir)?;
+            self.is_unsure = true;
+        }
         self.remove_snapshots_above(end)?;
         let active = self.segments.last();
         let since = active.map(|segment| segment.first_timestamp_ms(&self.files)).transpose()?.flatten();
@@ -579,13 +678,15 @@ impl LogRecovery {
                 (next.recovery_point, next.derived) = (end, derived);
             })?;
         }
-        let context = JobContext {
+        self.replay.finish(&self.files, &self.dir, end)?;
+        let context = Arc::new(JobContext {
             files: Arc::clone(&self.files),
             dir: Arc::clone(&self.dir),
             fence: OnceLock::new(),
             checkpoint,
             pending: PendingSwap::default(),
-        };
+            deferred: DeferredSyncs::default(),
+        });
         let log = Log {
             dir: self.dir,
             positions: Positions::synced(start, end),
@@ -603,6 +704,7 @@ impl LogRecovery {
             loss_accepted: false,
             is_unsure: self.is_unsure,
             flush: FlushState::default(),
+            journal: self.replay.into_use(&context),
             recovery: RecoveryState::default(),
             snapshots: Snapshots::stored(self.snapshots),
             compaction: CompactionState::new(self.cleaned, end),
@@ -613,7 +715,7 @@ impl LogRecovery {
             deleted: DeletedFiles::default(),
             clean: self.report.clean,
             files: self.files,
-            context: Arc::new(context),
+            context,
         };
         Ok((log, self.report))
     }

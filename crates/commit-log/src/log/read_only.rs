@@ -4,7 +4,7 @@
 //! memory, so that consumers can read the log. The log is fenced from the start. Open it with
 //! [`Log::open`] when the disk accepts changes again.
 
-use std::{path::Path, sync::Arc};
+use std::{io, path::Path, sync::Arc};
 
 use common::Offset;
 
@@ -19,6 +19,7 @@ use crate::{
     checkpoint::CheckpointFile,
     disk::Overlay,
     error::{DiskError, Fence, LogError},
+    journal::JournalLink,
     open_files::OpenFiles,
     options::LogOptions,
 };
@@ -34,13 +35,14 @@ impl Log {
         dir: &Path,
         files: &OpenFiles,
         options: LogOptions,
+        journal: Option<JournalLink>,
         reason: DiskError,
     ) -> Result<(Self, RecoveryReport), LogError> {
         let recovery_point = CheckpointFile::read(files, dir)?.unwrap_or_default().recovery_point;
         let entries = files.disk().list(dir).map_err(DiskError::during("list", dir))?;
         let was_fenced = entries.iter().any(|entry| entry.name == FENCED_NAME);
         let overlay = Overlay::within(files.shared_disk(), files.scratch());
-        let mut recovery = LogRecovery::new(dir, Arc::new(OpenFiles::closing(Arc::new(overlay))))?;
+        let mut recovery = LogRecovery::new(dir, Arc::new(OpenFiles::closing(Arc::new(overlay))), journal)?;
         recovery.is_temporary = true;
         let (mut log, report) = recovery.recover_all(options)?;
         let (start, end) = (log.log_start(), log.log_end());
@@ -61,8 +63,11 @@ impl Log {
     fn sync_below(&self, files: &OpenFiles, recovery_point: Offset) -> Result<(), DiskError> {
         for segment in self.segments.iter().filter(|it| it.end > recovery_point) {
             let path = segment.log_path();
-            let synced = files.disk().open_to_read(&path).and_then(|file| file.sync());
-            synced.map_err(DiskError::during("sync", &path))?;
+            match files.disk().open_to_read(&path).and_then(|file| file.sync()) {
+                // Only the journal has this segment.
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                synced => synced.map_err(DiskError::during("sync", &path))?,
+            }
         }
         files.disk().sync_dir(&self.dir).map_err(DiskError::during("sync", &self.dir))
     }

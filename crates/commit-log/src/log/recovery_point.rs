@@ -152,6 +152,10 @@ impl CheckpointJob {
         let JobContext { files, dir, checkpoint, .. } = &*self.context;
         let PreparedCheckpoint { end, log_start, generation, derived, snapshots, segments, .. } =
             &self.prepared;
+        match self.context.sync_deferred() {
+            Err(_) if self.context.is_dropped() => return Ok(false),
+            synced => synced?,
+        };
         for segment in segments {
             match segment.sync_frames(files) {
                 // A truncation removed the files.

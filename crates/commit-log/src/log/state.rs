@@ -11,8 +11,10 @@ use common::{LeaderEpoch, Offset};
 use super::{
     DurableOffset,
     compaction::CompactionState,
+    deferred_syncs::DeferredSyncs,
     deleted_files::DeletedFiles,
     flush::FlushState,
+    journal_flush::JournalUse,
     positions::Positions,
     recovery_point::{RecoveryState, Snapshots},
     retention::SegmentAges,
@@ -63,6 +65,8 @@ pub struct Log {
     /// Whether the loss was accepted because no other replica can restore the missing batches.
     pub(super) loss_accepted: bool,
     pub(super) flush: FlushState,
+    /// `None` if all flushes sync the log's own files.
+    pub(super) journal: Option<JournalUse>,
     pub(super) recovery: RecoveryState,
     pub(super) snapshots: Snapshots,
     pub(super) compaction: CompactionState,
@@ -90,12 +94,13 @@ pub(super) const FENCED_NAME: &str = "fenced";
 
 /// The part of the log's state that jobs use.
 #[derive(Debug)]
-pub(super) struct JobContext {
+pub(crate) struct JobContext {
     pub(super) files: Arc<OpenFiles>,
     pub(super) dir: Arc<Path>,
     pub(super) fence: OnceLock<Fence>,
     pub(super) checkpoint: CheckpointFile,
     pub(super) pending: PendingSwap,
+    pub(super) deferred: DeferredSyncs,
 }
 
 /// Creates a file that tells the next open not to trust the page cache, if `error` requires it. The
@@ -113,6 +118,7 @@ pub(super) fn mark_fenced(files: &OpenFiles, dir: &Path, error: &DiskError) {
 impl JobContext {
     /// Rejects all changes from now on. The first error is kept as the reason.
     pub(super) fn fence(&self, error: DiskError) -> Fence {
+        self.note_error(&error);
         mark_fenced(&self.files, &self.dir, &error);
         self.fence.get_or_init(|| Fence(error)).clone()
     }

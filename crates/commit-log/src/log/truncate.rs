@@ -1,6 +1,7 @@
 //! Truncates and resets a log. The derived state changes in the same step.
 //!
-//! **Crash safety.** First, the recovery point is lowered. Then segments are removed from the end,
+//! **Crash safety.** First, a new incarnation invalidates the log's entries in the journal.
+//! Next, the recovery point is lowered. Then segments are removed from the end,
 //! the remaining ones are synced, and the last one is truncated. After that, the log accepts
 //! appends. After a crash in between, the log ends somewhere between the old and the new end. The
 //! caller must then truncate it again.
@@ -51,6 +52,7 @@ impl Log {
         let end = kept.end;
         let (derived, unapplied) = self.derived_at(end)?;
         let first_timestamp_ms = kept.first_timestamp_ms(&self.files)?;
+        self.begin_incarnation()?;
         self.truncate_cleaned(end)?;
         if let Some(unapplied) =
             unapplied.as_ref().filter(|unapplied| self.unapplied.as_ref() != Some(unapplied))
@@ -86,6 +88,7 @@ impl Log {
         self.finish_swap()?;
         self.begin_changes()?;
         self.guards.clear();
+        self.begin_incarnation()?;
         self.truncate_cleaned(start)?;
         self.cancel_jobs();
         self.truncating_to = Some(start);

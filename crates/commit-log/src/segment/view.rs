@@ -38,7 +38,8 @@ pub(crate) struct Segment {
     pub(crate) end: Offset,
     /// Size of all batches in `.log`.
     pub(crate) size: u32,
-    /// Number of bytes at the start of `.log` that are durable. At most `size`.
+    /// Number of bytes at the start of `.log` that are durable, in the file or in the journal. At
+    /// most `size`.
     pub(crate) synced: u32,
     /// Maximum timestamp of the records in ms; -1 without records.
     pub(crate) max_timestamp_ms: i64,

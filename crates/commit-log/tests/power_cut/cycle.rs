@@ -9,14 +9,18 @@ use std::{
     time::Instant,
 };
 
-use commit_log::{Log, OpenFiles, disk::sim::Random, inspect::Inspector};
+use commit_log::{
+    disk::{Disk, RealDisk, sim::Random},
+    inspect::Inspector,
+    journal::Journal,
+};
 use common::Offset;
 use record_batch::{Batch, HEADER_BYTES};
 
 use crate::{
     NAME,
     image::Image,
-    writer::{self, Honesty},
+    writer::{self, Honesty, LOGS},
 };
 
 /// Number of cycles after which a new log is created, so that the image does not become full.
@@ -31,8 +35,9 @@ const ACKS_MAX: usize = 400;
 /// The expected content of the log, and statistics.
 #[derive(Default)]
 struct Expected {
-    /// Checksums of the batches that earlier starts found, by base offset. All of them must remain.
-    found: BTreeMap<Offset, u32>,
+    /// Checksums of the batches that earlier starts found, by log and base offset. All must remain.
+    found: BTreeMap<u32, BTreeMap<Offset, u32>>,
+    replayed_bytes: u64,
     acknowledged: usize,
     unacknowledged_kept: usize,
     cut_bytes: u64,
@@ -61,11 +66,13 @@ pub(crate) fn run(cycles: u32, seed: u64) -> Result<(), String> {
     {
         Ok(expected) => {
             println!(
-                "{cycles} power cuts in {:.1} s: {} acknowledged batches found, {} more kept, {} torn bytes truncated",
+                "{cycles} power cuts in {:.1} s: {} acknowledged batches found, {} more kept, {} torn bytes truncated, \
+                 {} bytes replayed",
                 started.elapsed().as_secs_f64(),
                 expected.acknowledged,
                 expected.unacknowledged_kept,
-                expected.cut_bytes
+                expected.cut_bytes,
+                expected.replayed_bytes
             );
             Ok(())
         }
@@ -77,7 +84,7 @@ fn early_acknowledgements_are_detected(image: &Image, random: &mut Random) -> Re
     for cycle in 0..DETECTION_CYCLES_MAX {
         let dir = image.path().join(format!("lies-{cycle}"));
         let acks = write_until_power_cut(image, &dir, cycle, Honesty::Lying, random)?;
-        if check_log(&dir, cycle, &acks, &mut Expected::default()).is_err() {
+        if check_logs(&dir, cycle, &acks, &mut Expected::default()).is_err() {
             return Ok(());
         }
     }
@@ -98,7 +105,10 @@ fn run_cycles(image: &Image, cycles: u32, random: &mut Random) -> Result<Expecte
             expected.found.clear();
         }
         let acks = write_until_power_cut(image, &dir, cycle, Honesty::Honest, random)?;
-        check_log(&dir, cycle, &acks, &mut expected).map_err(|reason| format!("cycle {cycle}: {reason}"))?;
+        check_logs(&dir, cycle, &acks, &mut expected).map_err(|reason| format!("cycle {cycle}: {reason}"))?;
+    }
+    if cycles >= CYCLES_PER_LOG && expected.replayed_bytes == 0 {
+        return Err("no power cut required the journal".to_owned());
     }
     Ok(expected)
 }
@@ -111,6 +121,8 @@ fn write_until_power_cut(
     honesty: Honesty,
     random: &mut Random,
 ) -> Result<Vec<Ack>, String> {
+    let created = (0..LOGS).try_for_each(|index| RealDisk.create_dir(&writer::log_dir(dir, index)));
+    created.map_err(|error| error.to_string())?;
     let program = std::env::current_exe().map_err(|error| error.to_string())?;
     let mut writer = Command::new(program)
         .args(["--exact", NAME])
@@ -159,17 +171,36 @@ impl Ack {
     }
 }
 
-/// Opens the log like a broker does, and compares it with the expected content.
-fn check_log(dir: &Path, cycle: u32, acks: &[Ack], expected: &mut Expected) -> Result<(), String> {
-    let verified = Inspector::new(dir).verify().map_err(|error| error.to_string())?;
-    let (log, recovered) = Log::open(dir, Arc::new(OpenFiles::default()), writer::options())
-        .map_err(|error| error.to_string())?;
+fn check_logs(dir: &Path, cycle: u32, acks: &[Ack], expected: &mut Expected) -> Result<(), String> {
+    let journal = writer::journal(dir, cycle);
+    let found = journal.load().map_err(|error| error.to_string())?;
+    if found.damaged > 0 {
+        return Err(format!("a power cut must not be reported as damage: {found:?}"));
+    }
+    (0..LOGS).try_for_each(|index| check_log(&journal, index, cycle, acks, expected))
+}
+
+/// Opens a log like a broker does, and compares it with the expected content.
+fn check_log(
+    journal: &Arc<Journal>,
+    index: u32,
+    cycle: u32,
+    acks: &[Ack],
+    expected: &mut Expected,
+) -> Result<(), String> {
+    let acks: Vec<_> = acks.iter().filter(|ack| ack.thread % LOGS == index).collect();
+    let earlier = expected.found.entry(index).or_default();
+    let inspector = Inspector::new(&writer::log_dir(journal.data_dir(), index));
+    let verified =
+        inspector.with_journal(writer::link(journal, index)).verify().map_err(|error| error.to_string())?;
+    let (log, recovered) = writer::open(journal, index).map_err(|error| error.to_string())?;
     if !recovered.damage.is_empty() || !verified.sound || verified.log_end != log.log_end() {
         return Err(format!(
             "a power cut must not be reported as damage: {recovered:?} {:?}",
             verified.findings
         ));
     }
+    expected.replayed_bytes += recovered.replayed_bytes;
     expected.cut_bytes += recovered.cut_bytes;
     let mut found = BTreeMap::new();
     let mut bodies = BTreeMap::new();
@@ -185,12 +216,12 @@ fn check_log(dir: &Path, cycle: u32, acks: &[Ack], expected: &mut Expected) -> R
         }
         next = read.next;
     }
-    if let Some((offset, _)) = expected.found.iter().find(|(offset, crc)| found.get(offset) != Some(crc)) {
+    if let Some((offset, _)) = earlier.iter().find(|(offset, crc)| found.get(offset) != Some(crc)) {
         return Err(format!(
             "the batch at offset {offset}, which an earlier start found, is missing or altered"
         ));
     }
-    for Ack { offset, thread, count } in acks {
+    for Ack { offset, thread, count } in &acks {
         let batch = writer::batch(cycle, *thread, *count);
         if bodies.get(offset) != Some(&crc(batch.get(HEADER_BYTES..).unwrap_or_default())) {
             return Err(format!(
@@ -199,8 +230,8 @@ fn check_log(dir: &Path, cycle: u32, acks: &[Ack], expected: &mut Expected) -> R
         }
     }
     expected.acknowledged += acks.len();
-    expected.unacknowledged_kept += found.len() - expected.found.len() - acks.len();
-    expected.found = found;
+    expected.unacknowledged_kept += found.len() - earlier.len() - acks.len();
+    *earlier = found;
     Ok(())
 }
 

@@ -1,18 +1,15 @@
-//! Tests real power cuts: a log on an ext4 file system that loses all unsynced data at a random
-//! moment.
+//! Tests real power cuts: logs with a journal on an ext4 file system that loses all unsynced data
+//! at a random moment.
 //!
 //! The file system is in an image that is mounted through a loop device. A writer process appends
 //! from several threads with `flush.policy=ack` and reports acknowledged records through a pipe.
 //! Then ext4 is stopped without writing its journal (`EXT4_IOC_SHUTDOWN` with `NOLOGFLUSH`), which
 //! leaves the disk like after a power cut, and the image is mounted again.
 //!
-//! The log must open without damage, contain all acknowledged records, and contain all records that
-//! an earlier start found.
+//! Each log must open without damage, contain all acknowledged records, and contain all records
+//! that an earlier start found.
 //!
 //! The test needs root and loop devices. `cargo xtask long power-cut` runs more cycles.
-
-#[path = "../support/group_commit.rs"]
-mod group_commit;
 
 mod cycle;
 mod image;

@@ -6,10 +6,11 @@ use std::{fmt::Write as _, path::Path, process::Command, sync::Arc};
 use commit_log::{
     CompactionOptions, Log, LogOptions, OpenFiles, Origin,
     disk::{
-        Disk,
+        Disk, RealDisk,
         sim::{Fault, Random, SimDisk},
     },
     inspect::Inspector,
+    journal::{Group, Journal, JournalLink, JournalOptions, LogId},
 };
 use common::{LeaderEpoch, Offset};
 use record_batch::{
@@ -140,6 +141,31 @@ fn documented_reader_returns_the_same_records_with_python() {
         }
         assert!(!output["snapshots"].as_object().unwrap().is_empty());
     }
+}
+
+#[test]
+fn documented_reader_replays_the_journal_with_python() {
+    let root = tempfile::tempdir().unwrap();
+    let (dir, id) = (root.path().join("orders-0"), LogId(77));
+    std::fs::create_dir(&dir).unwrap();
+    std::fs::write(dir.join("partition.metadata"), format!("log_id: {id}\n")).unwrap();
+    let journal = Arc::new(Journal::new(root.path(), Arc::new(RealDisk), JournalOptions::within(1 << 20), 1));
+    journal.grow().unwrap();
+    let mut group = Group::new(Arc::clone(&journal));
+    let link = Some(JournalLink { journal, log: id });
+    let (mut log, _) = Log::open_existing(&dir, Arc::default(), LogOptions::default(), link).unwrap();
+    for n in 0..8 {
+        if n == 5 {
+            log.truncate(Offset(0)).unwrap();
+        }
+        let batch = BatchBuilder::default().record(n, None, None).build(Offset(0)).unwrap();
+        log.append(&[batch.into()], LeaderEpoch(0), Origin::Internal, NOW_MS).unwrap();
+        group.add(log.start_journal_flush().unwrap().unwrap()).unwrap();
+        log.complete_flush(group.write().unwrap().unwrap().sync().unwrap().remove(0)).unwrap();
+    }
+    let expected = read_from_log(&log);
+    std::fs::remove_file(dir.join("00000000000000000000.log")).unwrap();
+    assert_eq!((expected.len(), records(&run_script(&dir))), (3, expected));
 }
 
 /// Compacts a log and cuts the power after this number of calls. Returns whether the compaction was

@@ -7,8 +7,9 @@
 //!   .lock                               locked by the running process
 //!   directory-stamps                    identifies this copy, see `directory_stamps`
 //!   high-watermarks                     stored high watermarks, see `partition::durability`
+//!   journal/                            recent small appends of all replicas
 //!   orders-0/                           partition 0 of topic `orders`
-//!     partition.metadata                the id of the topic
+//!     partition.metadata                the ids of the log and the topic
 //!   orders-1.<uuid>-delete/             the topic was deleted; removed after a grace period
 //!   orders-2.<uuid>-stray/              displaced by another topic `orders`; an operator decides
 //! ```
@@ -57,6 +58,7 @@ mod roots;
 mod stored_logs;
 #[cfg(test)]
 mod tests;
+mod unused_logs;
 
 pub use disk_check::DiskCheck;
 pub(crate) use history::has_event;
@@ -66,3 +68,4 @@ pub(crate) use names::PARTITION_METADATA;
 pub use reconciler::{DirectoryMonitor, DirectoryOptions, DirectoryReconciler, DirectoryStatus};
 pub use replica_dirs::ReplicaDirs;
 pub use stored_logs::{StoredLogs, stored_logs};
+pub(crate) use unused_logs::read_log_id;

@@ -1,5 +1,6 @@
 //! Names of directories and small files in the data directory. They match Kafka's.
 
+use commit_log::journal::LogId;
 use common::{PartitionId, TopicId, TopicName};
 use uuid::Uuid;
 
@@ -110,18 +111,23 @@ pub(super) fn dir_kind(name: &str) -> DirKind {
     }
 }
 
-/// Returns the text of a [`PARTITION_METADATA`] file.
+/// Returns the text of a [`PARTITION_METADATA`] file, with a new log id for each call.
 pub(super) fn partition_metadata(topic_id: TopicId) -> String {
-    format!("{FORMAT_LINE}\ntopic_id: {topic_id}\n")
+    let log_id = LogId(Uuid::new_v4().as_u128());
+    format!("{FORMAT_LINE}\nlog_id: {log_id}\ntopic_id: {topic_id}\n")
 }
 
 /// Returns the topic id in the text of a [`PARTITION_METADATA`] file. `None` if the file is
 /// incomplete or has another format.
 pub(super) fn parse_partition_metadata(text: &str) -> Option<TopicId> {
     let complete = text.strip_suffix('\n')?;
-    let (format, topic_id) = complete.split_once('\n')?;
+    let (format, rest) = complete.split_once('\n')?;
     if format != FORMAT_LINE {
         return None;
     }
+    let topic_id = match rest.split_once('\n') {
+        Some((log_id, topic_id)) => LogId::find_in(log_id).map(|_| topic_id)?,
+        None => rest,
+    };
     topic_id.strip_prefix("topic_id: ")?.parse().ok()
 }

@@ -1,6 +1,7 @@
 //! Makes the replica directories match the cluster metadata.
 
 use std::{
+    cell::LazyCell,
     collections::{BTreeMap, BTreeSet},
     fs, io,
     path::{Path, PathBuf},
@@ -26,6 +27,7 @@ use super::{
     log_dirs::{LogDir, ReplicaId},
     names::RenameReason,
     replica_dirs::{ReplicaDirs, is_in_any},
+    unused_logs::replay_unused,
 };
 use crate::{data_dir::DiskSpace, data_dirs::KnownDirs, partition::Partitions};
 
@@ -242,6 +244,7 @@ impl DirectoryReconciler {
         self.retire(&changes, &mut error);
         self.create(&changes, &mut error);
         self.finish_moves();
+        self.replay_unused_logs(&changes);
         self.remove_due(&mut error);
         self.schedule_removals(&changes);
         self.failures = if error.is_some() { self.failures.saturating_add(1) } else { 0 };
@@ -373,6 +376,26 @@ impl DirectoryReconciler {
             None => {
                 let metadata = PartitionMetadata { partition: current.clone(), online: BTreeMap::new() };
                 metadata.may_reset(me, None)
+            }
+        }
+    }
+
+    /// Replays the journals for logs without a partition. If this fails, they keep the entries.
+    fn replay_unused_logs(&self, changes: &Changes) {
+        if !changes.full && changes.deleted.is_empty() && changes.removed.is_empty() {
+            return;
+        }
+        let used: LazyCell<BTreeSet<PathBuf>, _> = LazyCell::new(|| {
+            let replicas = self.dirs.replicas();
+            let used = replicas.filter(|(_, id, topic, _)| self.partitions.get_by_id(*topic, *id).is_some());
+            used.map(|(.., dir)| dir).collect()
+        });
+        let services = self.partitions.services();
+        for journal in services.journals.all() {
+            if self.dirs.roots().any(|root| **root == *journal.data_dir())
+                && let Err(error) = replay_unused(journal, &services.files, |dir| used.contains(dir))
+            {
+                tracing::warn!(event = "journal.not_replayed", "cannot recover an unused log: {error}");
             }
         }
     }

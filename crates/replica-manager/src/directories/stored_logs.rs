@@ -38,7 +38,7 @@ pub fn stored_logs(roots: &[PathBuf], partitions: &Partitions) -> io::Result<Sto
             Some(replica) => replica.stored_log().ok_or_else(|| "the log is not open".to_owned()),
             None => {
                 let high_watermark = high_watermarks.get(&(topic_id, partition)).copied().unwrap_or_default();
-                inspect(&dir, &topic, partition, topic_id, high_watermark)
+                inspect(partitions, &dir, &topic, partition, topic_id, high_watermark)
             }
         };
         match log {
@@ -51,13 +51,16 @@ pub fn stored_logs(roots: &[PathBuf], partitions: &Partitions) -> io::Result<Sto
 
 /// Reads a log that is not in use.
 fn inspect(
+    partitions: &Partitions,
     dir: &Path,
     topic: &TopicName,
     partition: PartitionId,
     topic_id: TopicId,
     high_watermark: Offset,
 ) -> Result<StoredLog, String> {
-    let inspection = Inspector::new(dir).inspect().map_err(|error| error.to_string())?;
+    let journal = partitions.services().journals.link(dir).map_err(|error| error.to_string())?;
+    let inspection =
+        Inspector::new(dir).with_journal(journal).inspect().map_err(|error| error.to_string())?;
     Ok(StoredLog {
         topic_name: topic.clone(),
         topic_id,

@@ -51,6 +51,7 @@ mod tests;
 mod tier;
 
 pub(crate) use durability::high_watermarks::read_high_watermarks;
+pub use durability::journal_metrics::JournalCollector;
 pub use error::PartitionError;
 pub use history::PartitionHistory;
 pub use maintenance::{

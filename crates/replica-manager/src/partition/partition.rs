@@ -152,11 +152,13 @@ impl Partition {
             return;
         }
         let options = log_options(&self.lock().desired.config, TAIL_BYTES);
-        let opened = Log::open_existing(dir, Arc::clone(&self.services.files), options.clone());
-        let opened = match opened {
-            Ok((log, recovered)) => Ok((log, recovered, None)),
-            Err(error) => self.open_read_only(dir, options, error),
-        };
+        let opened = self.services.journals.link(dir).map_err(LogError::from).and_then(|journal| {
+            match Log::open_existing(dir, Arc::clone(&self.services.files), options.clone(), journal.clone())
+            {
+                Ok((log, recovered)) => Ok((log, recovered, None)),
+                Err(error) => self.open_read_only(dir, options, journal, error),
+            }
+        });
         let mut state = self.lock();
         match opened {
             Ok((log, recovered, read_only_reason)) => {
@@ -378,8 +380,7 @@ impl Partition {
         self.clean_mark.update(&running.log);
         running.producers.update(&self.services.producers, &running.log);
         if !queued && running.is_sync_due(now_ms) {
-            state.flush_queued = true;
-            self.services.flush.push(Arc::clone(self));
+            self.queue_flush(state);
         }
         self.handle_log_change(state);
         self.appended.wake();
@@ -480,7 +481,7 @@ impl Partition {
         let (scanned_bytes, cut_bytes) = (recovered.scanned_bytes, recovered.cut_bytes);
         tracing::info!(
             event = "partition.recovered", %partition, scanned_bytes, cut_bytes, log_end = %log.log_end(),
-            "recovered the log",
+            replayed_bytes = recovered.replayed_bytes, "recovered the log",
         );
         for damage in &recovered.damage {
             tracing::error!(event = "partition.damaged", %partition, "{damage}");

@@ -22,7 +22,7 @@ use settings::topic_config::TopicConfig;
 
 use super::{
     Partition, Partitions, Services,
-    durability::{flush::CHECKPOINT_THREADS, high_watermarks::HighWatermarks},
+    durability::{flush::CHECKPOINT_THREADS, high_watermarks::HighWatermarks, journals::Journals},
     maintenance::{compaction, scrub, segment_age, task::MaintenanceTask},
     state::DesiredState,
     table::LogsToOpen,
@@ -52,6 +52,7 @@ impl PartitionReconciler {
         let services = Arc::clone(partitions.services());
         services.flush.start(tasks, "partition.flush", services.settings.flush_threads, Partition::flush);
         services.checkpoints.start(tasks, "partition.checkpoint", CHECKPOINT_THREADS, Partition::checkpoint);
+        Journals::start(tasks, &services);
         compaction::start(tasks, partitions);
         scrub::start(tasks, partitions);
         segment_age::start(tasks, partitions);
@@ -92,6 +93,7 @@ impl PartitionReconciler {
         self.maintenance.ended().await;
         let high_watermarks = self.stored.current(&self.partitions);
         self.close_all().await;
+        self.services.journals.close().await;
         let mut stored = self.stored;
         blocking::run(move || stored.write(high_watermarks)).await;
     }

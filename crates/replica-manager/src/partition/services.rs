@@ -33,7 +33,7 @@ use crate::{
 use super::{
     CleanupHolds, CompactionPauses, Decompression, IntegrityMetrics, Partition, Peers, ProducerPools,
     Throttles,
-    durability::sync_threads::SyncThreads,
+    durability::{journals::Journals, sync_threads::SyncThreads},
     maintenance::{segment_limit::SegmentPool, unsure::UnsureReplicas},
     serve::confirmations::Confirmations,
 };
@@ -87,7 +87,8 @@ pub struct Services {
     pub(super) throttles: Throttles,
     pub(super) decompression: Decompression,
     pub(super) producers: ProducerPools,
-    pub(super) files: Arc<OpenFiles>,
+    pub(crate) files: Arc<OpenFiles>,
+    pub(crate) journals: Journals,
     pub(super) flush: SyncThreads,
     pub(super) checkpoints: SyncThreads,
     pub(super) isr_proposals: PartitionQueue,
@@ -147,6 +148,7 @@ impl Services {
             producers: ProducerPools::new(config.startup()),
             config,
             files: Arc::new(files),
+            journals: Journals::default(),
             flush: SyncThreads::default(),
             checkpoints: SyncThreads::default(),
             isr_proposals: PartitionQueue::default(),

@@ -36,7 +36,7 @@ pub(super) struct PartitionState {
     /// The latest desired state. It is kept up to date while the log is not open.
     pub(super) desired: DesiredState,
     pub(super) acks: AckQueue,
-    /// Whether the partition is in the queue of the flush threads, or being flushed.
+    /// Whether the partition is in the queue of the flush threads or a journal, or being flushed.
     pub(super) flush_queued: bool,
     /// Like `flush_queued`, for the checkpoint threads.
     pub(super) checkpoint_queued: bool,

@@ -4,6 +4,7 @@ pub(crate) mod broker;
 mod metadata;
 pub(crate) mod object_store;
 mod observed_disk;
+mod observed_journal;
 
 use std::io;
 

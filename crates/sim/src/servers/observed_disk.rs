@@ -12,11 +12,15 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-use commit_log::disk::{Disk, DiskFile, FileEntry, sim::SimDisk};
+use commit_log::{
+    disk::{Disk, DiskFile, FileEntry, sim::SimDisk},
+    journal::LogId,
+};
 use common::{Offset, PartitionId};
 use fastrand::Rng;
 use record_batch::{BatchHeader, HEADER_BYTES};
 
+use super::observed_journal::{JournalWrites, ObservedJournal};
 use crate::{durability::SyncedRecords, records::TOPIC};
 
 /// The file in a real directory that names the corresponding directory of the simulated disk.
@@ -45,6 +49,7 @@ pub(super) struct DiskObserver {
     broker: u16,
     segments: Arc<Mutex<Segments>>,
     synced: SyncedRecords,
+    pub(super) journal: JournalWrites,
 }
 
 /// The disk of one process.
@@ -66,7 +71,7 @@ struct ObservedSegment {
 
 impl DiskObserver {
     pub(super) fn new(broker: u16, synced: SyncedRecords) -> Self {
-        Self { broker, segments: Arc::default(), synced }
+        Self { broker, segments: Arc::default(), synced, journal: JournalWrites::default() }
     }
 
     /// Forgets all segments, after the disk has been replaced.
@@ -108,6 +113,19 @@ impl DiskObserver {
         Some((path.clone(), position))
     }
 
+    /// Reports that the journal has made the next batch of a segment durable.
+    pub(super) fn add_journaled(&self, path: PathBuf, header: BatchHeader) {
+        let Some(partition) = partition_of_segment(&path) else { return };
+        let mut segments = self.segments();
+        let batches = &mut segments.entry(path).or_default().batches;
+        // A checkpoint may have synced the segment first.
+        if batches.last().is_none_or(|last| last.header.next_offset() <= header.base_offset) {
+            let end = batches.last().map_or(0, |last| last.end) + header.size_bytes() as u64;
+            batches.push(SyncedBatch { header, end });
+            self.synced.add(self.broker, partition, &header);
+        }
+    }
+
     /// Reports that the batches of a segment after `size` bytes were removed.
     fn truncate(&self, path: &Path, partition: PartitionId, size: u64) {
         let mut segments = self.segments();
@@ -141,6 +159,10 @@ impl ObservedDisk {
         let linked = format!("{:016x}/{name}", fastrand::u64(..));
         self.disk.create_dir(Path::new(&linked))?;
         fs::write(dir.join(LINK), &linked)?;
+        let metadata = fs::read_to_string(dir.join("partition.metadata")).unwrap_or_default();
+        if let Some(log) = LogId::find_in(&metadata) {
+            self.observer.journal.add_log(log, Path::new(&linked));
+        }
         Ok(linked.into())
     }
 
@@ -182,9 +204,18 @@ impl Disk for ObservedDisk {
         Ok(self.observer.observe(self.disk.open(path)?, path))
     }
 
+    fn open_to_overwrite(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
+        let file = self.open(path)?;
+        if path.extension() != Some("journal".as_ref()) {
+            return Ok(file);
+        }
+        Ok(Arc::new(ObservedJournal { file, path: path.to_owned(), observer: self.observer.clone() }))
+    }
+
     fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
         let path = &self.linked_file(path)?;
         let file = self.disk.create(path)?;
+        self.observer.journal.note_file(path);
         self.observer.segments().remove(path);
         Ok(self.observer.observe(file, path))
     }
@@ -201,6 +232,7 @@ impl Disk for ObservedDisk {
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         let (from, to) = (&self.linked_file(from)?, &self.linked_file(to)?);
         self.disk.rename(from, to)?;
+        self.observer.journal.note_file(to);
         let mut segments = self.observer.segments();
         let segment = segments.remove(from).unwrap_or_default();
         segments.insert(to.to_owned(), segment);
@@ -235,6 +267,25 @@ impl DiskFile for ObservedSegment {
 
     fn append(&self, parts: &mut [IoSlice<'_>]) -> io::Result<()> {
         self.file.append(parts)
+    }
+
+    fn write_at(&self, bytes: &[u8], position: u64) -> io::Result<()> {
+        self.file.write_at(bytes, position)?;
+        // A replay that replaces a synced batch with another one counts as a truncation.
+        let mut start = 0;
+        while let Some((header, end)) = next_batch(bytes, start, false) {
+            let size = position + start as u64;
+            let replaced = self
+                .observer
+                .segments()
+                .get(&self.path)
+                .and_then(|segment| Some(segment.batches.iter().find(|batch| batch.end > size)?.header));
+            if replaced.is_some_and(|replaced| replaced != header) {
+                self.observer.truncate(&self.path, self.partition, size);
+            }
+            start = end;
+        }
+        Ok(())
     }
 
     fn truncate(&self, size: u64) -> io::Result<()> {

@@ -66,7 +66,7 @@ fn run_part(part: Part, summary: &Summary, nextest: &Nextest, unmet: &[Unmet]) {
         }),
         Part::S3 => test_on_s3(summary, nextest, S3_LONG, unmet),
         Part::PowerCut => nextest.run(summary, "power cuts", "binary(=power_cut)", unmet, |command| {
-            let cuts = std::env::var_os("DMQ_POWER_CUTS").unwrap_or_else(|| "200".into());
+            let cuts = std::env::var_os("DMQ_POWER_CUTS").unwrap_or_else(|| "500".into());
             command.arg("--no-capture").env("DMQ_POWER_CUTS", cuts)
         }),
         Part::Fuzz => program("fuzzing", "fuzz", "--seconds 600"),

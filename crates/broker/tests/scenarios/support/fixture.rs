@@ -134,11 +134,11 @@ impl BrokerFixture {
         self.get("/readyz?verbose").await.json().unwrap()
     }
 
-    /// Names of the directories in the data directory, sorted.
+    /// Names of the replica directories in the data directory, sorted.
     pub(crate) fn dirs(&self) -> Vec<String> {
         let entries = std::fs::read_dir(&self.data_dir).unwrap().map(Result::unwrap);
         let mut names: Vec<String> = entries
-            .filter(|entry| entry.file_type().unwrap().is_dir())
+            .filter(|entry| entry.file_type().unwrap().is_dir() && entry.file_name() != "journal")
             .map(|entry| entry.file_name().into_string().unwrap())
             .collect();
         names.sort();

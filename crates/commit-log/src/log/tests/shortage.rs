@@ -47,7 +47,7 @@ fn log_can_be_read_while_the_disk_is_full() {
                 read_only += 1;
                 let files = OpenFiles::new(Arc::new(disk.clone()), 64);
                 let (mut log, recovered) =
-                    Log::open_read_only(Path::new(DIR), &files, options(), error).unwrap();
+                    Log::open_read_only(Path::new(DIR), &files, options(), None, error).unwrap();
                 check(&log, &recovered, &expected);
                 assert_eq!(log.acknowledged(), log.log_end(), "the records were synced");
                 assert!(matches!(

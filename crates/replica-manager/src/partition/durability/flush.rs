@@ -11,12 +11,26 @@
 
 use std::sync::Arc;
 
-use crate::partition::{Partition, options::SEGMENTS_PER_PASS};
+use commit_log::FlushResult;
+
+use super::sync_threads::SyncThreads;
+use crate::partition::{Partition, options::SEGMENTS_PER_PASS, state::PartitionState};
 
 /// The number of checkpoints that are written in parallel.
 pub(in crate::partition) const CHECKPOINT_THREADS: usize = 2;
 
 impl Partition {
+    /// Queues a flush: for the journal if it is small, otherwise for the flush threads. The
+    /// partition must not be in either queue.
+    pub(in crate::partition) fn queue_flush(self: &Arc<Self>, state: &mut PartitionState) {
+        state.flush_queued = true;
+        self.journal_queue(state).unwrap_or(&self.services.flush).push(Arc::clone(self));
+    }
+
+    fn journal_queue(&self, state: &mut PartitionState) -> Option<&SyncThreads> {
+        self.services.journals.queue_of(state.running().ok()?.log.journal_for_flush()?)
+    }
+
     /// Syncs everything that was appended before the sync begins. Returns whether another sync is
     /// due immediately. Blocks.
     pub(in crate::partition) fn flush(self: &Arc<Self>) -> bool {
@@ -39,6 +53,16 @@ impl Partition {
         drop(state);
         let done = job.run();
         let mut state = self.lock();
+        let again = self.complete_flush(&mut state, done);
+        if again && let Some(journal) = self.journal_queue(&mut state) {
+            journal.push(Arc::clone(self));
+            return false;
+        }
+        again
+    }
+
+    /// Advances the durable offset. Returns whether the caller must queue another flush.
+    pub(super) fn complete_flush(self: &Arc<Self>, state: &mut PartitionState, done: FlushResult) -> bool {
         let checkpoint_queued = state.checkpoint_queued;
         let Ok(running) = state.running() else {
             state.flush_queued = false;
@@ -46,16 +70,16 @@ impl Partition {
         };
         if let Err(error) = running.log.complete_flush(done) {
             state.flush_queued = false;
-            self.storage_failed(&mut state, &error);
+            self.storage_failed(state, &error);
             return false;
         }
-        let again = running.is_sync_due(self.services.now().monotonic_ms);
+        let again = running.is_sync_due(self.services.monotonic_ms());
         if !checkpoint_queued && running.log.checkpoint_due() {
             state.checkpoint_queued = true;
             self.services.checkpoints.push(Arc::clone(self));
         }
         state.flush_queued = again;
-        self.handle_log_change(&mut state);
+        self.handle_log_change(state);
         again
     }
 

@@ -11,6 +11,7 @@
 
 use std::{
     collections::VecDeque,
+    fmt,
     sync::{Arc, Condvar, Mutex, MutexGuard},
     time::Duration,
 };
@@ -21,15 +22,15 @@ use tokio::sync::Notify;
 use crate::partition::Partition;
 
 /// The duration of a sync in a simulation.
-const SIMULATED_SYNC: Duration = Duration::from_millis(1);
+pub(super) const SIMULATED_SYNC: Duration = Duration::from_millis(1);
 
 /// Work for one partition. Returns whether more work is due immediately.
-type Work = fn(&Arc<Partition>) -> bool;
+type Work<T> = fn(&T) -> bool;
 
 /// Stops the threads when it is dropped: at shutdown or when the runtime is dropped.
-struct StopOnDrop(SyncThreads);
+struct StopOnDrop<T: Send + 'static>(SyncThreads<T>);
 
-impl Drop for StopOnDrop {
+impl<T: Send + 'static> Drop for StopOnDrop<T> {
     fn drop(&mut self) {
         self.0.lock().stopping = true;
         self.0.shared.wake.notify_all();
@@ -37,31 +38,53 @@ impl Drop for StopOnDrop {
 }
 
 /// The threads for one kind of work. Clones share the same threads.
-#[derive(Debug, Clone, Default)]
-pub(in crate::partition) struct SyncThreads {
-    shared: Arc<Shared>,
+pub(in crate::partition) struct SyncThreads<T = Arc<Partition>> {
+    shared: Arc<Shared<T>>,
 }
 
-#[derive(Debug, Default)]
-struct Shared {
-    queue: Mutex<Queue>,
+struct Shared<T> {
+    queue: Mutex<Queue<T>>,
     /// Notified when there is work for a thread, or the threads have to stop.
     wake: Condvar,
     /// Notifies the task that wakes the threads, or that replaces them in a simulation.
     wake_task: Notify,
 }
 
-#[derive(Debug, Default)]
-struct Queue {
-    due: VecDeque<Arc<Partition>>,
+struct Queue<T> {
+    due: VecDeque<T>,
     idle_threads: usize,
     stopping: bool,
 }
 
-impl SyncThreads {
+impl<T> Default for SyncThreads<T> {
+    fn default() -> Self {
+        let queue = Mutex::new(Queue { due: VecDeque::new(), idle_threads: 0, stopping: false });
+        Self { shared: Arc::new(Shared { queue, wake: Condvar::new(), wake_task: Notify::new() }) }
+    }
+}
+
+impl<T> Clone for SyncThreads<T> {
+    fn clone(&self) -> Self {
+        Self { shared: Arc::clone(&self.shared) }
+    }
+}
+
+impl<T> fmt::Debug for SyncThreads<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("SyncThreads").finish_non_exhaustive()
+    }
+}
+
+impl<T: Send + 'static> SyncThreads<T> {
     /// Starts `threads` threads that do `work` for the queued partitions. At shutdown, they stop
     /// once the queue is empty.
-    pub(in crate::partition) fn start(&self, tasks: &Tasks, name: &'static str, threads: usize, work: Work) {
+    pub(in crate::partition) fn start(
+        &self,
+        tasks: &Tasks,
+        name: &'static str,
+        threads: usize,
+        work: Work<T>,
+    ) {
         if !blocking::has_threads() {
             let threads = self.clone();
             tasks.spawn(TaskKind::LogFlush, name, move |stop| threads.work_in_task(work, stop));
@@ -71,6 +94,11 @@ impl SyncThreads {
             let threads = self.clone();
             tasks.spawn_blocking(TaskKind::LogFlush, name, move |_stop| threads.work(work));
         }
+        self.start_waking(tasks, name);
+    }
+
+    /// Starts the task that wakes and stops the threads in [`next`](Self::next).
+    pub(super) fn start_waking(&self, tasks: &Tasks, name: &'static str) {
         let stop_on_drop = StopOnDrop(self.clone());
         tasks.spawn(TaskKind::LogFlush, name, move |stop| async move {
             stop.or(stop_on_drop.0.wake_threads()).await;
@@ -79,9 +107,15 @@ impl SyncThreads {
     }
 
     /// Queues a partition. The caller must ensure that it is not already queued.
-    pub(in crate::partition) fn push(&self, partition: Arc<Partition>) {
-        self.lock().due.push_back(partition);
-        self.shared.wake_task.notify_one();
+    pub(in crate::partition) fn push(&self, partition: T) {
+        let mut queue = self.lock();
+        queue.due.push_back(partition);
+        // A working thread checks the queue before it sleeps.
+        let must_wake = queue.idle_threads > 0 || !blocking::has_threads();
+        drop(queue);
+        if must_wake {
+            self.shared.wake_task.notify_one();
+        }
     }
 
     async fn wake_threads(&self) {
@@ -94,7 +128,7 @@ impl SyncThreads {
         }
     }
 
-    fn work(&self, work: Work) {
+    fn work(&self, work: Work<T>) {
         while let Some(partition) = self.next() {
             if work(&partition) {
                 // This thread takes the next entry itself, so it need not wake another one.
@@ -104,17 +138,8 @@ impl SyncThreads {
     }
 
     /// Replaces the threads in a simulation.
-    async fn work_in_task(self, work: Work, stop: StopSignal) {
-        loop {
-            let partition = self.lock().due.pop_front();
-            let Some(partition) = partition else {
-                if stop.is_requested() {
-                    return;
-                }
-                // After the stop signal, the queue is checked once more.
-                let _ = stop.or(self.shared.wake_task.notified()).await;
-                continue;
-            };
+    async fn work_in_task(self, work: Work<T>, stop: StopSignal) {
+        while let Some(partition) = self.next_in_task(&stop).await {
             tokio::time::sleep(SIMULATED_SYNC).await;
             if work(&partition) {
                 self.push(partition);
@@ -122,8 +147,29 @@ impl SyncThreads {
         }
     }
 
+    /// Replaces [`next`](Self::next) in a simulation.
+    pub(super) async fn next_in_task(&self, stop: &StopSignal) -> Option<T> {
+        // After the stop signal, the queue is checked once more.
+        while self.lock().due.is_empty() && !stop.is_requested() {
+            let _ = stop.or(self.shared.wake_task.notified()).await;
+        }
+        self.pop()
+    }
+
+    /// Blocks for `time`, or until the threads have to stop.
+    pub(super) fn pause(&self, time: Duration) {
+        if !time.is_zero() {
+            drop(self.shared.wake.wait_timeout_while(self.lock(), time, |queue| !queue.stopping));
+        }
+    }
+
+    /// Takes the next partition without waiting.
+    pub(super) fn pop(&self) -> Option<T> {
+        self.lock().due.pop_front()
+    }
+
     /// Waits for the next partition. `None` if the threads have to stop.
-    fn next(&self) -> Option<Arc<Partition>> {
+    pub(super) fn next(&self) -> Option<T> {
         let mut queue = self.lock();
         loop {
             if let Some(partition) = queue.due.pop_front() {
@@ -138,7 +184,7 @@ impl SyncThreads {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Queue> {
+    fn lock(&self) -> MutexGuard<'_, Queue<T>> {
         abort_if_poisoned(self.shared.queue.lock())
     }
 }

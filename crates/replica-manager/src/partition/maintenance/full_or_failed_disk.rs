@@ -21,7 +21,7 @@ use std::{
     time::Duration,
 };
 
-use commit_log::{Log, LogError, LogOptions, RecoveryReport};
+use commit_log::{Log, LogError, LogOptions, RecoveryReport, journal::JournalLink};
 use common::{BackOff, BrokerId, Partition as Metadata};
 use metadata_core::command::{DIRECTORY_STAMPS_LEVEL, REPLICA_RESTART_LEVEL};
 use replica::{IsrProposal, PartitionMetadata, Replica};
@@ -90,10 +90,11 @@ impl Partition {
         &self,
         dir: &Path,
         options: LogOptions,
+        journal: Option<JournalLink>,
         error: LogError,
     ) -> Result<(Log, RecoveryReport, Option<String>), LogError> {
         let LogError::Disk(reason) = &error else { return Err(error) };
-        match Log::open_read_only(dir, &self.services.files, options, reason.clone()) {
+        match Log::open_read_only(dir, &self.services.files, options, journal, reason.clone()) {
             Ok((log, recovered)) => Ok((log, recovered, Some(error.to_string()))),
             Err(_) => Err(error),
         }
@@ -193,8 +194,8 @@ impl Partition {
     /// Tries to reopen the log if it is fenced. Blocks.
     pub(in crate::partition) fn reopen_if_fenced(self: &Arc<Self>) {
         let Some(dir) = self.take_due_reopen() else { return };
-        let options = match self.lock().running() {
-            Ok(running) => running.log.options().clone(),
+        let (options, journal) = match self.lock().running() {
+            Ok(running) => (running.log.options().clone(), running.log.journal_link().cloned()),
             Err(_) => return,
         };
         let opening = self.opening();
@@ -202,7 +203,7 @@ impl Partition {
             // A checkpoint in progress must not write to the reopened log's files.
             running.log.cancel_jobs();
         }
-        match Log::open_existing(&dir, Arc::clone(&self.services.files), options) {
+        match Log::open_existing(&dir, Arc::clone(&self.services.files), options, journal) {
             Ok((log, _)) => self.replace_log(log),
             Err(error) => {
                 let was_logged = self.record_disk_error(&mut self.lock(), error.to_string());

@@ -175,8 +175,7 @@ impl Partition {
             }
         }
         if flush {
-            state.flush_queued = true;
-            self.services.flush.push(Arc::clone(self));
+            self.queue_flush(&mut state);
         }
     }
 

@@ -40,9 +40,9 @@ impl Services {
     fn marked_dirs(&self) -> MutexGuard<'_, Vec<PathBuf>> {
         let dirs = self.unsure.marked_dirs.get_or_init(|| {
             let available = self.log_dirs().all().into_iter().filter(|dir| dir.error.is_none());
-            Mutex::new(
-                available.map(|dir| dir.path).filter(|dir| unsure::is_marked(&self.files, dir)).collect(),
-            )
+            let is_marked =
+                |dir: &PathBuf| self.journals.lacks_group(dir) || unsure::is_marked(&self.files, dir);
+            Mutex::new(available.map(|dir| dir.path).filter(is_marked).collect())
         });
         abort_if_poisoned(dirs.lock())
     }

@@ -1,0 +1,207 @@
+//! Creates journal files on demand, and frees them with checkpoints. Both can run while groups are
+//! written.
+//!
+//! A new file is filled with zeros, so that the sync of a group changes no file system metadata.
+//! A checkpoint syncs the logs that have entries, and then renames the sealed files. The new salt
+//! invalidates their content. If a log cannot be synced, its files stay until it is opened again.
+
+use std::{
+    collections::BTreeSet,
+    io::{self, IoSlice},
+    sync::Arc,
+};
+
+use common::Mutant;
+
+use super::{
+    Journal, LogId,
+    format::FileName,
+    state::{JournalState, SealedFile, lock},
+};
+use crate::{error::DiskError, log::JobContext};
+
+/// The largest number of files that are created in advance.
+const SPARE_FILES_MAX: usize = 4;
+
+/// A checkpoint in progress. A journal must have only one at a time.
+#[derive(Debug)]
+#[must_use = "finish it"]
+pub struct JournalCheckpoint {
+    journal: Arc<Journal>,
+    /// The files that were sealed at the start.
+    files: BTreeSet<FileName>,
+    /// Entries of later rounds are not in these files.
+    round: u64,
+    logs: Vec<(LogId, Arc<JobContext>)>,
+    /// Number of logs whose separate sync was attempted.
+    attempted: usize,
+    /// The logs for which it failed, or which were dropped and may have another path now.
+    unsynced: Vec<(LogId, Arc<JobContext>)>,
+}
+
+impl JournalState {
+    /// Returns the sealed files that no log has to replay.
+    fn unpinned(&self) -> Vec<(FileName, SealedFile)> {
+        let mut pinned = BTreeSet::new();
+        pinned.extend(self.pending.values().flatten().map(|stored| stored.file));
+        let sealed = self.sealed.iter().map(|(name, kind)| (*name, *kind));
+        sealed.filter(|(name, _)| !pinned.contains(name)).collect()
+    }
+}
+
+impl Journal {
+    /// Whether [`grow`](Self::grow) should be called.
+    pub fn needs_file(&self) -> bool {
+        let state = self.state();
+        let (used, spare) = (state.used_files(), state.spare.len());
+        let wanted = used.clamp(1, SPARE_FILES_MAX);
+        state.is_needed && !state.is_closed && spare < wanted && used + spare < self.options.files_max
+    }
+
+    /// Creates a spare file, unless the journal has its maximum size.
+    ///
+    /// # Errors
+    /// Returns an error if the disk is full or fails. The journal then continues with its files.
+    pub fn grow(&self) -> Result<(), DiskError> {
+        self.load()?;
+        let mut names = lock(&self.naming);
+        let state = self.state();
+        if state.is_closed || state.used_files() + state.spare.len() >= self.options.files_max {
+            return Ok(());
+        }
+        let is_first = state.witness.is_none();
+        drop(state);
+        if is_first {
+            // The sync fails if the data directory is missing. It must not be created again.
+            let created = self.disk.sync_dir(self.data_dir()).and_then(|()| self.disk.create_dir(&self.dir));
+            created.map_err(DiskError::during("create", &self.dir))?;
+        }
+        let name = names.take();
+        let path = self.path(name);
+        let file = self.disk.create(&path).map_err(DiskError::during("create", &path))?;
+        // Small writes keep the units of the page cache small. A sync scans each changed unit.
+        let zeros = vec![0; self.options.file_bytes.min(32 << 10)];
+        let filled = (0..self.options.file_bytes).step_by(zeros.len()).try_for_each(|position| {
+            let part = zeros.get(..self.options.file_bytes - position).unwrap_or(&zeros);
+            file.append(&mut [IoSlice::new(part)])
+        });
+        if let Err(error) = filled.and_then(|()| file.sync()).and_then(|()| self.disk.sync_dir(&self.dir)) {
+            if self.disk.remove(&path).is_err() {
+                self.state().sealed.insert(name, SealedFile::Failed);
+            }
+            return Err(DiskError::during("fill", &path)(error));
+        }
+        let mut state = self.state();
+        state.spare.push_back(name);
+        state.witness.get_or_insert(file);
+        Ok(())
+    }
+
+    /// Returns how full the journal is, in percent of its maximum size.
+    pub fn used_percent(&self) -> usize {
+        self.state().sealed.len() * 100 / self.options.files_max.max(1)
+    }
+
+    /// Starts a checkpoint. Returns `None` if it could not free a file.
+    pub fn start_checkpoint(self: &Arc<Self>) -> Option<JournalCheckpoint> {
+        let mut state = self.state();
+        let files: BTreeSet<_> = state.unpinned().into_iter().map(|(name, _)| name).collect();
+        files.first()?;
+        let round = state.round;
+        state.round += 1;
+        let mut logs: Vec<_> = state.dirty.iter().map(|(id, (log, _))| (*id, Arc::clone(log))).collect();
+        if Mutant::ReuseJournalEarly.is_active() {
+            logs.clear();
+        }
+        let journal = Arc::clone(self);
+        Some(JournalCheckpoint { journal, files, round, logs, attempted: 0, unsynced: Vec::new() })
+    }
+
+    /// Refuses further groups, and removes all files that no log has to replay.
+    pub fn close(self: &Arc<Self>) -> Result<(), DiskError> {
+        let names = lock(&self.naming);
+        let mut state = self.state();
+        state.is_closed = true;
+        state.seal(SealedFile::Full);
+        let spare = std::mem::take(&mut state.spare);
+        state.sealed.extend(spare.into_iter().map(|name| (name, SealedFile::Full)));
+        drop((state, names));
+        self.start_checkpoint().map_or(Ok(()), JournalCheckpoint::finish)
+    }
+
+    /// Reuses or removes those of `files` that no log has to replay.
+    fn free(&self, files: &BTreeSet<FileName>) -> Result<(), DiskError> {
+        self.mark_if_needed()?;
+        let (_scanning, mut names) = (lock(&self.scanning), lock(&self.naming));
+        let state = self.state();
+        let (unpinned, is_closed) = (state.unpinned(), state.is_closed);
+        drop(state);
+        let mut renamed = Vec::new();
+        for (name, kind) in unpinned.into_iter().filter(|(name, _)| files.contains(name)) {
+            let path = self.path(name);
+            let new = (kind == SealedFile::Full && !is_closed).then(|| names.take());
+            let freed = match new {
+                Some(new) => self.disk.rename(&path, &self.path(new)),
+                None => self.disk.remove(&path),
+            };
+            let new = match freed {
+                Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+                freed => freed.map(|()| new).map_err(DiskError::during("free", &path))?,
+            };
+            let mut state = self.state();
+            state.sealed.remove(&name);
+            // The file must not be written before its name is durable.
+            state.sealed.extend(new.map(|new| (new, SealedFile::Failed)));
+            renamed.extend(new);
+        }
+        self.disk.sync_dir(&self.dir).map_err(DiskError::during("sync", &self.dir))?;
+        let mut state = self.state();
+        state.sealed.retain(|name, _| !renamed.contains(name));
+        state.spare.extend(renamed);
+        state.stats.checkpoints += 1;
+        Ok(())
+    }
+
+    /// Syncs all files of the disk. Returns whether it succeeded.
+    fn sync_file_system(&self) -> bool {
+        let witness = self.state().witness.clone();
+        witness.is_some_and(|file| file.sync_file_system().is_ok())
+    }
+}
+
+impl JournalCheckpoint {
+    /// Syncs one log, so that the caller can set the pace. Returns `false` if only
+    /// [`finish`](Self::finish) remains.
+    pub fn step(&mut self) -> bool {
+        self.logs.len() <= self.journal.options.separate_syncs_max && self.sync_next()
+    }
+
+    fn sync_next(&mut self) -> bool {
+        let Some((id, log)) = self.logs.get(self.attempted) else { return false };
+        self.attempted += 1;
+        if !log.sync_for_journal() {
+            self.unsynced.push((*id, Arc::clone(log)));
+        }
+        true
+    }
+
+    /// Syncs the remaining logs and frees the files. A log whose sync fails is fenced.
+    ///
+    /// # Errors
+    /// Returns an error if the files of the journal cannot be read or renamed.
+    pub fn finish(mut self) -> Result<(), DiskError> {
+        while self.step() {}
+        if self.attempted < self.logs.len() || self.unsynced.iter().any(|(_, log)| !log.is_in_doubt()) {
+            if self.journal.sync_file_system() {
+                self.unsynced.clear();
+            } else {
+                // The error can belong to any file. Separate syncs show which logs are affected.
+                while self.sync_next() {}
+            }
+        }
+        self.unsynced.iter().for_each(|(_, log)| log.set_in_doubt());
+        self.journal.pin_logs_in_doubt()?;
+        self.journal.state().dirty.retain(|_, (_, round)| *round > self.round);
+        self.journal.free(&self.files)
+    }
+}

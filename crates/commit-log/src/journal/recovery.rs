@@ -1,0 +1,167 @@
+//! Hands the entries of a journal to logs that are opened.
+//!
+//! Entries are *pending* if an earlier process wrote them, or if the sync of their segment has
+//! failed. Their files stay until the recovery of the log has made the batches durable.
+
+use std::{collections::BTreeSet, io, sync::Arc};
+
+use super::{
+    Entry, Journal, JournalReport, LogId,
+    format::FileName,
+    scan::StoredEntry,
+    state::{SealedFile, lock},
+};
+use crate::{
+    disk::{DiskFile, read_exact_at},
+    error::DiskError,
+    open_files::OpenFiles,
+    unsure,
+};
+
+/// Connects a log with the journal of its data directory.
+#[derive(Debug, Clone)]
+pub struct JournalLink {
+    /// The journal.
+    pub journal: Arc<Journal>,
+    /// The id of the log. It must be durable before the first append.
+    pub log: LogId,
+}
+
+/// An entry that was read for a replay.
+#[derive(Debug)]
+pub(crate) struct LoadedEntry {
+    pub(crate) entry: Entry,
+    /// `None` if the batches are damaged.
+    pub(crate) batches: Option<Vec<u8>>,
+    /// Whether a later group proves that the entry was synced.
+    pub(crate) was_synced: bool,
+    /// The number of its file.
+    pub(crate) file: u64,
+}
+
+impl Journal {
+    /// Reads the files that the previous process left, unless that is done. Returns their content.
+    pub fn load(&self) -> Result<JournalReport, DiskError> {
+        if let Some(found) = self.state().found.clone() {
+            return Ok(found);
+        }
+        let _scanning = lock(&self.scanning);
+        if let Some(found) = self.state().found.clone() {
+            return Ok(found);
+        }
+        let files = match self.disk.list(&self.dir) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
+            files => files.map_err(DiskError::during("list", &self.dir))?,
+        };
+        let names: Vec<_> = files.iter().filter_map(|file| FileName::parse(&file.name)).collect();
+        let scan = self.scan(&names)?;
+        lock(&self.naming).last_number = names.last().map_or(0, |name| name.number);
+        let mut state = self.state();
+        state.sealed = names.into_iter().map(|name| (name, SealedFile::Inherited)).collect();
+        for stored in scan.entries {
+            state.pending.entry(stored.entry.log).or_default().push(stored);
+        }
+        state.needs_mark = scan.report.lacks_group;
+        drop(state);
+        // Logs must also open on a full disk. A checkpoint tries again before it frees a file.
+        let _ = self.mark_if_needed();
+        Ok(self.state().found.insert(scan.report).clone())
+    }
+
+    /// Marks the data directory as [`unsure`] if a group was unreadable.
+    pub(super) fn mark_if_needed(&self) -> Result<(), DiskError> {
+        if self.state().needs_mark {
+            unsure::mark(&OpenFiles::closing(Arc::clone(&self.disk)), self.data_dir())?;
+            self.state().needs_mark = false;
+        }
+        Ok(())
+    }
+
+    /// Whether some logs must be opened before all files can be freed.
+    pub fn awaits_logs(&self) -> bool {
+        !self.state().pending.is_empty()
+    }
+
+    /// Whether this log is one of them.
+    pub fn awaits(&self, log: LogId) -> bool {
+        self.state().pending.contains_key(&log)
+    }
+
+    /// Stops waiting for deleted logs. `existing` must contain all logs of the data directory.
+    pub fn forget_deleted(&self, existing: &BTreeSet<LogId>) {
+        self.state().pending.retain(|log, _| existing.contains(log));
+    }
+
+    /// Makes the entries of logs pending whose segments may have lost them after a failed sync.
+    pub(super) fn pin_logs_in_doubt(&self) -> Result<(), DiskError> {
+        let _scanning = lock(&self.scanning);
+        let state = self.state();
+        let in_doubt = state.dirty.iter().filter(|(_, (log, _))| log.is_in_doubt());
+        let mut logs: BTreeSet<LogId> = in_doubt.map(|(id, _)| *id).collect();
+        let mut names: Vec<_> = state.sealed.keys().copied().collect();
+        names.extend(state.active.as_ref().map(|active| active.name));
+        drop(state);
+        if logs.is_empty() {
+            return Ok(());
+        }
+        names.sort();
+        let scan = self.scan(&names)?;
+        let mut state = self.state();
+        // A log may have been opened again meanwhile.
+        logs.retain(|id| state.dirty.get(id).is_some_and(|(log, _)| log.is_in_doubt()));
+        state.dirty.retain(|id, _| !logs.contains(id));
+        for stored in scan.entries.into_iter().filter(|stored| logs.contains(&stored.entry.log)) {
+            state.pending.entry(stored.entry.log).or_default().push(stored);
+        }
+        Ok(())
+    }
+}
+
+impl JournalLink {
+    /// Reads the pending entries of the log for which `is_needed` holds.
+    pub(crate) fn read_entries(
+        &self,
+        mut is_needed: impl FnMut(&Entry) -> bool,
+    ) -> Result<Vec<LoadedEntry>, DiskError> {
+        let journal = &self.journal;
+        journal.load()?;
+        let previous = journal.state().dirty.get(&self.log).map(|(log, _)| Arc::clone(log));
+        if let Some(previous) = previous {
+            // Linux reports an error to only one sync, so no checkpoint may sync these files later.
+            previous.sync_for_journal();
+            if previous.is_in_doubt() {
+                journal.pin_logs_in_doubt()?;
+            }
+        }
+        let pending = journal.state().pending.get(&self.log).cloned().unwrap_or_default();
+        let mut open: Option<(FileName, Arc<dyn DiskFile>)> = None;
+        let mut loaded = Vec::new();
+        for stored in pending.into_iter().filter(|stored| is_needed(&stored.entry)) {
+            let failed = |error| DiskError::during("read", &journal.path(stored.file))(error);
+            let file = match open.take() {
+                Some((name, file)) if name == stored.file => file,
+                _ => journal.disk.open_to_read(&journal.path(stored.file)).map_err(failed)?,
+            };
+            let bytes = read_exact_at(&*file, stored.position as u64, stored.entry.bytes as usize);
+            let batches = Some(bytes.map_err(failed)?).filter(|it| crc32c::crc32c(it) == stored.entry.crc);
+            open = Some((stored.file, file));
+            let StoredEntry { entry, was_synced, file, .. } = stored;
+            loaded.push(LoadedEntry { entry, batches, was_synced, file: file.number });
+        }
+        Ok(loaded)
+    }
+
+    /// Whether the log has pending entries because a sync of this process has failed.
+    pub(crate) fn follows_failed_sync(&self) -> bool {
+        let state = self.journal.state();
+        let last = state.pending.get(&self.log).and_then(|entries| entries.last());
+        last.is_some_and(|stored| state.sealed.get(&stored.file) != Some(&SealedFile::Inherited))
+    }
+
+    /// Notes that the recovery of the log has made all its entries obsolete.
+    pub(crate) fn release(&self) {
+        let mut state = self.journal.state();
+        state.pending.remove(&self.log);
+        state.dirty.remove(&self.log);
+    }
+}

@@ -1,0 +1,129 @@
+//! The syncs that a log has omitted because the journal has its batches.
+//!
+//! They run before anything relies on the log's own files: a direct flush, a new recovery point, a
+//! truncation, and a checkpoint of the journal.
+
+use std::{
+    collections::BTreeMap,
+    io,
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, Ordering},
+    },
+};
+
+use common::Offset;
+
+use super::state::JobContext;
+use crate::{error::DiskError, segment::file_name};
+
+/// See the [module](self).
+#[derive(Debug, Default)]
+pub(super) struct DeferredSyncs {
+    files: Mutex<UnsyncedFiles>,
+    /// Locked during the syncs. Contains their first error, because a retry would prove nothing.
+    syncing: Mutex<Option<Box<DiskError>>>,
+    /// Whether the files may lack batches that no later sync writes.
+    is_in_doubt: AtomicBool,
+    /// Whether the log was dropped. Its path may then belong to another log.
+    is_dropped: AtomicBool,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct UnsyncedFiles {
+    /// Base offsets of segments, and whether their frames need a sync too.
+    pub(super) segments: BTreeMap<Offset, bool>,
+    pub(super) dir: bool,
+}
+
+/// Marks the context of a log when the log is dropped.
+#[derive(Debug)]
+pub(super) struct DropMark(pub(super) Arc<JobContext>);
+
+impl Drop for DropMark {
+    fn drop(&mut self) {
+        self.0.deferred.is_dropped.store(true, Ordering::SeqCst);
+    }
+}
+
+impl DeferredSyncs {
+    pub(super) fn files(&self) -> MutexGuard<'_, UnsyncedFiles> {
+        self.files.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl JobContext {
+    /// Runs the deferred syncs, or waits for the thread that does. Returns the files that this call
+    /// has synced. After an error, the caller fences the log.
+    pub(super) fn sync_deferred(&self) -> Result<UnsyncedFiles, DiskError> {
+        let mut failure = self.deferred.syncing.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(error) = failure.as_deref() {
+            return Err(error.clone());
+        }
+        let files = std::mem::take(&mut *self.deferred.files());
+        if !files.segments.is_empty() {
+            let synced = self.check_path().and_then(|()| self.sync_files(&files));
+            if let Err(error) = synced.and_then(|()| self.check_path()) {
+                self.note_error(&error);
+                *failure = Some(Box::new(error.clone()));
+                return Err(error);
+            }
+        }
+        Ok(files)
+    }
+
+    /// Notes whether `error` may have cost the files some batches.
+    pub(super) fn note_error(&self, error: &DiskError) {
+        let was_moved = self.is_dropped() && error.source.kind() == io::ErrorKind::NotFound;
+        if error.leaves_cache_in_doubt() && !was_moved {
+            self.set_in_doubt();
+        }
+    }
+
+    /// Fails if the path of the log may belong to another log by now.
+    pub(super) fn check_path(&self) -> Result<(), DiskError> {
+        if self.is_dropped() {
+            return Err(DiskError::during("use", &self.dir)(io::ErrorKind::NotFound.into()));
+        }
+        Ok(())
+    }
+
+    fn sync_files(&self, files: &UnsyncedFiles) -> Result<(), DiskError> {
+        for (base, with_frames) in &files.segments {
+            for suffix in [Some("log"), with_frames.then_some("frames")].into_iter().flatten() {
+                let path = self.dir.join(file_name(*base, suffix));
+                let file = self.files.open(&path).map_err(DiskError::during("open", &path))?;
+                file.sync().map_err(DiskError::during("sync", &path))?;
+            }
+        }
+        if files.dir {
+            self.files.disk().sync_dir(&self.dir).map_err(DiskError::during("sync", &self.dir))?;
+        }
+        Ok(())
+    }
+
+    /// Runs the deferred syncs for the journal. Returns whether the log's files have all entries.
+    pub(crate) fn sync_for_journal(&self) -> bool {
+        if self.is_in_doubt() {
+            return false;
+        }
+        let Err(error) = self.sync_deferred() else { return true };
+        if !self.is_dropped() {
+            self.fence(error);
+        }
+        false
+    }
+
+    pub(super) fn is_dropped(&self) -> bool {
+        self.deferred.is_dropped.load(Ordering::SeqCst)
+    }
+
+    /// Whether only a replay can make the log's entries durable in its files.
+    pub(crate) fn is_in_doubt(&self) -> bool {
+        self.deferred.is_in_doubt.load(Ordering::SeqCst)
+    }
+
+    pub(crate) fn set_in_doubt(&self) {
+        self.deferred.is_in_doubt.store(true, Ordering::SeqCst);
+    }
+}

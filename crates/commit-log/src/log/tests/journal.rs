@@ -1,0 +1,411 @@
+//! Logs that share a journal: crashes and errors at each call, outdated entries, and damage.
+
+use std::{
+    collections::BTreeSet,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+use common::{LeaderEpoch, Offset};
+
+use super::support::{Model, append, batch, check, check_recovered, options};
+use crate::{
+    Log, LogError, LogOptions, OpenFiles, RecoveryReport,
+    disk::{
+        Disk,
+        sim::{Fault, Random, SimDisk},
+    },
+    inspect::Inspector,
+    journal::{Group, Journal, JournalLink, JournalOptions, LogId},
+};
+
+const LOGS: usize = 3;
+const JOURNAL: &str = "data/journal";
+
+fn dir(log: usize) -> PathBuf {
+    format!("data/{log}").into()
+}
+
+fn new_disk() -> SimDisk {
+    let disk = SimDisk::new();
+    disk.create_dir(Path::new("data")).unwrap();
+    (0..LOGS).for_each(|log| disk.create_dir(&dir(log)).unwrap());
+    disk
+}
+
+#[derive(Clone, Default)]
+struct Expected {
+    model: Model,
+    durable: Offset,
+}
+
+/// A process with a journal and its logs.
+struct Process {
+    disk: SimDisk,
+    files: Arc<OpenFiles>,
+    journal: Arc<Journal>,
+    options: LogOptions,
+    logs: Vec<Log>,
+    expected: [Expected; LOGS],
+    epoch: i32,
+    random: Random,
+}
+
+impl Process {
+    /// With an odd seed, checkpoints sync the whole file system.
+    fn new(disk: &SimDisk, seed: u64) -> Self {
+        let mut sizes = JournalOptions::within(64 << 10);
+        sizes.separate_syncs_max = if seed.is_multiple_of(2) { LOGS } else { 1 };
+        let shared: Arc<dyn Disk> = Arc::new(disk.clone());
+        Self {
+            disk: disk.clone(),
+            files: Arc::new(OpenFiles::new(Arc::clone(&shared), 64)),
+            journal: Arc::new(Journal::new(Path::new("data"), shared, sizes, disk.calls())),
+            options: options(),
+            logs: Vec::new(),
+            expected: Default::default(),
+            epoch: 0,
+            random: Random::new(seed),
+        }
+    }
+
+    /// Returns a process whose logs have one segment, and whose journal has all its files.
+    fn started(seed: u64) -> Self {
+        let mut process = Self { options: LogOptions::default(), ..Self::new(&new_disk(), seed) };
+        process.open_all().unwrap();
+        (0..20).for_each(|_| process.journal.grow().unwrap());
+        process
+    }
+
+    /// Returns the next process on a copy of the disk. With a seed, the power fails first.
+    fn successor(&self, power_cut: Option<u64>) -> Self {
+        let disk = self.disk.fork();
+        power_cut.into_iter().for_each(|seed| disk.reboot(seed));
+        disk.clear_fault();
+        let (expected, options) = (self.expected.clone(), self.options.clone());
+        Self { expected, options, epoch: self.epoch, ..Self::new(&disk, disk.calls()) }
+    }
+
+    fn link(&self, log: usize) -> Option<JournalLink> {
+        Some(JournalLink { journal: Arc::clone(&self.journal), log: LogId(log as u128) })
+    }
+
+    fn open(&self, log: usize) -> Result<(Log, RecoveryReport), LogError> {
+        Log::open_existing(&dir(log), Arc::clone(&self.files), self.options.clone(), self.link(log))
+    }
+
+    fn open_all(&mut self) -> Result<(), LogError> {
+        self.logs = (0..LOGS).map(|log| Ok(self.open(log)?.0)).collect::<Result<_, LogError>>()?;
+        Ok(())
+    }
+
+    /// Opens all logs, and compares them with their models. Returns the size of replayed batches.
+    fn recover(&mut self) -> u64 {
+        let (mut logs, mut replayed_bytes) = (Vec::new(), 0);
+        for index in 0..LOGS {
+            let (log, report) = self.open(index).unwrap();
+            let Expected { model, durable } = &mut self.expected[index];
+            check_recovered(&log, &report, model, *durable);
+            *durable = log.durable().offset();
+            replayed_bytes += report.replayed_bytes;
+            logs.push(log);
+        }
+        self.logs = logs;
+        self.journal.forget_deleted(&(0..LOGS as u128).map(LogId).collect());
+        replayed_bytes
+    }
+
+    fn append(&mut self, log: usize) -> Result<(), LogError> {
+        let (batch, epoch) = (batch(self.random.next_u64()), LeaderEpoch(self.epoch));
+        self.expected[log].model.append(&batch, epoch);
+        append(&mut self.logs[log], &[batch], epoch)
+    }
+
+    fn flush_directly(&mut self, log: usize) -> Result<(), LogError> {
+        if let Some(job) = self.logs[log].start_flush()? {
+            self.expected[log].durable = self.logs[log].complete_flush(job.run())?.offset();
+        }
+        Ok(())
+    }
+
+    /// Flushes all logs like a broker. `meanwhile` runs between the write and the sync.
+    fn flush(&mut self, meanwhile: impl FnOnce(&mut Self) -> Result<(), LogError>) -> Result<(), LogError> {
+        let (mut group, mut members) = (Group::new(Arc::clone(&self.journal)), Vec::new());
+        for log in 0..LOGS {
+            match self.logs[log].start_journal_flush()?.map(|flush| group.add(flush)) {
+                Some(Ok(())) => members.push(log),
+                _ => self.flush_directly(log)?,
+            }
+        }
+        let written = group.write().ok().flatten();
+        meanwhile(self)?;
+        let Some(results) = written.and_then(|written| written.sync().ok()) else {
+            return members.into_iter().try_for_each(|log| self.flush_directly(log));
+        };
+        for (log, result) in members.into_iter().zip(results) {
+            self.expected[log].durable = self.logs[log].complete_flush(result)?.offset();
+        }
+        Ok(())
+    }
+
+    /// Appends a batch to each log and flushes them, `count` times.
+    fn rounds(&mut self, count: usize) {
+        for _ in 0..count {
+            (0..LOGS).for_each(|log| self.append(log).unwrap());
+            self.flush(|_| Ok(())).unwrap();
+        }
+    }
+
+    fn truncate(&mut self, log: usize) -> Result<(), LogError> {
+        let Expected { model, durable } = &mut self.expected[log];
+        let Some(to) = model.batches.iter().rev().nth(2).map(|batch| batch.0.end) else { return Ok(()) };
+        *durable = to.min(*durable);
+        self.logs[log].truncate(to)?;
+        model.truncate(to);
+        *durable = to;
+        Ok(())
+    }
+
+    fn checkpoint(&self) {
+        // A broker only logs these errors.
+        let _ = self.journal.start_checkpoint().map(|checkpoint| checkpoint.finish());
+    }
+
+    fn random_step(&mut self) -> Result<(), LogError> {
+        let log = self.random.below(LOGS);
+        match self.random.below(12) {
+            0 => self.truncate(log)?,
+            1 => self.append(log).and_then(|()| self.flush_directly(log))?,
+            2 => {
+                if let Some(job) = self.logs[log].start_checkpoint()? {
+                    self.logs[log].complete_checkpoint(job.run())?;
+                }
+            }
+            3 | 4 => self.checkpoint(),
+            5 => self.epoch += 1,
+            _ => self.append(log)?,
+        }
+        Ok(())
+    }
+
+    fn work(&mut self, groups: usize) -> Result<(), LogError> {
+        for _ in 0..groups {
+            (0..3).try_for_each(|_| self.random_step())?;
+            self.flush(Self::random_step)?;
+            if self.journal.needs_file() {
+                let _ = self.journal.grow();
+            }
+        }
+        Ok(())
+    }
+
+    fn journal_files(&self) -> Vec<PathBuf> {
+        let files = self.disk.list(Path::new(JOURNAL)).unwrap();
+        files.iter().map(|file| Path::new(JOURNAL).join(&file.name)).collect()
+    }
+
+    /// Empties the first segment of each log, as a power failure can.
+    fn lose_segments(&self) {
+        for log in 0..LOGS {
+            self.disk.damage(&dir(log).join("00000000000000000000.log"), Vec::clear).unwrap();
+            let _ = self.disk.remove(&dir(log).join("00000000000000000000.frames"));
+        }
+    }
+}
+
+/// Runs random work with a fault at each call in turn, and passes the process to `check`.
+fn interrupt_each_call(seed: u64, fault: Fault, mut check: impl FnMut(Process, u64)) {
+    for call in 0.. {
+        let mut process = Process::new(&new_disk(), seed);
+        process.open_all().unwrap();
+        process.disk.fail_after(call, fault);
+        let _ = process.work(20).map(|()| process.journal.close());
+        if process.disk.has_fault() {
+            let stats = process.journal.stats();
+            assert!(stats.groups > 10 && stats.checkpoints > 1, "{stats:?}");
+            return;
+        }
+        check(process, call);
+    }
+}
+
+#[test]
+fn power_cut_at_any_call_loses_no_journaled_records() {
+    let mut replayed_bytes = 0;
+    for seed in 0..2 {
+        interrupt_each_call(seed, Fault::PowerCut, |process, call| {
+            let mut next = process.successor(Some(call));
+            assert_eq!(next.journal.load().unwrap().damaged, 0);
+            replayed_bytes += next.recover();
+            next.work(4).unwrap();
+            next.successor(Some(call)).recover();
+        });
+    }
+    assert!(replayed_bytes > 20_000, "{replayed_bytes}");
+}
+
+#[test]
+fn error_at_any_call_loses_no_journaled_records() {
+    for (seed, fault) in (0..).zip([Fault::Broken, Fault::Full, Fault::OutOfFiles]) {
+        interrupt_each_call(seed, fault, |mut process, call| {
+            process.checkpoint();
+            process.successor(Some(call)).recover();
+            // The same process opens its logs again.
+            process.recover();
+            assert!(!process.journal.awaits_logs());
+            process.work(4).unwrap();
+            process.successor(Some(call)).recover();
+        });
+    }
+}
+
+#[test]
+fn an_interrupted_replay_can_be_repeated() {
+    for (seed, fault) in (0..).zip([Fault::PowerCut, Fault::Full, Fault::Broken]) {
+        let mut process = Process { options: options(), ..Process::started(seed) };
+        process.open_all().unwrap();
+        process.rounds(8);
+        for call in 0.. {
+            let mut next = process.successor(Some(seed));
+            next.disk.fail_after(call, fault);
+            let _ = next.open_all();
+            next.checkpoint();
+            next.successor(Some(call)).recover();
+            if next.disk.has_fault() {
+                assert!(next.successor(None).journal_files().is_empty());
+                break;
+            }
+        }
+    }
+}
+
+#[test]
+fn a_group_takes_one_write_and_one_sync() {
+    let mut process = Process::started(0);
+    process.rounds(1);
+    let calls = process.disk.calls();
+    process.rounds(1);
+    assert_eq!(process.disk.calls() - calls, LOGS as u64 + 2);
+    // A new epoch adds the write of a frame, but no sync.
+    process.epoch += 1;
+    let calls = process.disk.calls();
+    process.rounds(1);
+    assert_eq!(process.disk.calls() - calls, 2 * LOGS as u64 + 2);
+}
+
+#[test]
+fn large_flushes_and_a_full_journal_sync_the_segments() {
+    let mut process = Process::started(0);
+    (0..20).for_each(|_| process.append(0).unwrap());
+    assert!(process.logs[0].start_journal_flush().unwrap().is_none());
+    process.rounds(60);
+    let refused = process.journal.stats().refused_flushes;
+    assert!(refused > 0);
+    process.checkpoint();
+    process.rounds(10);
+    assert_eq!((process.journal.stats().refused_flushes, process.journal_files().len()), (refused, 8));
+    process.successor(Some(1)).recover();
+}
+
+#[test]
+fn replay_skips_a_truncated_a_reset_and_a_recreated_log() {
+    let mut process = Process::started(0);
+    process.rounds(4);
+    process.lose_segments();
+    let next = process.successor(None);
+    let other = JournalLink { journal: Arc::clone(&next.journal), log: LogId(99) };
+    let (log, _) = Log::open_existing(&dir(0), next.files, options(), Some(other)).unwrap();
+    assert_eq!(log.log_end(), Offset(0));
+
+    let mut process = Process::started(0);
+    process.rounds(4);
+    process.truncate(0).unwrap();
+    process.logs[1].reset(Offset(0)).unwrap();
+    process.expected[1] = Expected::default();
+    process.successor(Some(1)).recover();
+}
+
+#[test]
+fn closing_syncs_dropped_logs_and_leaves_no_files() {
+    let mut process = Process::started(0);
+    process.rounds(4);
+    process.logs.clear();
+    process.journal.close().unwrap();
+    let mut next = process.successor(Some(1));
+    assert_eq!((next.journal_files().len(), next.recover()), (0, 0));
+}
+
+#[test]
+fn entries_stay_until_their_log_is_opened_or_deleted() {
+    let mut process = Process::started(0);
+    process.rounds(2);
+    let next = process.successor(Some(1));
+    next.open(0).unwrap();
+    next.journal.forget_deleted(&[LogId(1), LogId(2)].into());
+    next.checkpoint();
+    next.successor(Some(2)).recover();
+    next.journal.forget_deleted(&BTreeSet::new());
+    next.checkpoint();
+    assert_eq!(next.journal_files().len(), 0);
+}
+
+#[test]
+fn a_full_disk_and_an_inspection_replay_in_memory() {
+    let mut process = Process::started(0);
+    process.rounds(4);
+    process.lose_segments();
+    let mut next = process.successor(None);
+    next.disk.set_full(true);
+    let Err(LogError::Disk(reason)) = next.open(0) else { panic!("the disk is full") };
+    let (log, _) = Log::open_read_only(&dir(0), &next.files, options(), next.link(0), reason).unwrap();
+    check(&log, &next.expected[0].model);
+    let inspector = Inspector::on(Arc::new(next.disk.clone()), &dir(1)).with_journal(next.link(1));
+    let verified = inspector.verify().unwrap();
+    assert_eq!((verified.sound, verified.log_end), (true, next.expected[1].durable));
+    next.disk.set_full(false);
+    next.checkpoint();
+    assert!(next.recover() > 0);
+}
+
+#[test]
+fn the_journal_repairs_bit_rot_before_a_direct_flush() {
+    let mut process = Process::started(0);
+    process.rounds(2);
+    process.append(0).and_then(|()| process.flush_directly(0)).unwrap();
+    process.disk.damage(&dir(0).join("00000000000000000000.log"), |bytes| bytes[30] ^= 1).unwrap();
+    assert!(process.successor(None).recover() > 0);
+}
+
+#[test]
+fn a_flipped_bit_in_the_journal_never_shortens_a_log_silently() {
+    let mut process = Process::started(0);
+    process.rounds(1);
+    let first_bytes = usize::try_from(process.journal.stats().written_bytes).unwrap();
+    process.rounds(1);
+    let (mut missing, mut unsure) = (0, 0);
+    for position in (0..usize::try_from(process.journal.stats().written_bytes).unwrap()).step_by(11) {
+        let mut next = process.successor(None);
+        next.disk.damage(&next.journal_files()[0], |bytes| bytes[position] ^= 4).unwrap();
+        // Intact segments make up for the damage.
+        next.successor(None).recover();
+        next.lose_segments();
+        for index in 0..LOGS {
+            let (log, _) = next.open(index).unwrap();
+            if !log.missing().is_empty() {
+                assert_eq!(log.log_end(), next.expected[index].durable);
+                assert_eq!(next.journal.load().unwrap().damaged, 1);
+                missing += 1;
+            } else if log.log_end() < next.expected[index].durable {
+                let is_marked = log.is_unsure() || crate::unsure::is_marked(&next.files, Path::new("data"));
+                assert!(is_marked && position >= first_bytes, "byte {position}");
+                unsure += 1;
+            } else {
+                check(&log, &next.expected[index].model);
+            }
+            // The evidence must last until all logs were opened.
+            next.checkpoint();
+            next = next.successor(None);
+        }
+    }
+    assert!(missing > 20 && unsure > 20, "{missing} {unsure}");
+}

@@ -1,0 +1,108 @@
+//! Replays the journal for logs that no partition opens, such as those of deleted topics.
+//!
+//! A topic can be restored, and an operator can use a stray directory. So these logs must get their
+//! records before the journal frees its files.
+
+use std::{collections::BTreeSet, fs, io, path::Path, sync::Arc};
+
+use commit_log::{
+    Log, LogOptions, OpenFiles,
+    journal::{Journal, JournalLink, LogId},
+};
+
+use super::names::{DirKind, PARTITION_METADATA, dir_kind};
+
+/// Reads the id of the log in `dir`. A log without one does not use the journal.
+pub(crate) fn read_log_id(dir: &Path) -> io::Result<Option<LogId>> {
+    Ok(LogId::find_in(&String::from_utf8_lossy(&fs::read(dir.join(PARTITION_METADATA))?)))
+}
+
+/// Opens and closes the logs that `journal` waits for, unless their directory `is_used`. No
+/// directory may be renamed meanwhile. Blocks.
+pub(super) fn replay_unused(
+    journal: &Arc<Journal>,
+    files: &Arc<OpenFiles>,
+    is_used: impl Fn(&Path) -> bool,
+) -> io::Result<()> {
+    journal.load().map_err(io::Error::other)?;
+    if !journal.awaits_logs() {
+        return Ok(());
+    }
+    let (mut existing, mut used, mut unused) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
+    for entry in fs::read_dir(journal.data_dir())? {
+        let entry = entry?;
+        let (dir, kind) = (entry.path(), dir_kind(&entry.file_name().to_string_lossy()));
+        if matches!(kind, DirKind::Other | DirKind::Copying) || entry.file_type()?.is_file() {
+            continue;
+        }
+        let log = match read_log_id(&dir) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+            log => log?,
+        };
+        existing.extend(log);
+        if is_used(&dir) {
+            used.extend(log);
+        } else {
+            unused.extend(log.map(|log| (kind == DirKind::Stray, dir, log)));
+        }
+    }
+    journal.forget_deleted(&existing);
+    // The copy of a directory has the same id, and must not take the entries of the original.
+    unused.sort();
+    let mut result = Ok(());
+    for (_, dir, log) in unused {
+        if journal.awaits(log) && !used.contains(&log) {
+            let link = JournalLink { journal: Arc::clone(journal), log };
+            let opened = Log::open_existing(&dir, Arc::clone(files), LogOptions::default(), Some(link));
+            let closed = opened.and_then(|(log, _)| log.close());
+            result = result.and(closed);
+        }
+    }
+    result.map_err(io::Error::other)
+}
+
+#[cfg(test)]
+mod tests {
+    use commit_log::{
+        disk::RealDisk,
+        journal::{Group, JournalOptions},
+    };
+    use common::{Offset, TopicId};
+    use record_batch::BatchBuilder;
+
+    use super::*;
+    use crate::directories::names::{RenameReason, partition_metadata, renamed_dir_name};
+
+    #[test]
+    fn a_renamed_log_gets_its_records_and_a_removed_one_is_forgotten() {
+        let (root, files) = (tempfile::tempdir().unwrap(), Arc::new(OpenFiles::default()));
+        let options = JournalOptions::within(1 << 20);
+        let start = || Arc::new(Journal::new(root.path(), Arc::new(RealDisk), options, 1));
+        let journal = start();
+        journal.grow().unwrap();
+        let mut group = Group::new(Arc::clone(&journal));
+        let batch = BatchBuilder::default().record(0, None, None).build(Offset(0)).unwrap();
+        let segment = "00000000000000000000.log";
+        let dirs = ["orders-0", "orders-1", "orders-2"].map(|name| root.path().join(name));
+        let ids = dirs.each_ref().map(|dir| {
+            fs::create_dir(dir).unwrap();
+            fs::write(dir.join(PARTITION_METADATA), partition_metadata(TopicId(uuid::Uuid::nil()))).unwrap();
+            let id = read_log_id(dir).unwrap().unwrap();
+            let link = Some(JournalLink { journal: Arc::clone(&journal), log: id });
+            let mut log = Log::open_existing(dir, Arc::clone(&files), LogOptions::default(), link).unwrap().0;
+            log.append_replicated(&batch.clone().into()).unwrap();
+            group.add(log.start_journal_flush().unwrap().unwrap()).unwrap();
+            group.write().unwrap().unwrap().sync().unwrap();
+            fs::write(dir.join(segment), "").unwrap();
+            id
+        });
+        let renamed = root.path().join(renamed_dir_name("orders-0", RenameReason::Deleted));
+        fs::rename(&dirs[0], &renamed).unwrap();
+        fs::remove_dir_all(&dirs[1]).unwrap();
+
+        let journal = start();
+        replay_unused(&journal, &files, |dir| dir == dirs[2]).unwrap();
+        assert_eq!(fs::read(renamed.join(segment)).unwrap(), batch);
+        assert_eq!(ids.map(|id| journal.awaits(id)), [false, false, true]);
+    }
+}

@@ -1,0 +1,60 @@
+//! Limits the rate of a journal's groups while many partitions are written.
+//!
+//! Such a load never leaves the journal idle, so a fast disk would sync thousands of tiny groups
+//! per second. A short pause saves most of these operations and their CPU time. Few partitions are
+//! never delayed, because their producers may wait for each record before they send the next one.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::directories::ReplicaId;
+
+/// Groups are paced if this many partitions were written within [`WINDOW`].
+const PARTITIONS_MIN: usize = 48;
+const WINDOW: Duration = Duration::from_millis(25);
+
+/// The time between the starts of paced groups.
+const INTERVAL: Duration = Duration::from_millis(4);
+
+/// See the [module](self).
+#[derive(Debug, Default)]
+pub(super) struct GroupPace {
+    /// The partitions that were written last, each once, with the latest at the end.
+    recent: Vec<(ReplicaId, Instant)>,
+}
+
+impl GroupPace {
+    /// Notes the partitions of a group. Returns the minimum time until the next group starts.
+    pub(super) fn interval_after(
+        &mut self,
+        group: impl Iterator<Item = ReplicaId>,
+        now: Instant,
+    ) -> Duration {
+        for partition in group.take(PARTITIONS_MIN) {
+            self.recent.retain(|(known, _)| *known != partition);
+            self.recent.push((partition, now));
+        }
+        self.recent.drain(..self.recent.len().saturating_sub(PARTITIONS_MIN));
+        let is_fresh = self.recent.first().is_some_and(|(_, written)| now < *written + WINDOW);
+        if is_fresh && self.recent.len() == PARTITIONS_MIN { INTERVAL } else { Duration::ZERO }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use common::{PartitionId, TopicId};
+
+    use super::*;
+
+    #[test]
+    fn only_many_recent_partitions_are_paced() {
+        let (mut pace, now) = (GroupPace::default(), Instant::now());
+        let mut after = |ids: std::ops::Range<i32>, now| {
+            pace.interval_after(ids.map(|id| (TopicId(uuid::Uuid::nil()), PartitionId(id))), now)
+        };
+        assert!((0..100).all(|_| after(0..30, now).is_zero()));
+        assert_eq!(after(30..60, now), INTERVAL);
+        assert_eq!(after(0..1, now + WINDOW), Duration::ZERO);
+    }
+}
