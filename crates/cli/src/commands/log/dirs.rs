@@ -5,10 +5,11 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use super::journal::StoredJournal;
 use crate::{exit::Failure, output::say};
 
 /// The file that a broker creates in the directory of each partition.
-const PARTITION_METADATA: &str = "partition.metadata";
+pub(super) const PARTITION_METADATA: &str = "partition.metadata";
 
 /// The file in a data directory that a running broker keeps locked.
 const LOCK_FILE: &str = ".lock";
@@ -20,6 +21,7 @@ pub(super) struct LogDirs {
     pub(super) dirs: Vec<PathBuf>,
     /// Whether they were found in a data directory.
     pub(super) is_data_dir: bool,
+    pub(super) journal: StoredJournal,
 }
 
 impl LogDirs {
@@ -31,7 +33,8 @@ impl LogDirs {
         let failed = |error: io::Error| Failure::failed(format!("cannot read {}: {error}", dir.display()));
         warn_if_in_use(dir);
         if contains_log(dir).map_err(failed)? {
-            return Ok(Self { dirs: vec![dir.to_owned()], is_data_dir: false });
+            let journal = StoredJournal::read(&dir.join(".."))?;
+            return Ok(Self { dirs: vec![dir.to_owned()], is_data_dir: false, journal });
         }
         let mut dirs = Vec::new();
         for entry in fs::read_dir(dir).map_err(failed)? {
@@ -47,7 +50,7 @@ impl LogDirs {
             )));
         }
         dirs.sort();
-        Ok(Self { dirs, is_data_dir: true })
+        Ok(Self { dirs, is_data_dir: true, journal: StoredJournal::read(dir)? })
     }
 }
 

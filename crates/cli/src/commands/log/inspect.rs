@@ -9,6 +9,7 @@ use std::{
 use commit_log::{
     LogError,
     inspect::{BatchReport, DerivedStateReport, Inspection, Inspector, LogItem},
+    journal::JournalReport,
 };
 use common::Offset;
 use record_batch::{Attributes, Batch, TimestampType};
@@ -18,6 +19,7 @@ use serde_json::json;
 use super::{
     InspectArgs,
     dirs::{LogDirs, name},
+    journal::render_journal,
     records,
 };
 use crate::{
@@ -32,6 +34,7 @@ const BATCHES_DEFAULT: usize = 20;
 /// All logs. Each is read while it is printed, so that only one is in memory.
 #[derive(Serialize)]
 struct InspectView<'a> {
+    journal: &'a JournalReport,
     partitions: Partitions<'a>,
 }
 
@@ -63,7 +66,10 @@ struct BatchList<'a> {
 pub(super) fn run(args: &InspectArgs, format: Format) -> Result<(), Failure> {
     let dirs = LogDirs::find(&args.dir)?;
     let unreadable = Cell::new(0);
-    format.emit(&InspectView { partitions: Partitions { dirs: &dirs, args, unreadable: &unreadable } })?;
+    format.emit(&InspectView {
+        journal: &dirs.journal.report,
+        partitions: Partitions { dirs: &dirs, args, unreadable: &unreadable },
+    })?;
     match unreadable.get() {
         0 => Ok(()),
         count => Err(Failure::failed(format!("{count} of {} partitions cannot be read", dirs.dirs.len()))),
@@ -77,7 +83,7 @@ impl Partitions<'_> {
         mut show: impl FnMut(&str, Result<Partition<'_>, LogError>) -> Result<(), E>,
     ) -> Result<(), E> {
         self.dirs.dirs.iter().try_for_each(|dir| {
-            let (name, inspector) = (name(dir), Inspector::new(dir));
+            let (name, inspector) = (name(dir), self.dirs.journal.inspector(dir));
             let found = inspector.inspect().map(|found| self.partition(dir, found, &inspector));
             if found.is_err() {
                 self.unreadable.set(self.unreadable.get() + 1);
@@ -106,6 +112,7 @@ impl Serialize for Partitions<'_> {
 
 impl Render for InspectView<'_> {
     fn render(&self, out: &mut dyn Write) -> io::Result<()> {
+        render_journal(self.journal, out)?;
         self.partitions.each(|name, found| match found {
             Ok(partition) => {
                 summary(&partition.name, &partition.found, out)?;
@@ -135,6 +142,9 @@ fn summary(name: &str, found: &Inspection, out: &mut dyn Write) -> io::Result<()
             out,
             "the next start reads {scanned} bytes, truncates {cut} bytes and rebuilds the indexes of: {rebuilt}"
         )?;
+    }
+    if recovery.replayed_bytes > 0 {
+        writeln!(out, "the next start restores {} bytes from the journal", recovery.replayed_bytes)?;
     }
     for missing in &checkpoint.missing {
         writeln!(out, "damage: offsets {} to {} are missing", missing.start, missing.end)?;

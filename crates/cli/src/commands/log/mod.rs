@@ -4,6 +4,7 @@
 
 mod dirs;
 mod inspect;
+mod journal;
 mod records;
 mod verify;
 

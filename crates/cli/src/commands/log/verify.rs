@@ -6,14 +6,14 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use commit_log::{
-    LogError,
-    inspect::{Inspector, Verification},
-};
+use commit_log::{LogError, inspect::Verification, journal::JournalReport};
 use serde::{Serialize, Serializer, ser::SerializeSeq as _};
 use serde_json::json;
 
-use super::dirs::{LogDirs, name};
+use super::{
+    dirs::{LogDirs, name},
+    journal::{StoredJournal, render_journal},
+};
 use crate::{
     exit::{Exit, Failure},
     output::{Format, Render, say},
@@ -22,11 +22,13 @@ use crate::{
 /// All logs. Each is verified while it is printed, so that only one is in memory.
 #[derive(Serialize)]
 struct VerifyView<'a> {
+    journal: &'a JournalReport,
     partitions: Partitions<'a>,
 }
 
 struct Partitions<'a> {
     dirs: &'a [PathBuf],
+    journal: &'a StoredJournal,
     /// Number of damaged or unreadable logs.
     bad: &'a Cell<usize>,
 }
@@ -41,10 +43,14 @@ struct PartitionView {
 
 /// Runs the command.
 pub(super) fn run(dir: &Path, format: Format) -> Result<(), Failure> {
-    let LogDirs { dirs, .. } = LogDirs::find(dir)?;
+    let LogDirs { dirs, journal, .. } = LogDirs::find(dir)?;
     let bad = Cell::new(0);
-    format.emit(&VerifyView { partitions: Partitions { dirs: &dirs, bad: &bad } })?;
+    let partitions = Partitions { dirs: &dirs, journal: &journal, bad: &bad };
+    format.emit(&VerifyView { journal: &journal.report, partitions })?;
     let (bad, all) = (bad.get(), dirs.len());
+    if bad == 0 && journal.report.damaged > 0 {
+        return Err(Failure::new(Exit::VerdictFail, "the journal is damaged"));
+    }
     if bad == 0 {
         say!("{all} of {all} partitions are sound");
         return Ok(());
@@ -55,7 +61,7 @@ pub(super) fn run(dir: &Path, format: Format) -> Result<(), Failure> {
 impl Partitions<'_> {
     fn each(&self) -> impl Iterator<Item = (String, Result<Verification, LogError>)> {
         self.dirs.iter().map(|dir| {
-            let found = Inspector::new(dir).verify();
+            let found = self.journal.inspector(dir).verify();
             if !found.as_ref().is_ok_and(|found| found.sound) {
                 self.bad.set(self.bad.get() + 1);
             }
@@ -82,6 +88,7 @@ impl Serialize for Partitions<'_> {
 
 impl Render for VerifyView<'_> {
     fn render(&self, out: &mut dyn Write) -> io::Result<()> {
+        render_journal(self.journal, out)?;
         for (name, found) in self.partitions.each() {
             match found {
                 Ok(found) => render(&name, &found, out)?,
