@@ -3,6 +3,7 @@
 mod batch;
 mod fingerprint;
 mod jobs;
+mod journal;
 mod kafka;
 mod key_value;
 mod log_object;
@@ -23,6 +24,7 @@ pub const ALL: &[Target] = &[
     recovery::SEGMENT,
     recovery::DIRECTORY,
     recovery::FRAMES,
+    journal::JOURNAL,
     log_object::LOG_OBJECT,
     log_object::TIER_OBJECT,
     manifests::BACKUP_MANIFEST,
