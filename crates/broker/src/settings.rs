@@ -286,7 +286,7 @@ impl Settings {
         // A response of each other broker can be in memory.
         let leaders = self.brokers.saturating_sub(1).max(1);
         let fitting_bytes = i32::try_from(memory_headroom() / 32 / leaders).unwrap_or(i32::MAX);
-        let response_bytes_max = fitting_bytes.clamp(options.partition_bytes_max, options.response_bytes_max);
+        let response_bytes_max = fitting_bytes.clamp(1 << 20, options.response_bytes_max);
         ReplicationOptions { response_bytes_max, ..options }
     }
 

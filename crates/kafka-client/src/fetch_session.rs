@@ -1,10 +1,6 @@
-//! An incremental fetch session with a leader (KIP-227), used by followers and consumers. A request
+//! An incremental fetch session with a leader (KIP-227), used by consumers. A request
 //! lists only the partitions whose parameters changed and those to remove; the leader remembers the
 //! rest. The response contains only partitions that have changed.
-//!
-//! The offset in a follower's fetch asserts that the follower has durably stored all earlier
-//! records. Omitting a partition implicitly repeats its last assertion, so once that assertion no
-//! longer holds, the session always either lists the partition or removes it.
 
 use std::collections::BTreeMap;
 
@@ -59,21 +55,6 @@ impl FetchSession {
             }
         }
         request.forgotten_topics_data = forgotten;
-    }
-
-    /// Turns `request`, which names only partitions that may have changed, into the next request of
-    /// this session. All other partitions stay in the session, so it must be
-    /// [incremental](Self::is_incremental).
-    pub fn apply_to_changes(&mut self, request: &mut FetchRequest) {
-        (request.session_id, request.session_epoch) = (self.id, self.epoch);
-        for topic in &mut request.topics {
-            let id = TopicId(topic.topic_id);
-            topic.partitions.retain(|partition| {
-                let sent = self.sent.insert((id, PartitionId(partition.partition)), partition.clone());
-                sent.as_ref() != Some(partition)
-            });
-        }
-        request.topics.retain(|topic| !topic.partitions.is_empty());
     }
 
     /// Records the session id of a successful response. 0 means that the leader has no room for
@@ -171,23 +152,6 @@ mod tests {
         assert_eq!(next_request(&mut session, &next), (77, 2, vec![(1, 0, 11), (2, 5, 0)], vec![(1, 1)]));
         session.on_response(77);
         assert_eq!(next_request(&mut session, &all), (77, 3, vec![(1, 0, 10), (1, 1, 20)], vec![(2, 5)]));
-    }
-
-    #[test]
-    fn a_request_with_only_changes_keeps_the_other_partitions() {
-        let mut session = FetchSession::default();
-        next_request(&mut session, &[(1, 0, 10), (1, 1, 20), (2, 0, 30)]);
-        session.on_response(77);
-        let at = |partition, fetch_offset| FetchPartition { partition, fetch_offset, ..Default::default() };
-        let partitions = vec![at(0, 11), at(1, 20)];
-        let topic = FetchTopic { topic_id: Uuid::from_u128(1), partitions, ..FetchTopic::default() };
-        let mut request = FetchRequest { topics: vec![topic], ..FetchRequest::default() };
-        session.apply_to_changes(&mut request);
-        assert_eq!((request.session_id, request.session_epoch), (77, 1));
-        assert_eq!(request.topics[0].partitions, [at(0, 11)]);
-        assert!(request.forgotten_topics_data.is_empty());
-        session.on_response(77);
-        assert_eq!(next_request(&mut session, &[(1, 0, 11), (1, 1, 20)]), (77, 2, vec![], vec![(2, 0)]));
     }
 
     #[test]

@@ -9,6 +9,7 @@ use std::{
 
 use bytes::Bytes;
 use common::ListenerName;
+use replica_manager::replication::FollowerHandshake;
 use runtime::{
     ClientSession, ConnectionIdentity, StopSignal, budget::Class, client_session::CREDENTIAL_CHECK_INTERVAL,
     connections::record_request, cpu,
@@ -23,7 +24,7 @@ use super::{
     Server,
     api::{self, Client},
     clients::ConnectionInfo,
-    http_clients,
+    followers, http_clients,
     memory::Accounts,
     quotas::ConnectionPause,
     reader::{ConnectionEnd, RequestReader},
@@ -77,27 +78,51 @@ pub(super) async fn serve(
         return;
     }
     let _listed = server.open_connections.add(&client.connection);
+    let (sessions, current) = watch::channel(Arc::clone(&client.session));
+    let Some(follower) = serve_requests(&mut stream, &server, client, sessions, &stop).await else { return };
+    let reason = tokio::select! {
+        biased;
+        // Boxed, so that the connections of clients do not reserve memory for this future.
+        reason = Box::pin(followers::serve(&mut stream, &server, follower)) => reason,
+        reason = credential_end(&server, current) => reason.to_owned(),
+        () = stop.requested() => return,
+    };
+    tracing::debug!(event = "kafka.connection_end", %peer, follower = %follower.broker_id, "{reason}");
+}
+
+/// Serves Kafka requests until the connection ends. Returns early if the client is a follower.
+async fn serve_requests(
+    stream: &mut Stream,
+    server: &Arc<Server>,
+    client: Client,
+    sessions: watch::Sender<Arc<ClientSession>>,
+    stop: &StopSignal,
+) -> Option<FollowerHandshake> {
+    let (peer, current) = (client.session.peer(), sessions.subscribe());
     let (read, write) = stream.split();
     let (queue, responses) = mpsc::channel(server.limits.requests_per_connection_max);
     let memory = Arc::clone(&client.memory);
     let writer = ResponseWriter { stream: write, stall_timeout: server.limits.stall_timeout, memory };
     let mut writing = pin!(writer.run(responses));
-    let (sessions, current) = watch::channel(Arc::clone(&client.session));
-    let requests = RequestReader::new(read, &server, Arc::clone(&client.memory));
+    let requests = RequestReader::new(read, server, Arc::clone(&client.memory));
     // Boxed, because the wrapping futures would otherwise each reserve space for this one.
-    let reading = Box::pin(read_requests(requests, &server, client, queue, sessions));
+    let reading = Box::pin(read_requests(requests, server, client, queue, sessions));
     let ended = tokio::select! {
         ended = stop.or(reading) => ended,
-        reason = credential_end(&server, current) => Some(ConnectionEnd::Aborted(reason.to_owned())),
+        reason = credential_end(server, current) => Some(ConnectionEnd::Aborted(reason.to_owned())),
         stopped = writing.as_mut() => {
             let reason = stopped.err().unwrap_or_default();
             tracing::debug!(event = "kafka.connection_end", %peer, "{reason}");
-            return;
+            return None;
         }
     };
     let written = match ended {
         // Wait for all responses, but no longer than the timeout. The logs are closed after this.
         None => timeout(SHUTDOWN_TIMEOUT, writing).await.ok(),
+        Some(ConnectionEnd::Follower(follower)) => match timeout(LINGER, writing).await {
+            Ok(Ok(())) => return Some(follower),
+            failed => failed.ok(),
+        },
         Some(ConnectionEnd::Aborted(reason)) => {
             server.metrics.connection_aborted();
             tracing::info!(event = "kafka.connection_cut", %peer, "connection closed: {reason}");
@@ -111,6 +136,7 @@ pub(super) async fn serve(
     if let Some(Err(reason)) = written {
         tracing::debug!(event = "kafka.connection_end", %peer, "{reason}");
     }
+    None
 }
 
 /// Returns the client of a new connection, or the reason why the listener refuses it.
@@ -138,6 +164,7 @@ fn identify(
         name: stream.peer_name().cloned().map(Arc::new),
         share: Arc::new(server.share_groups.connect()),
         memory: Arc::default(),
+        follower: OnceLock::new(),
         stop: stop.clone(),
     })
 }
@@ -228,7 +255,8 @@ impl LoginGuard {
 }
 
 /// Starts requests in the order in which they arrive, and queues their outcomes. `sessions`
-/// receives the session after each login.
+/// receives the session after each login. A follower sends nothing between its handshake and the
+/// response, so its next bytes belong to its stream.
 async fn read_requests(
     mut requests: RequestReader<'_>,
     server: &Arc<Server>,
@@ -251,6 +279,9 @@ async fn read_requests(
             Err(_) => return ConnectionEnd::Idle,
         }
         let quota = pause.next_request(server.quotas()).await;
+        if let Some(follower) = client.follower.get() {
+            return ConnectionEnd::Follower(*follower);
+        }
         let accounts = logins.accounts(server, &client);
         requests.set_request_bytes_max(logins.request_bytes_max(server, accounts.class));
         record_request(&accounts.owner, accounts.class);

@@ -1,6 +1,7 @@
-//! Identifies the brokers that send Fetch and WriteTxnMarkers requests.
+//! Identifies the brokers that send Fetch and WriteTxnMarkers requests, and serves followers.
 //!
-//! A fetch with a replica id moves the high watermark and affects the ISR. It must therefore come
+//! A fetch with a replica id turns its connection into a replication stream (ADR 0009), which
+//! moves high watermarks and affects the ISR. The fetch must therefore come
 //! from that broker's current registration. The sender proves this with the registration's key
 //! (`ReplicaState.Proof`). Scripts and brokers from earlier releases register without a key. Their
 //! fetches need no proof, but the epoch must match the registration.
@@ -10,16 +11,33 @@
 //! A transaction coordinator proves that it is a broker with its certificate or with the same key
 //! (`Proof`).
 
-use std::time::Duration;
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
 
 use common::{
-    Audience, BrokerEpoch, BrokerId, BrokerProof, BrokerPublicKey, ClusterMember, NodeName, VerifiedProofs,
+    Audience, BrokerEpoch, BrokerId, BrokerProof, BrokerPublicKey, ClusterMember, NodeName, PartitionId,
+    TopicId, VerifiedProofs,
 };
 use kafka_wire::{ErrorCode, messages::FetchRequest};
 use metadata_core::State;
-use tokio::time::timeout;
+use replica_manager::{
+    partition::{Partition, PartitionName, Services},
+    replication::{FollowerHandshake, LeaderHost, serve_follower},
+};
+use runtime::{
+    budget::{Class, Owner},
+    connections::record_request,
+    lock::abort_if_poisoned,
+};
+use tokio::{sync::oneshot, time::timeout};
+use transport::Stream;
 
 use cluster_link::{controller_link::ControllerLink, image::SharedImage};
+
+use crate::Server;
 
 /// How long a fetch waits for the sender's registration to appear in this broker's metadata. A
 /// broker may fetch immediately after its registration.
@@ -40,12 +58,19 @@ pub(super) struct FollowerCheck {
     image: SharedImage,
     link: ControllerLink,
     verified: VerifiedProofs,
+    /// Each follower has one stream, which ends when its entry is replaced.
+    streams: Mutex<BTreeMap<BrokerId, oneshot::Sender<()>>>,
 }
 
 impl FollowerCheck {
     /// Creates the check for requests sent to this broker, whose id is `broker_id`.
     pub(super) fn new(broker_id: BrokerId, image: SharedImage, link: ControllerLink) -> Self {
-        Self { image, link, verified: VerifiedProofs::new(Audience::Broker(broker_id)) }
+        Self {
+            image,
+            link,
+            verified: VerifiedProofs::new(Audience::Broker(broker_id)),
+            streams: Mutex::default(),
+        }
     }
 
     /// Returns the follower that sent this request and its epoch, or `None` for a consumer.
@@ -149,5 +174,48 @@ impl FollowerCheck {
         }
         self.link.refresh_metadata();
         timeout(REGISTRATION_WAIT, self.image.wait_for(find)).await.ok()
+    }
+}
+
+/// Serves the stream of a follower while its registration lasts. Returns why the stream has ended.
+pub(super) async fn serve(stream: &mut Stream, server: &Arc<Server>, follower: FollowerHandshake) -> String {
+    let FollowerHandshake { broker_id, broker_epoch, .. } = follower;
+    let owner = Owner::Follower(broker_id);
+    record_request(&owner, Class::Replication);
+    let memory = server.memory.responses.account(owner, Class::Replication);
+    let (entry, replaced) = oneshot::channel();
+    {
+        let mut streams = abort_if_poisoned(server.followers.streams.lock());
+        streams.retain(|_, entry| !entry.is_closed());
+        streams.insert(broker_id, entry);
+    }
+    let is_outdated = |state: &State| {
+        state.broker(broker_id).is_none_or(|it| it.broker_epoch != broker_epoch).then_some(())
+    };
+    tokio::select! {
+        biased;
+        () = server.image.wait_for(is_outdated) => "the follower's registration has ended".to_owned(),
+        _ = replaced => "the follower has opened another connection".to_owned(),
+        Err(error) = serve_follower(stream, Arc::<Server>::clone(server), follower, memory) => error.to_string(),
+    }
+}
+
+impl LeaderHost for Server {
+    fn services(&self) -> &Services {
+        self.partitions.services()
+    }
+
+    fn replica(&self, topic: TopicId, partition: PartitionId) -> Option<Arc<Partition>> {
+        self.partitions.get_by_id(topic, partition)
+    }
+
+    fn count_sent(&self, partition: &PartitionName, bytes: usize) {
+        self.metrics.fetch_requests.inc();
+        self.metrics.bytes_out.add(partition.topic.as_str(), bytes as u64);
+    }
+
+    fn count_refused(&self) {
+        self.metrics.fetch_requests.inc();
+        self.metrics.failed_fetch.inc();
     }
 }

@@ -10,11 +10,10 @@
 //! reserve each budget in their order, so none waits for the memory of a later one.
 
 use std::{
-    sync::{Arc, Mutex, OnceLock},
+    sync::{Arc, Mutex},
     time::Duration,
 };
 
-use common::BrokerId;
 use runtime::{
     ClientSession,
     budget::{Account, Budget, Class, KeyedSemaphore, LongWork, Owner, PoolCollector},
@@ -94,8 +93,6 @@ pub(crate) struct Accounts {
 pub(crate) struct ConnectionMemory {
     /// One entry for each owner and class that the connection has had.
     accounts: Mutex<Vec<Arc<Accounts>>>,
-    /// The broker that has proven its identity in a fetch.
-    pub(crate) follower: OnceLock<BrokerId>,
 }
 
 impl ConnectionMemory {
@@ -106,9 +103,8 @@ impl ConnectionMemory {
         session: &ClientSession,
         class: Class,
     ) -> Arc<Accounts> {
-        let (owner, class) = match self.follower.get() {
-            Some(id) => (Owner::Follower(*id), Class::Replication),
-            None if session.node().is_some() => (Owner::Cluster, Class::Administrator),
+        let (owner, class) = match session.node() {
+            Some(_) => (Owner::Cluster, Class::Administrator),
             None => (session.owner(), class),
         };
         let mut accounts = abort_if_poisoned(self.accounts.lock());

@@ -8,6 +8,7 @@ use std::{io, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use kafka_wire::{FrameError, FrameReader};
+use replica_manager::replication::FollowerHandshake;
 use runtime::budget::Reservation;
 use tokio::time::{Instant, timeout};
 use transport::ReadHalf;
@@ -37,6 +38,8 @@ pub(super) enum ConnectionEnd {
     Idle,
     /// The client has sent an HTTP request.
     Http,
+    /// The connection continues as the replication stream of this follower.
+    Follower(FollowerHandshake),
     /// The connection is closed because of an error.
     Aborted(String),
 }

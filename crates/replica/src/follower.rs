@@ -12,7 +12,7 @@ pub struct FetchPosition {
     pub leader: BrokerId,
     /// Its leader epoch (`current_leader_epoch`).
     pub leader_epoch: LeaderEpoch,
-    /// The end of the follower's log.
+    /// The end of the follower's log, or of its durable part.
     pub fetch_offset: Offset,
     /// The leader epoch of the follower's last record (`last_fetched_epoch`). `None` if its log is
     /// empty.
@@ -144,6 +144,15 @@ impl Follower {
         self.position(log)
     }
 
+    /// Returns the fetch that confirms the durable part of the log, while later records may still
+    /// wait for their sync. `None` without a leader, or if the log accepts no records.
+    ///
+    /// A response to it does not apply to the log. If the leader does not accept it, continue with
+    /// [`next_fetch`](Self::next_fetch).
+    pub fn confirmation(&self, log: &impl ReplicaLog) -> Option<FetchPosition> {
+        self.position_at(log.confirmed(), log).filter(|_| log.accepts_records())
+    }
+
     /// Whether the follower would still send the fetch `requested`. If not, the response to that
     /// fetch does not apply to this log. Two logs are equal if they end at the same offset with a
     /// record of the same epoch.
@@ -229,9 +238,16 @@ impl Follower {
         WrongEpoch::check(requested, self.leader_epoch)
     }
 
-    fn position(&self, log: &impl ReplicaLog) -> Option<FetchPosition> {
-        let (log_start, fetch_offset) = (log.log_start(), log.log_end());
-        let last_epoch = log.epochs().last().map(|(epoch, _)| *epoch);
+    /// Returns the end of the log, where the leader's next records belong. It may not be durable,
+    /// so it must not be sent to the leader.
+    pub fn position(&self, log: &impl ReplicaLog) -> Option<FetchPosition> {
+        self.position_at(log.log_end(), log)
+    }
+
+    fn position_at(&self, fetch_offset: Offset, log: &impl ReplicaLog) -> Option<FetchPosition> {
+        let log_start = log.log_start();
+        let last_epoch =
+            log.epochs().iter().rfind(|(_, first)| *first < fetch_offset).map(|(epoch, _)| *epoch);
         Some(FetchPosition {
             leader: self.leader?,
             leader_epoch: self.leader_epoch,

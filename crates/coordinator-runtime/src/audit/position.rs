@@ -33,7 +33,7 @@ pub(super) async fn last_version(
         news.notified().await;
         partition.leader_log_range(epoch)?;
     }
-    let reader = Reader::Consumer {
+    let reader = Reader {
         isolation: Isolation::ReadUncommitted,
         leader_epoch: Some(epoch),
         last_fetched_epoch: None,

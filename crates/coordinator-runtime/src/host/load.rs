@@ -86,7 +86,7 @@ fn read_committed<M: StateMachine>(
     epoch: LeaderEpoch,
     mut progress: Progress<M>,
 ) -> Result<Progress<M>, LoadError> {
-    let reader = Reader::Consumer {
+    let reader = Reader {
         isolation: Isolation::ReadUncommitted,
         leader_epoch: Some(epoch),
         last_fetched_epoch: None,

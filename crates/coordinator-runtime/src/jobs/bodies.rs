@@ -102,7 +102,7 @@ pub(super) fn read_chunk(
     partition: &Arc<Partition>,
     offset: Offset,
 ) -> Result<Option<Bytes>, CoordinatorError> {
-    let reader = Reader::Consumer {
+    let reader = Reader {
         isolation: Isolation::ReadUncommitted,
         leader_epoch: None,
         last_fetched_epoch: None,

@@ -9,6 +9,7 @@ mod key_value;
 mod log_object;
 mod manifests;
 mod recovery;
+mod replication;
 mod share_groups;
 
 use crate::Target;
@@ -19,6 +20,7 @@ pub const ALL: &[Target] = &[
     kafka::CONNECTION,
     kafka::BODIES,
     kafka::REWRITE,
+    replication::REPLICATION,
     recovery::CHECKPOINT,
     recovery::SNAPSHOT,
     recovery::SEGMENT,

@@ -1,4 +1,4 @@
-//! Fetch (1), versions 4 to 18: reads record batches for consumers and followers.
+//! Fetch (1), versions 4 to 18: reads record batches for consumers.
 //!
 //! - A long poll keeps no records while it waits. It reads, drops the result if it is too small,
 //!   and reads again when one of its partitions changes. The wait ends early after an error, at
@@ -11,7 +11,8 @@
 //!   everything else, they redirect consumers to the leader.
 //! - In a session (KIP-227), requests contain only changes, and responses only partitions that have
 //!   changed. See `fetch_sessions`. The handler processes all partitions of the session, except
-//!   for the idle partitions of a follower.
+//!   for the idle ones.
+//! - A follower sends one request without partitions, which opens its stream. See `followers`.
 //! - If a consumer's quota is exhausted, the response has no records, only the time after which the
 //!   consumer can fetch again (KIP-219).
 //! - Records in memory are sent without copying them. Records on disk are read into memory and
@@ -27,7 +28,7 @@ use std::{
 
 use access::{Allowed, operations::Read, quota::QuotaKey};
 use bytes::Bytes;
-use common::{BrokerEpoch, BrokerId, LeaderEpoch, ListenerName, Offset, TopicId, TopicName, pool::Owner};
+use common::{BrokerEpoch, BrokerId, ListenerName, Offset, TopicId, TopicName};
 use kafka_wire::{
     ErrorCode, Records,
     messages::{
@@ -39,9 +40,12 @@ use kafka_wire::{
     },
 };
 use metadata_core::State;
-use replica::{FollowerFetch, Isolation};
-use replica_manager::partition::{
-    Partition, PartitionError, PartitionEvent, PlannedRead, ReadRecords, Reader, Watch,
+use replica::Isolation;
+use replica_manager::{
+    partition::{
+        EventMark, Partition, PartitionError, PartitionEvent, PlannedRead, ReadRecords, Reader, Watch,
+    },
+    replication::FollowerHandshake,
 };
 use runtime::{
     blocking,
@@ -61,7 +65,7 @@ use super::shared::{
 use crate::{
     cost::{Bounded, LONG_WORK_BYTES},
     errors,
-    fetch_sessions::{CaughtUpPartition, FetchContext},
+    fetch_sessions::{FetchContext, ReadConditions},
     memory::{FIRST_BATCH_BYTES, UNRESERVED_BYTES},
     rights::NamedTopic,
     writer::RequestOutcome,
@@ -85,19 +89,12 @@ const WAIT_MAX: Duration = Duration::from_secs(600);
 
 pub(super) async fn handle(context: RequestContext, mut request: FetchRequest) -> RequestOutcome {
     let server = Arc::clone(&context.server);
-    let follower = match server.followers.identify(&request, context.client.name.as_deref()).await {
-        Ok(follower) => follower,
-        Err(error_code) => {
-            return context.respond(reject(&request, error_code));
-        }
-    };
-    if let Some((id, _)) = follower {
-        context.client.memory.follower.get_or_init(|| id);
+    match server.followers.identify(&request, context.client.name.as_deref()).await {
+        Ok(None) => {}
+        Ok(Some(follower)) => return context.respond(open_stream(&context, &request, follower)),
+        Err(error_code) => return context.respond(reject(&request, error_code)),
     }
-    let owner = match follower {
-        Some((id, _)) => Owner::Follower(id),
-        None => context.client.session.owner(),
-    };
+    let owner = context.client.session.owner();
     let session = match server.fetch_sessions.resolve(&mut request, context.version(), owner, context.arrived)
     {
         Ok(session) => session,
@@ -106,39 +103,65 @@ pub(super) async fn handle(context: RequestContext, mut request: FetchRequest) -
             return context.respond(response);
         }
     };
-    if follower.is_none() && !context.charge(QuotaKey::ConsumerByteRate, 0.0).is_zero() {
+    if !context.charge(QuotaKey::ConsumerByteRate, 0.0).is_zero() {
         return context.respond(session.empty_response());
     }
-    // A small request can stand for all partitions of a large session.
-    let cost = |it: &FetchTopic| (1 + it.partitions.len()) * FetchRequest::ITEM_BYTES + 2 * it.topic.len();
-    let cost: usize = request.topics.iter().map(cost).sum();
+    if let Some(topics) = session.activate_changed(read_conditions(&context, &request), context.arrived) {
+        request.topics = topics;
+    }
+    let cost = cost_of(&request.topics);
     let mut thread = None;
-    if follower.is_none() && cost >= LONG_WORK_BYTES {
+    if cost >= LONG_WORK_BYTES {
         if context.accounts.class == Class::Guest || !context.try_raise_cost(cost) {
             // The client then sends a full request, which waits for its memory.
             let error_code = ErrorCode::FETCH_SESSION_ID_NOT_FOUND;
             return context.respond(FetchResponse { error_code, ..FetchResponse::default() });
         }
-        thread = context.long_work_thread().filter(|_| !context.is_long_work);
+        thread = (!context.is_long_work).then(|| context.long_work_thread());
     }
-    let outcome = pin!(read_and_respond(Fetch::new(context, &request, follower), request, session));
+    let outcome = pin!(read_and_respond(Fetch::new(context, &request), request, session));
     match thread {
         Some(thread) => thread.run(outcome).await,
         None => outcome.await,
     }
 }
 
+/// Accepts the handshake of a follower.
+fn open_stream(
+    context: &RequestContext,
+    request: &FetchRequest,
+    (broker_id, broker_epoch): (BrokerId, BrokerEpoch),
+) -> FetchResponse {
+    if !request.topics.is_empty() {
+        return reject(request, ErrorCode::INVALID_REQUEST);
+    }
+    let buffer_bytes = usize::try_from(request.max_bytes).unwrap_or(0);
+    context.client.follower.get_or_init(|| FollowerHandshake { broker_id, broker_epoch, buffer_bytes });
+    FetchResponse::default()
+}
+
+/// Returns the memory for processing these partitions. A small request can stand for all partitions
+/// of a large session.
+fn cost_of(topics: &[FetchTopic]) -> usize {
+    topics.iter().map(|it| (1 + it.partitions.len()) * FetchRequest::ITEM_BYTES + 2 * it.topic.len()).sum()
+}
+
+/// `None` without a session with the controllers: a partition can then fail without an event.
+fn read_conditions(context: &RequestContext, request: &FetchRequest) -> Option<ReadConditions> {
+    let server = &context.server;
+    let conditions = ReadConditions {
+        metadata_changes: server.image.change_count(),
+        isolation_level: request.isolation_level,
+    };
+    server.partitions.services().has_session().then_some(conditions)
+}
+
 async fn read_and_respond(fetch: Fetch, mut request: FetchRequest, session: FetchContext) -> RequestOutcome {
     let result = fetch.read_until_enough(&mut request, &session).await;
-    session.set_idle(result.caught_up);
-    if result.bytes >= result.bytes_max / 2 {
-        session.move_to_front(&result.without_backlog);
-    }
-    if fetch.follower.is_none() {
-        cpu::credit_records(result.bytes);
-        // As in Kafka, a response has either records or a throttle time.
-        fetch.context.charge_silently(QuotaKey::ConsumerByteRate, result.bytes as f64);
-    }
+    session.set_idle(&request, result.caught_up);
+    cpu::credit_records(result.bytes);
+    // As in Kafka, a response has either records or a throttle time.
+    fetch.context.charge_silently(QuotaKey::ConsumerByteRate, result.bytes as f64);
     let mut response = FetchResponse::default();
     let mut records = Vec::new();
     let mut fetched = result.partitions.into_iter();
@@ -181,8 +204,6 @@ fn brokers_in_rack(state: &State, rack: &str, listener: &ListenerName) -> BTreeS
 struct Fetch {
     context: RequestContext,
     by_id: bool,
-    /// The follower's broker id and epoch. `None` for a consumer.
-    follower: Option<(BrokerId, BrokerEpoch)>,
     isolation: Isolation,
     bytes_max: usize,
     /// The consumer's rack. Empty if it did not send one.
@@ -192,21 +213,7 @@ struct Fetch {
 }
 
 /// A topic that the sender of the fetch may read.
-enum ReadableTopic<'a> {
-    /// The sender is a consumer with read permission.
-    Consumer(Allowed<Read, NamedTopic<'a>>),
-    /// The sender is a follower with this id and epoch.
-    Follower(TopicRef<'a>, (BrokerId, BrokerEpoch)),
-}
-
-impl<'a> ReadableTopic<'a> {
-    fn topic(&self) -> TopicRef<'a> {
-        match self {
-            Self::Consumer(allowed) => allowed.resource().topic,
-            Self::Follower(topic, _) => *topic,
-        }
-    }
-}
+type ReadableTopic<'a> = Allowed<Read, NamedTopic<'a>>;
 
 /// The result of reading all partitions once.
 #[derive(Default)]
@@ -221,10 +228,8 @@ struct FetchResult {
     missing_bytes: usize,
     /// The memory reserved for the records.
     memory: Reservation,
-    /// The partitions in which a follower lacks nothing.
-    caught_up: Vec<CaughtUpPartition>,
-    /// The partitions in which a follower lacks at most the high watermark.
-    without_backlog: Vec<(TopicId, i32)>,
+    /// The partitions in which the consumer has all records, by their index in `partitions`.
+    caught_up: Vec<(usize, EventMark)>,
 }
 
 /// The response for one partition.
@@ -235,18 +240,12 @@ struct FetchedPartition {
 }
 
 impl Fetch {
-    fn new(
-        context: RequestContext,
-        request: &FetchRequest,
-        follower: Option<(BrokerId, BrokerEpoch)>,
-    ) -> Self {
+    fn new(context: RequestContext, request: &FetchRequest) -> Self {
         let bytes_max =
             usize::try_from(request.max_bytes).unwrap_or(0).min(context.server.limits.fetch_bytes_max);
-        let bytes_max =
-            if follower.is_some() { bytes_max } else { bytes_max.min(context.fetch_quota_bytes()) };
+        let bytes_max = bytes_max.min(context.fetch_quota_bytes());
         Self {
             by_id: context.version() >= TOPIC_IDS_SINCE,
-            follower,
             isolation: isolation(request.isolation_level),
             bytes_max,
             in_rack: if request.rack_id.is_empty() {
@@ -275,25 +274,32 @@ impl Fetch {
         }
         drop(result);
         let _span = spans::start_part("wait for records");
-        let news = session.news();
+        let news = Arc::default();
         let mut _watches = self.watch(request, &news);
         let stop = &self.context.client.stop;
-        let mut must_release_memory = false;
+        let mut must_end = false;
         loop {
-            if session.add_changed_partitions(request, Instant::now()) {
-                _watches = self.watch(request, &news);
+            match session.activate_changed(read_conditions(&self.context, request), Instant::now()) {
+                Some(topics) if cost_of(&topics) < LONG_WORK_BYTES => {
+                    request.topics = topics;
+                    _watches = self.watch(request, &news);
+                }
+                // The next request reserves the memory and the thread for that many partitions.
+                Some(_) => must_end = true,
+                None => {}
             }
             // The watch started before this read, so no change is missed.
             let result = self.read_partitions(request).await;
-            let is_over = must_release_memory || stop.is_requested() || Instant::now() >= deadline;
+            let is_over = must_end || stop.is_requested() || Instant::now() >= deadline;
             if result.is_enough(bytes_min) || is_over {
                 return result;
             }
             drop(result);
             // Always read again, whether the wait ended because of a change, a timeout or a
             // shutdown.
-            must_release_memory = tokio::select! {
+            must_end = tokio::select! {
                 _ = timeout_at(deadline, stop.or(news.notified())) => false,
+                () = session.wait_for_change() => false,
                 // The request itself uses memory while it waits.
                 () = self.context.client.memory.release_requested(self.context.arrived) => true,
             };
@@ -301,7 +307,6 @@ impl Fetch {
     }
 
     fn watch(&self, request: &FetchRequest, notify: &Arc<Notify>) -> Vec<Watch> {
-        let news = if self.follower.is_some() { PartitionEvent::Appended } else { PartitionEvent::Committed };
         let partitions = request.topics.iter().flat_map(|topic| {
             let name = TopicRef::new(self.by_id, &topic.topic, topic.topic_id);
             topic
@@ -309,7 +314,7 @@ impl Fetch {
                 .iter()
                 .filter_map(move |requested| self.context.server.partition(name, requested.partition).ok())
         });
-        partitions.map(|partition| partition.watch(news, notify)).collect()
+        partitions.map(|partition| partition.watch(PartitionEvent::Committed, notify)).collect()
     }
 
     /// Reads as many records as the user's memory allows. Keeps none while it waits for memory.
@@ -351,20 +356,11 @@ impl Fetch {
                         continue;
                     }
                 };
-                let led = self.context.server.leader_partition_until(
-                    readable.topic(),
-                    requested.partition,
-                    self.leadership_deadline(),
-                );
-                let fetched = match led.await {
-                    Ok(partition) => self
-                        .read_partition(&partition, requested, readable, &mut result)
-                        .await
-                        .map_err(|error| self.failed_partition(&partition, requested, &error, &mut result)),
-                    Err(code) => Err(FetchedPartition::failed(requested.partition, code)),
-                };
+                let fetched = self.find_and_read(readable, requested, &mut result).await;
                 result.urgent |= fetched.is_err();
-                result.partitions.push(fetched.unwrap_or_else(|failed| failed));
+                result
+                    .partitions
+                    .push(fetched.unwrap_or_else(|code| FetchedPartition::failed(requested.partition, code)));
             }
         }
         if result.bytes > 0 && changes != self.context.server.image.change_count() {
@@ -386,56 +382,32 @@ impl Fetch {
         }
     }
 
-    /// Checks which topics the sender may read. Followers have proven that they are brokers.
+    /// Checks which topics the sender may read.
     fn readable_topics<'a>(&self, request: &'a FetchRequest) -> Vec<Result<ReadableTopic<'a>, ErrorCode>> {
         let by_id = self.by_id;
         let topics = request.topics.iter();
         let topics = topics.map(|topic| TopicRef::new(by_id, &topic.topic, topic.topic_id));
-        match self.follower {
-            Some(follower) => topics.map(|topic| Ok(ReadableTopic::Follower(topic, follower))).collect(),
-            None => {
-                let checked = self.context.check_topics(topics);
-                checked.into_iter().map(|topic| topic.map(ReadableTopic::Consumer)).collect()
-            }
-        }
+        self.context.check_topics(topics)
     }
 
-    /// Returns the deadline until which this fetch waits for partitions that this broker is about
-    /// to lead. A follower does not wait: it retries soon, and waiting would delay its other
-    /// partitions.
-    fn leadership_deadline(&self) -> Instant {
-        let wait = if self.follower.is_some() { Duration::ZERO } else { ROLE_WAIT };
-        self.context.arrived + wait
-    }
-
-    /// Returns the response for a partition that cannot be read. If a follower's fetch offset is
-    /// not in the log, the response contains the offset at which it can resume, and the producer
-    /// snapshot for that offset in place of records. A full response has neither, so the follower
-    /// retries.
-    fn failed_partition(
+    async fn find_and_read(
         &self,
-        partition: &Partition,
+        readable: &ReadableTopic<'_>,
         requested: &FetchPartition,
-        error: &PartitionError,
         result: &mut FetchResult,
-    ) -> FetchedPartition {
-        let mut failed = FetchedPartition::failed(requested.partition, errors::from_partition_error(error));
-        let epoch = LeaderEpoch(requested.current_leader_epoch);
-        if let (Some(_), PartitionError::OffsetOutOfRange { range, .. }) = (self.follower, error)
-            && result.bytes <= result.bytes_max
-            && let Ok(snapshot) = partition.producer_snapshot(epoch, range.start)
-        {
-            failed.data.log_start_offset = range.start.0;
-            result.bytes += snapshot.len();
-            failed.records.push(snapshot);
-        }
-        failed
+    ) -> Result<FetchedPartition, ErrorCode> {
+        let (topic, deadline) = (readable.resource().topic, self.context.arrived + ROLE_WAIT);
+        let partition =
+            self.context.server.leader_partition_until(topic, requested.partition, deadline).await?;
+        self.read_partition(&partition, requested, result)
+            .await
+            .map_err(|error| errors::from_partition_error(&error))
     }
 
     /// Returns a replica in the consumer's rack that has the records, if this replica is in another
     /// rack (KIP-392).
     fn preferred_replica(&self, partition: &Partition, from: Offset) -> Option<BrokerId> {
-        if self.rack.is_empty() || self.follower.is_some() {
+        if self.rack.is_empty() {
             return None;
         }
         partition.preferred_replica(&self.rack, from, |id| self.in_rack.contains(&id).then_some(&*self.rack))
@@ -445,21 +417,16 @@ impl Fetch {
         &self,
         partition: &Arc<Partition>,
         requested: &FetchPartition,
-        readable: &ReadableTopic<'_>,
         result: &mut FetchResult,
     ) -> Result<FetchedPartition, PartitionError> {
         let bytes_left = result.bytes_max.saturating_sub(result.bytes);
         let bytes_max = usize::try_from(requested.partition_max_bytes).unwrap_or(0).min(bytes_left);
         let from = Offset(requested.fetch_offset);
         let preferred = self.preferred_replica(partition, from);
-        let reader = self.reader(requested, readable);
-        let mut planned = partition.plan_client_read(reader, from, bytes_max, self.context.arrived).await?;
-        let caught_up = planned.caught_up.take().map(|revision| CaughtUpPartition::new(partition, revision));
-        if planned.has_all_records {
-            result.without_backlog.push((partition.name().topic_id, requested.partition));
-        }
+        let (reader, mark) = (self.reader(requested), partition.commit_mark());
+        let planned = partition.plan_client_read(reader, from, bytes_max, self.context.arrived).await?;
         let offsets = planned.offsets.clone();
-        result.urgent |= offsets.diverged.is_some() || offsets.has_new_high_watermark || preferred.is_some();
+        result.urgent |= offsets.diverged.is_some() || preferred.is_some();
         let is_first = result.bytes == 0;
         let mut read = ReadRecords::default();
         if preferred.is_none() && result.missing_bytes == 0 && (is_first || bytes_max > 0) {
@@ -475,7 +442,13 @@ impl Fetch {
             result.urgent |= !is_ready && !read.pieces.is_empty();
         }
         result.bytes += read.size_bytes();
-        result.caught_up.extend(caught_up);
+        let end = match self.isolation {
+            Isolation::ReadUncommitted => offsets.high_watermark,
+            Isolation::ReadCommitted => offsets.last_stable,
+        };
+        if from == end && offsets.diverged.is_none() && preferred.is_none() {
+            result.caught_up.push((result.partitions.len(), mark));
+        }
         let aborted = read.aborted.map(|aborted| {
             let transaction = |it: commit_log::AbortedTransaction| AbortedTransaction {
                 producer_id: it.producer.0,
@@ -520,24 +493,12 @@ impl Fetch {
         blocking::run(move || planned.read()).await
     }
 
-    fn reader(&self, requested: &FetchPartition, readable: &ReadableTopic<'_>) -> Reader {
-        let last_fetched_epoch = known_epoch(requested.last_fetched_epoch);
-        match *readable {
-            ReadableTopic::Consumer(_) => Reader::Consumer {
-                isolation: self.isolation,
-                leader_epoch: known_epoch(requested.current_leader_epoch),
-                last_fetched_epoch,
-                from_follower: self.context.version() >= FOLLOWERS_SINCE,
-            },
-            ReadableTopic::Follower(_, (broker_id, broker_epoch)) => Reader::Follower(FollowerFetch {
-                broker_id,
-                broker_epoch,
-                leader_epoch: LeaderEpoch(requested.current_leader_epoch),
-                fetch_offset: Offset(requested.fetch_offset),
-                last_fetched_epoch,
-                log_start: Offset(requested.log_start_offset),
-                high_watermark: Offset(requested.high_watermark),
-            }),
+    fn reader(&self, requested: &FetchPartition) -> Reader {
+        Reader {
+            isolation: self.isolation,
+            leader_epoch: known_epoch(requested.current_leader_epoch),
+            last_fetched_epoch: known_epoch(requested.last_fetched_epoch),
+            from_follower: self.context.version() >= FOLLOWERS_SINCE,
         }
     }
 

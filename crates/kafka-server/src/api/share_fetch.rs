@@ -276,7 +276,7 @@ impl ShareFetch<'_> {
             return FetchResult::default();
         }
         let result = pin!(self.read_until_available(partitions, is_urgent));
-        match (is_long && !context.is_long_work).then(|| context.long_work_thread()).flatten() {
+        match (is_long && !context.is_long_work).then(|| context.long_work_thread()) {
             Some(thread) => thread.run(result).await,
             None => result.await,
         }

@@ -79,10 +79,7 @@ pub(crate) async fn admit(
         let mut decoded = decode(body);
         if matches!(decoded, DecodedRequest::TooExpensive) && cost_max(&context) > body.cost_max {
             let decode_all = || decode(RequestBody { cost_max: cost_max(&context), ..body });
-            decoded = match context.long_work_thread() {
-                Some(thread) => thread.run_unreserved(decode_all).boxed().await,
-                None => decode_all(),
-            };
+            decoded = context.long_work_thread().run_unreserved(decode_all).boxed().await;
         }
         let (cost, start) = match decoded {
             DecodedRequest::Valid { cost, start } => (cost, start),
@@ -102,7 +99,7 @@ pub(crate) async fn admit(
         tokio::task::yield_now().await;
     }
     let is_long = cost >= LONG_WORK_BYTES && !context.waits_for_group();
-    let thread = if is_long { context.long_work_thread() } else { None };
+    let thread = is_long.then(|| context.long_work_thread());
     context.is_long_work = thread.is_some();
     let pending = match (start(context), &thread) {
         (StartedRequest::InTurn(pending), _) => pending,
@@ -136,10 +133,9 @@ fn too_expensive(context: &RequestContext) -> String {
 }
 
 impl RequestContext {
-    /// Returns the thread for long work. Followers have none: they must not wait for clients.
-    pub(crate) fn long_work_thread(&self) -> Option<OwnerThread> {
-        let is_client = self.accounts.class != Class::Replication;
-        is_client.then(|| self.server.memory.long_work.thread_of(&self.accounts.owner))
+    /// Returns the thread for long work.
+    pub(crate) fn long_work_thread(&self) -> OwnerThread {
+        self.server.memory.long_work.thread_of(&self.accounts.owner)
     }
 
     /// Whether the request can wait minutes for other group members. Its handler only passes a copy

@@ -59,15 +59,14 @@ struct SessionTable {
     sessions: BTreeMap<i32, CachedSession>,
     /// Total number of partitions in all sessions.
     partitions: usize,
-    /// The number of sessions of each owner, except for followers.
+    /// The number of sessions of each owner.
     consumers: Shares,
 }
 
 #[derive(Debug)]
 struct CachedSession {
     session: Arc<Session>,
-    /// Only its owner can continue and end the session. A follower's session reveals how many
-    /// records it has replicated, and a consumer's session reveals which topics its user reads.
+    /// Only its owner can continue and end the session. It reveals which topics its user reads.
     charge: Charge,
     created_at: Instant,
     last_used: Instant,
@@ -124,7 +123,7 @@ impl FetchSessions {
             cached.last_used = now;
             Arc::clone(&cached.session)
         };
-        let epoch = session.apply_request(by_id, request, now)?;
+        let epoch = session.apply_request(by_id, request)?;
         let (len, bytes) = session.size();
         let mut table = self.lock();
         let fits = self.resize(&mut table, id, len, bytes);
@@ -159,7 +158,7 @@ impl FetchSessions {
             return 0;
         }
         let charge = self.memory.charge(owner, bytes);
-        table.consumers.charge(owner, usize::from(!is_follower(owner)));
+        table.consumers.charge(owner, 1);
         let id = table.free_id();
         let session = Arc::new(Session::new(id, by_id, request, response));
         let cached = CachedSession { session, charge, created_at: now, last_used: now, len };
@@ -202,11 +201,8 @@ impl FetchSessions {
         self.metrics.partitions.set(count(table.partitions));
     }
 
-    /// Whether `bytes` more fit into the owner's share. Consumers cannot reduce that of a follower.
+    /// Whether `bytes` more fit into the owner's share.
     fn admits(&self, owner: &Owner, bytes: usize) -> bool {
-        if is_follower(owner) {
-            return self.memory.read(|shares| shares.held(owner)) + bytes <= self.bytes_max;
-        }
         self.memory.admits(owner, Class::Ordinary, bytes, self.bytes_max)
     }
 
@@ -261,7 +257,7 @@ impl FetchSessions {
     /// Returns the smallest session of the consumer with the most, unless `owner` would then have
     /// more. Otherwise, returns a session of `owner` that is old and not larger than the new one.
     fn find_evictable(&self, table: &SessionTable, owner: &Owner, len: usize, now: Instant) -> Option<i32> {
-        let is_larger = |count: usize| is_follower(owner) || count > table.consumers.held(owner) + 1;
+        let is_larger = |count: usize| count > table.consumers.held(owner) + 1;
         let largest = table.consumers.largest().filter(|(_, count)| is_larger(*count));
         let is_evictable = |cached: &CachedSession| match largest {
             Some((largest, _)) => cached.charge.owner() == largest,
@@ -277,10 +273,6 @@ impl FetchSessions {
     fn lock(&self) -> MutexGuard<'_, SessionTable> {
         abort_if_poisoned(self.table.lock())
     }
-}
-
-fn is_follower(owner: &Owner) -> bool {
-    matches!(owner, Owner::Follower(_))
 }
 
 impl SessionTable {

@@ -1,11 +1,12 @@
 //! One fetch session: a client's partitions and the state last sent to it.
 
 use std::{
-    collections::{BTreeMap, HashMap},
+    collections::{BTreeMap, BTreeSet, HashMap},
     sync::{Arc, Mutex, MutexGuard},
+    time::Duration,
 };
 
-use common::{TopicId, pool::Owner};
+use common::pool::Owner;
 use kafka_wire::{
     ErrorCode,
     messages::{
@@ -13,14 +14,12 @@ use kafka_wire::{
         fetch::{FetchPartition, FetchTopic, FetchableTopicResponse, PartitionData},
     },
 };
+use replica_manager::partition::{ChangedPartitions, EventMark, Watch};
 use runtime::lock::abort_if_poisoned;
-use tokio::{sync::Notify, time::Instant};
+use tokio::time::Instant;
 use uuid::Uuid;
 
-use super::{
-    FetchSessions,
-    idle::{self, CaughtUpPartition, IdlePartition},
-};
+use super::FetchSessions;
 
 /// A partition, identified by either topic name or topic id. The unused one is empty.
 type PartitionKey = (Arc<str>, Uuid, i32);
@@ -30,6 +29,18 @@ const SESSION_BYTES: usize = 2 << 10;
 
 /// The memory of a partition without the name of its topic, in bytes.
 const PARTITION_BYTES: usize = 400;
+
+/// The interval at which idle partitions are read anyway. This reports a better replica or a lost
+/// permission that neither an event nor the metadata reveals.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The inputs of a read that are not part of its partition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct ReadConditions {
+    /// Counts the changes of the metadata, which includes the ACLs.
+    pub(crate) metadata_changes: u64,
+    pub(crate) isolation_level: i8,
+}
 
 /// Returns the memory of the session that a request creates, in bytes.
 pub(super) fn session_bytes(request: &FetchRequest) -> usize {
@@ -50,8 +61,8 @@ pub(super) struct Session {
     /// Whether requests identify topics by id (since version 13).
     by_id: bool,
     state: Mutex<SessionState>,
-    /// Notified when an idle partition changes.
-    news: Arc<Notify>,
+    /// The positions of idle partitions that have changed.
+    changed: Arc<ChangedPartitions>,
 }
 
 #[derive(Debug, Default)]
@@ -60,10 +71,13 @@ struct SessionState {
     epoch: i32,
     /// Partitions in the order in which responses are filled. A partition that returned records
     /// moves to the end, so that all partitions get their turn.
-    partitions: BTreeMap<i64, SessionPartition>,
-    positions: HashMap<PartitionKey, i64>,
-    first_position: i64,
-    next_position: i64,
+    partitions: BTreeMap<u64, SessionPartition>,
+    positions: HashMap<PartitionKey, u64>,
+    /// The positions of the partitions that are not idle.
+    active: BTreeSet<u64>,
+    /// The conditions under which partitions became idle, and the time since which they apply.
+    conditions: Option<(ReadConditions, Instant)>,
+    next_position: u64,
     /// The combined length of the topic names of all partitions.
     name_bytes: usize,
 }
@@ -76,7 +90,7 @@ struct SessionPartition {
     /// next response must contain them regardless of changes.
     last_sent: Option<[i64; 3]>,
     /// Set while fetches skip the partition.
-    idle: Option<IdlePartition>,
+    idle: Option<Watch>,
 }
 
 /// The session of a Fetch request.
@@ -114,17 +128,12 @@ impl Session {
                 state.record_response(&(Arc::clone(&name), topic.topic_id, data.partition_index), data);
             }
         }
-        Self { id, by_id, state: Mutex::new(state), news: Arc::default() }
+        Self { id, by_id, state: Mutex::new(state), changed: Arc::default() }
     }
 
     /// Applies the changes in `request` and adds all partitions to it that are not idle. Returns
     /// the new epoch.
-    pub(super) fn apply_request(
-        &self,
-        by_id: bool,
-        request: &mut FetchRequest,
-        now: Instant,
-    ) -> Result<i32, ErrorCode> {
+    pub(super) fn apply_request(&self, by_id: bool, request: &mut FetchRequest) -> Result<i32, ErrorCode> {
         let mut state = self.lock();
         if request.session_epoch != state.epoch {
             return Err(ErrorCode::INVALID_FETCH_SESSION_EPOCH);
@@ -140,7 +149,6 @@ impl Session {
             }
         }
         state.epoch = next_epoch(state.epoch);
-        state.activate_changed(request.max_wait_ms, now);
         request.topics = state.topics();
         Ok(state.epoch)
     }
@@ -163,8 +171,9 @@ impl SessionState {
             let name: Arc<str> = key_name(by_id, &topic.topic).into();
             for request in &topic.partitions {
                 let key = (Arc::clone(&name), topic.topic_id, request.partition);
-                let known = self.positions.get(&key).and_then(|position| self.partitions.get_mut(position));
-                match known {
+                let position = self.positions.get(&key).copied().unwrap_or(self.next_position);
+                self.active.insert(position);
+                match self.partitions.get_mut(&position) {
                     Some(entry) => {
                         // The client may not have processed the last response.
                         entry.last_sent = None;
@@ -191,24 +200,15 @@ impl SessionState {
     fn remove_partition(&mut self, key: &PartitionKey) {
         if let Some(position) = self.positions.remove(key) {
             self.partitions.remove(&position);
+            self.active.remove(&position);
             self.name_bytes = self.name_bytes.saturating_sub(key.0.len());
         }
-    }
-
-    /// Ends the idle state of partitions that must be read again. Returns whether there are any.
-    fn activate_changed(&mut self, max_wait_ms: i32, now: Instant) -> bool {
-        let expiry = idle::expiry(max_wait_ms, now);
-        let mut is_any = false;
-        for entry in self.partitions.values_mut() {
-            is_any |= entry.idle.take_if(|idle| idle.must_be_read(expiry)).is_some();
-        }
-        is_any
     }
 
     /// Returns the partitions that are not idle, in order and grouped by topic.
     fn topics(&self) -> Vec<FetchTopic> {
         let mut topics: Vec<FetchTopic> = Vec::new();
-        let active = self.partitions.values().filter(|entry| entry.idle.is_none());
+        let active = self.active.iter().filter_map(|position| self.partitions.get(position));
         for SessionPartition { key: (name, topic_id, _), request, .. } in active {
             match topics.last_mut().filter(|it| it.topic_id == *topic_id && *it.topic == **name) {
                 Some(topic) => topic.partitions.push(request.clone()),
@@ -233,15 +233,14 @@ impl SessionState {
         let has_news = has_records
             || failed
             || entry.last_sent != Some(offsets)
-            // A follower with an older high watermark gets an immediate response (KIP-1166), so the
-            // response must contain the partition.
-            || data.high_watermark > entry.request.high_watermark
             || data.preferred_read_replica >= 0
             || data.diverging_epoch.epoch >= 0
             || data.diverging_epoch.end_offset >= 0;
         // The client must also learn when the error clears.
         entry.last_sent = (!failed).then_some(offsets);
         if has_records && let Some(entry) = self.partitions.remove(position) {
+            self.active.remove(position);
+            self.active.insert(self.next_position);
             *position = self.next_position;
             self.partitions.insert(self.next_position, entry);
             self.next_position += 1;
@@ -257,66 +256,68 @@ impl FetchContext {
         matches!(self, Self::Incremental(_))
     }
 
-    /// Returns the notification that a long poll waits for. Idle partitions already notify it.
-    pub(crate) fn news(&self) -> Arc<Notify> {
+    /// Waits until an idle partition changes. Cancel safe.
+    pub(crate) async fn wait_for_change(&self) {
         match self {
-            Self::Incremental(ActiveSession { session, .. })
-                if session.lock().partitions.values().any(|entry| entry.idle.is_some()) =>
-            {
-                Arc::clone(&session.news)
+            Self::Incremental(ActiveSession { session, epoch }) if session.lock().epoch == *epoch => {
+                session.changed.wait().await
             }
-            _ => Arc::default(),
+            _ => std::future::pending().await,
         }
     }
 
-    /// Adds the idle partitions that must be read again to `request`. Returns whether there are
-    /// any. They no longer notify [`news`](Self::news), so a long poll must watch them itself.
-    pub(crate) fn add_changed_partitions(&self, request: &mut FetchRequest, now: Instant) -> bool {
-        let Self::Incremental(ActiveSession { session, epoch }) = self else { return false };
-        let mut state = session.lock();
-        let is_any = state.epoch == *epoch && state.activate_changed(request.max_wait_ms, now);
-        if is_any {
-            request.topics = state.topics();
-        }
-        is_any
-    }
-
-    /// Lets later fetches skip these partitions. They must come from the read that is sent as the
-    /// response, so that the follower has their offsets.
-    pub(crate) fn set_idle(&self, caught_up: Vec<CaughtUpPartition>) {
-        let Self::Incremental(ActiveSession { session, epoch }) = self else { return };
-        if caught_up.is_empty() || !session.by_id {
-            return;
-        }
-        let no_name: Arc<str> = "".into();
+    /// Ends the idle state of the partitions that must be read again, which are all of them without
+    /// `conditions`. If there are any, returns all partitions that are not idle.
+    pub(crate) fn activate_changed(
+        &self,
+        conditions: Option<ReadConditions>,
+        now: Instant,
+    ) -> Option<Vec<FetchTopic>> {
+        let Self::Incremental(ActiveSession { session, epoch }) = self else { return None };
         let mut state = session.lock();
         if state.epoch != *epoch {
-            return;
+            return None;
         }
-        let SessionState { partitions, positions, .. } = &mut *state;
-        for read in caught_up {
-            let name = read.partition.name();
-            let key = (Arc::clone(&no_name), name.topic_id.0, name.partition.0);
-            if let Some(entry) = positions.get(&key).and_then(|position| partitions.get_mut(position)) {
-                entry.idle = Some(IdlePartition::new(read, &session.news));
+        let mut changed = session.changed.take();
+        if state
+            .conditions
+            .is_none_or(|(known, since)| Some(known) != conditions || since + REFRESH_INTERVAL <= now)
+        {
+            state.conditions = conditions.map(|conditions| (conditions, now));
+            changed = state.partitions.keys().copied().collect();
+        }
+        let before = state.active.len();
+        for position in changed {
+            if let Some(entry) = state.partitions.get_mut(&position) {
+                entry.idle = None;
+                state.active.insert(position);
             }
         }
+        (state.active.len() > before).then(|| state.topics())
     }
 
-    /// Serves the next records of these partitions first, as FQ-CoDel does with sparse flows
-    /// (RFC 8290). They would otherwise wait for the turn of each partition with a backlog.
-    pub(crate) fn move_to_front(&self, moved: &[(TopicId, i32)]) {
-        let Self::Incremental(ActiveSession { session, .. }) = self else { return };
-        let no_name: Arc<str> = "".into();
+    /// Lets later fetches skip the partitions of `request` with these ascending indexes. They must
+    /// come from the read that is sent as the response, so that the consumer has their offsets.
+    pub(crate) fn set_idle(&self, request: &FetchRequest, caught_up: Vec<(usize, EventMark)>) {
+        let Self::Incremental(ActiveSession { session, epoch }) = self else { return };
         let mut state = session.lock();
-        let SessionState { partitions, positions, first_position, .. } = &mut *state;
-        for (topic_id, partition) in moved.iter().rev() {
-            if let Some(position) = positions.get_mut(&(Arc::clone(&no_name), topic_id.0, *partition))
-                && let Some(entry) = partitions.remove(position)
+        if state.epoch != *epoch || state.conditions.is_none() {
+            return;
+        }
+        let SessionState { partitions, positions, active, .. } = &mut *state;
+        let keys = request.topics.iter().flat_map(|topic| {
+            let name: Arc<str> = key_name(session.by_id, &topic.topic).into();
+            topic.partitions.iter().map(move |it| (Arc::clone(&name), topic.topic_id, it.partition))
+        });
+        let mut keys = keys.enumerate();
+        for (index, mark) in caught_up {
+            if let Some((_, key)) = keys.find(|(at, _)| *at == index)
+                && let Some(position) = positions.get(&key)
+                && let Some(entry) = partitions.get_mut(position)
+                && let Some(watch) = mark.watch_once(&session.changed, *position)
             {
-                *first_position -= 1;
-                *position = *first_position;
-                partitions.insert(*position, entry);
+                entry.idle = Some(watch);
+                active.remove(position);
             }
         }
     }
@@ -375,19 +376,52 @@ fn key_name(by_id: bool, name: &str) -> &str {
 
 #[cfg(test)]
 mod tests {
+    use commit_log::disk::sim::SimDisk;
+    use common::Offset;
+    use futures_util::FutureExt as _;
+    use record_batch::BatchBuilder;
+    use replica::Acks;
+    use replica_manager::partition::testing::{self, ME};
+
     use super::*;
 
     #[test]
-    fn partitions_without_a_backlog_overtake_the_others() {
-        let partitions = (0..4).map(|partition| FetchPartition { partition, ..FetchPartition::default() });
+    fn idle_partitions_are_read_again_only_after_a_change() {
+        let configs = [("flush.policy".to_owned(), "os".to_owned())].into();
+        let logs = [(); 3].map(|()| testing::partition(&SimDisk::new(), &configs, &[], &[ME], &[ME]));
+        let commit = |index: usize| {
+            let batch = BatchBuilder::default().record(0, None, None).build(Offset(0)).unwrap();
+            logs[index].produce(batch.into(), Acks::All).unwrap();
+        };
+        let marks = || logs.iter().map(|log| log.commit_mark()).enumerate().collect();
+        let partitions = (0..3).map(|partition| FetchPartition { partition, ..FetchPartition::default() });
         let topics = vec![FetchTopic { partitions: partitions.collect(), ..FetchTopic::default() }];
         let request = FetchRequest { topics, ..FetchRequest::default() };
         let session = Arc::new(Session::new(1, true, &request, &FetchResponse::default()));
         let context = FetchContext::Incremental(ActiveSession { session: Arc::clone(&session), epoch: 1 });
-        for (moved, expected) in [([1, 3], [1, 3, 0, 2]), ([3, 9], [3, 1, 0, 2])] {
-            context.move_to_front(&moved.map(|partition| (TopicId(Uuid::nil()), partition)));
-            let order: Vec<_> = session.lock().topics()[0].partitions.iter().map(|it| it.partition).collect();
-            assert_eq!(order, expected);
+        let now = Instant::now();
+        let read = |changes: Option<u64>, now| -> Vec<i32> {
+            context.activate_changed(
+                changes.map(|metadata_changes| ReadConditions { metadata_changes, isolation_level: 0 }),
+                now,
+            );
+            session.lock().topics().iter().flat_map(|it| &it.partitions).map(|it| it.partition).collect()
+        };
+        assert_eq!(read(Some(1), now), [0, 1, 2]);
+        let before_commit = marks();
+        commit(0);
+        context.set_idle(&request, before_commit);
+        assert_eq!(read(Some(1), now), [0], "a commit during the read is not missed");
+        assert!(context.wait_for_change().now_or_never().is_none());
+        commit(2);
+        assert!(context.wait_for_change().now_or_never().is_some());
+        assert_eq!(read(Some(1), now), [0, 2]);
+        session.lock().add_partitions(true, &request.topics);
+        assert_eq!(read(Some(1), now), [0, 1, 2], "the consumer has listed them");
+        for (changes, now) in [(Some(2), now), (Some(2), now + REFRESH_INTERVAL), (None, now)] {
+            context.set_idle(&request, marks());
+            assert!(session.lock().topics().is_empty());
+            assert_eq!(read(changes, now), [0, 1, 2]);
         }
     }
 }

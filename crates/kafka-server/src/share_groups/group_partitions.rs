@@ -370,10 +370,7 @@ mod tests {
     use commit_log::disk::sim::SimDisk;
     use common::BrokerId;
     use replica::FollowerFetch;
-    use replica_manager::partition::{
-        Reader,
-        testing::{self, EPOCH, ME},
-    };
+    use replica_manager::partition::testing::{self, EPOCH, ME};
     use settings::Configs;
 
     use super::*;
@@ -403,7 +400,7 @@ mod tests {
             log_start: Offset(0),
             high_watermark: Offset(5),
         };
-        assert!(partition.plan_read(Reader::Follower(fetch), Offset(5), 1).is_err());
+        assert!(partition.accept_fetch(&fetch).is_err());
         assert_eq!(reset(), Err(ErrorCode::NOT_LEADER_OR_FOLLOWER));
     }
 

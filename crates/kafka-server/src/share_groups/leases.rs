@@ -108,7 +108,7 @@ impl SharedPartition {
             may_wait: true,
         };
         let acquired = self.state.acquire(&self.reader, owner, options, &self.memory).await?;
-        let mut read = ReadRecords { pieces: acquired.pieces, aborted: None };
+        let mut read = ReadRecords { pieces: acquired.pieces, ..ReadRecords::default() };
         let batches = read.take_batches();
         Ok(LeasedRecords { batches, ranges: acquired.ranges, _memory: acquired.memory })
     }

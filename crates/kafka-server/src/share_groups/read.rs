@@ -164,7 +164,7 @@ impl GroupPartition {
         isolation: Isolation,
         bytes_max: usize,
     ) -> Result<Option<PlannedRead>, PartitionError> {
-        let reader = Reader::Consumer {
+        let reader = Reader {
             isolation,
             leader_epoch: Some(self.leader_epoch),
             last_fetched_epoch: None,
@@ -319,7 +319,7 @@ mod tests {
             one.slice(HEADER_BYTES..),
             [&other[..], &last[..]].concat().into(),
         ];
-        let read = ReadRecords { pieces: pieces.clone(), aborted: None };
+        let read = ReadRecords { pieces: pieces.clone(), ..ReadRecords::default() };
         let batches = parse(&read).unwrap();
         let offsets: Vec<_> = batches.iter().map(|it| (it.batch.first.0, it.batch.last.0)).collect();
         assert_eq!(offsets, [(0, 2), (3, 3), (4, 5)]);

@@ -20,7 +20,6 @@
 //! - `maintenance` has the periodic work and the handling of damaged logs and failed disks.
 //! - `tier` copies old records to object storage, and reads them there.
 //! - `peers` queries other replicas and the controllers.
-//! - `revision` detects without the lock that a replica has not changed.
 //! - `history` has the latest events of all replicas.
 //! - `services` holds what all replicas share, `options` derives log options from topic
 //!   settings.
@@ -39,7 +38,6 @@ mod options;
 mod partition;
 mod peers;
 mod reconciler;
-mod revision;
 mod serve;
 mod services;
 mod state;
@@ -65,7 +63,7 @@ pub use partition::{Partition, PartitionEvent, PartitionName};
 pub(crate) use peers::Peers;
 pub use peers::{COMPACTED_TIMESTAMP, THIS_REPLICA};
 pub use reconciler::PartitionReconciler;
-pub use revision::Revision;
+pub(crate) use serve::lead::{FollowerSession, LeaderStatus};
 pub use serve::{
     acks::{AckResult, PendingAck},
     confirmations::ReplicationTimes,
@@ -78,7 +76,7 @@ pub use serve::{
     produce::ProducedBatch,
     producer_memory::{ProducerPools, RequestKind},
     throttle::{Quota, Throttles},
-    watchers::Watch,
+    watchers::{ChangedPartitions, EventMark, Watch},
 };
 pub use services::{PartitionQueue, PartitionSettings, Services};
 pub use table::Partitions;

@@ -19,12 +19,11 @@ use super::{
     durability::clean_mark::CleanMark,
     maintenance::{full_or_failed_disk::ReopenSchedule, unsure::role_metadata},
     options::{log_options, retention, unsynced_records_max},
-    revision::{Revision, RevisionCounter},
     serve::{
         acks::{AckCondition, AckQueue},
         prepare::RequiredWork,
         producer_memory::ProducerMemory,
-        watchers::{Watch, Watchers},
+        watchers::{ChangedPartitions, EventMark, Watch, Watchers},
     },
     state::{DesiredState, LogView, PartitionState, Running, Stage},
     tier::{copy::TierProgress, guard::DeletionGuard},
@@ -57,7 +56,6 @@ pub struct Partition {
     name: PartitionName,
     pub(super) services: Arc<Services>,
     state: Mutex<PartitionState>,
-    revisions: RevisionCounter,
     pub(super) work: RequiredWork,
     /// The decompression threads that batches of this partition may use, so that one partition
     /// cannot occupy all of them.
@@ -106,7 +104,6 @@ impl Partition {
             name,
             services,
             state: Mutex::new(state),
-            revisions: RevisionCounter::default(),
             work,
             decompressing,
             clean_mark: CleanMark::default(),
@@ -128,17 +125,22 @@ impl Partition {
         &self.services
     }
 
+    /// Adds `token` to `changed` at each [`PartitionEvent::Appended`].
+    pub(crate) fn watch_replication(&self, changed: &Arc<ChangedPartitions>, token: u64) -> Watch {
+        self.appended.add_token(changed, token)
+    }
+
+    /// Returns a mark from which a consumer can watch for [`PartitionEvent::Committed`].
+    pub fn commit_mark(&self) -> EventMark {
+        self.committed.mark()
+    }
+
     /// Notifies `notify` of each `event` until the returned watch is dropped.
     pub fn watch(&self, event: PartitionEvent, notify: &Arc<Notify>) -> Watch {
         match event {
             PartitionEvent::Committed => self.committed.add(notify),
             PartitionEvent::Appended => self.appended.add(notify),
         }
-    }
-
-    /// Returns the current revision, which is outdated as soon as the partition may have changed.
-    pub fn revision(&self) -> Revision {
-        self.revisions.current()
     }
 
     /// Opens the log in `dir` and assumes the role that the desired state specifies.
@@ -212,6 +214,8 @@ impl Partition {
             copy_error: None,
             deletion_guard: DeletionGuard::default(),
             leader_log_start: None,
+            stored_log_start: None,
+            follower_sessions: Vec::new(),
         };
         state.stage = Stage::Running(Box::new(running));
         self.services.role_changes.add(self);
@@ -356,7 +360,7 @@ impl Partition {
 
     /// Returns the latest leader epoch that this broker knows, and whether this broker leads in it.
     pub fn leader_epoch(&self) -> Option<(LeaderEpoch, bool)> {
-        let mut state = self.lock_in_same_revision();
+        let mut state = self.lock();
         let running = state.running().ok()?;
         Some((running.replica.leader_epoch(), matches!(running.replica, Replica::Leader(_))))
     }
@@ -389,7 +393,9 @@ impl Partition {
     /// Handles a change to the log's durable end or start offset.
     pub(super) fn handle_log_change(self: &Arc<Self>, state: &mut PartitionState) {
         let now_ms = self.services.monotonic_ms();
-        let Ok(Running { log, replica, .. }) = state.running() else { return };
+        let Ok(running) = state.running() else { return };
+        running.apply_heartbeats();
+        let Running { log, replica, .. } = running;
         let acknowledged = log.acknowledged();
         let effects = match replica {
             Replica::Leader(leader) => {
@@ -424,7 +430,6 @@ impl Partition {
     }
 
     pub(super) fn wake_readers(&self) {
-        self.revisions.advance();
         self.committed.wake();
         self.appended.wake();
     }
@@ -452,15 +457,6 @@ impl Partition {
     /// Locks the state. If a thread panicked while it changed the state, the partition is closed
     /// first, see [`after_panic`](super::maintenance::after_panic).
     pub(super) fn lock(&self) -> MutexGuard<'_, PartitionState> {
-        let state = self.lock_in_same_revision();
-        self.revisions.advance();
-        state
-    }
-
-    /// Like [`lock`](Self::lock), but does not start a new [`Revision`]. Replication uses it, or
-    /// its own visits would keep partitions from becoming idle. If the caller changes anything that
-    /// other replicas must learn, it calls [`wake_readers`](Self::wake_readers).
-    pub(super) fn lock_in_same_revision(&self) -> MutexGuard<'_, PartitionState> {
         self.state.lock().unwrap_or_else(|poisoned| {
             self.state.clear_poison();
             self.close_after_panic(poisoned.into_inner())
@@ -470,7 +466,7 @@ impl Partition {
     /// Like [`lock`](Self::lock), but returns `None` if a thread holds the lock or has panicked.
     /// Threads can hold it while a disk hangs.
     pub(super) fn try_lock(&self) -> Option<MutexGuard<'_, PartitionState>> {
-        self.state.try_lock().ok().inspect(|_| self.revisions.advance())
+        self.state.try_lock().ok()
     }
 
     fn log_recovery(&self, log: &Log, recovered: &commit_log::RecoveryReport) {

@@ -94,6 +94,8 @@ pub struct Services {
     pub(super) isr_proposals: PartitionQueue,
     pub(super) role_changes: PartitionQueue,
     pub(super) repairs: PartitionQueue,
+    /// Followers that still have records which their leader has deleted.
+    pub(crate) follower_deletions: PartitionQueue,
     pub(super) age_checks: PartitionQueue,
     pub(super) segments: SegmentPool,
     pub(super) unsure: UnsureReplicas,
@@ -154,6 +156,7 @@ impl Services {
             isr_proposals: PartitionQueue::default(),
             role_changes: PartitionQueue::default(),
             repairs: PartitionQueue::default(),
+            follower_deletions: PartitionQueue::default(),
             age_checks: PartitionQueue::default(),
             segments: SegmentPool::default(),
             unsure: UnsureReplicas::default(),

@@ -15,7 +15,7 @@ use super::{
         full_or_failed_disk::{OpenFailure, ReopenSchedule},
         open_transactions::OldestTransaction,
     },
-    serve::{acks::AckQueue, producer_memory::ProducerMemory},
+    serve::{acks::AckQueue, lead::FollowerSession, producer_memory::ProducerMemory},
     services::Now,
     tier::guard::DeletionGuard,
 };
@@ -102,6 +102,10 @@ pub(super) struct Running {
     pub(super) deletion_guard: DeletionGuard,
     /// The start of the leader's log in a leader epoch, if this follower still has older records.
     pub(super) leader_log_start: Option<(LeaderEpoch, Offset)>,
+    /// The log start that this follower reports while it writes a later one to disk.
+    pub(super) stored_log_start: Option<Offset>,
+    /// The session of each follower, and the id of its subscription to this partition.
+    pub(super) follower_sessions: Vec<(Arc<FollowerSession>, u64)>,
 }
 
 impl Running {
@@ -118,6 +122,7 @@ impl Running {
         services: &Services,
         now: Now,
     ) -> Result<(&mut Log, &mut Leader), PartitionError> {
+        self.apply_heartbeats();
         let Replica::Leader(leader) = &mut self.replica else { return Err(PartitionError::NotLeader) };
         if self.is_older_copy {
             return Err(PartitionError::NotLeader);

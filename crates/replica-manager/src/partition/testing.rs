@@ -46,12 +46,6 @@ pub(crate) fn flush(partition: &Arc<Partition>) {
     while partition.flush() {}
 }
 
-/// Closes the log of the partition.
-#[cfg(test)]
-pub(crate) fn close(partition: &Arc<Partition>) {
-    partition.close().expect("a working disk");
-}
-
 /// Creates a partition on this disk. `settings` are the settings of its topic, `started` those that
 /// the broker was started with. The first replica is the leader.
 pub fn partition(

@@ -1,33 +1,38 @@
-//! Fetches records from one leader, for all replicas on this broker that follow it. They share one
-//! connection.
+//! The connection to one leader, for all replicas on this broker that follow it.
 
-use std::{sync::Arc, time::Duration};
+use std::{io, pin::pin, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use cluster_link::{
     controller_link::{ControllerLink, SuspicionReporter},
     image::SharedImage,
 };
-use common::{BrokerId, PartitionId, TopicId};
-use kafka_client::{Address, Connection, ConnectionOptions, FetchSession, RequestError, fetch_session};
-use kafka_wire::{ErrorCode, messages::FetchRequest};
-use replica::{FetchPosition, LeaderResponse};
-use runtime::{StopSignal, blocking};
-use tokio::time::Instant;
+use common::{BackOff, BrokerEpoch, BrokerId};
+use kafka_client::{Address, ConnectionOptions};
+use kafka_wire::{
+    decode_response, encode_request,
+    messages::{FetchRequest, fetch::ReplicaState},
+};
+use tokio::{
+    io::AsyncWriteExt as _,
+    time::{Instant, sleep, timeout},
+};
+use transport::Stream;
 
 use super::{
     ReplicationMetrics, ReplicationOptions,
-    fetched_partitions::{BACK_OFF, FetchRound, FetchedPartitions},
-    messages::{self, PartitionResponse},
+    assignment::Assignment,
+    frames::{Inbox, SMALL_FRAME_BYTES, invalid_message},
+    messages::{FollowerMessage, LeaderMessage},
+    receiver::Receiver,
 };
-use crate::partition::{FetchOutcome, Partition, PartitionError, Services};
+use crate::partition::{Quota, Services};
 
-/// Responses with more record bytes than this are applied on a blocking thread.
-const INLINE_BYTES_MAX: usize = 64 * 1024;
+/// The back-off after a failure (`replica.fetch.backoff.ms`). A new leader epoch ends it.
+pub(super) const BACK_OFF: BackOff = BackOff::new(Duration::from_millis(20), Duration::from_secs(1));
 
-/// The time after a response in which the fetcher may begin deletions. All partitions of the leader
-/// wait for them.
-const DELETION_TIME_MAX: Duration = Duration::from_millis(20);
+/// The version of the Fetch request that opens a stream.
+const HANDSHAKE_VERSION: i16 = 17;
 
 /// The context that all fetchers of a broker share.
 #[derive(Debug, Clone)]
@@ -47,277 +52,152 @@ pub(super) struct Fetcher {
     /// The proof of identity for this leader.
     pub(super) proof: Bytes,
     pub(super) context: FetcherContext,
-    pub(super) partitions: Arc<FetchedPartitions>,
-}
-
-/// The reason why a fetch failed.
-#[derive(Debug, thiserror::Error)]
-enum FetchError {
-    /// The metadata has no address for the leader, or this broker is not registered.
-    #[error("broker {0} has no address in the metadata yet, or this broker is not registered")]
-    Unknown(BrokerId),
-    /// The request failed.
-    #[error(transparent)]
-    Call(#[from] RequestError),
-    /// The leader has closed the fetch session, or its session state does not match.
-    #[error("the fetch session has ended: {0:?}")]
-    SessionOver(ErrorCode),
-    /// An error for the whole request.
-    #[error("the leader refused the fetch: {0:?}")]
-    Refused(ErrorCode),
-}
-
-/// The connection to the leader. A fetch session does not outlive its connection.
-#[derive(Debug, Default)]
-struct LeaderConnection {
-    connection: Option<Connection>,
-    session: FetchSession,
-}
-
-/// The response for one requested partition.
-struct FetchedPartition {
-    key: (TopicId, PartitionId),
-    partition: Arc<Partition>,
-    position: FetchPosition,
-    throttled: bool,
-    response: PartitionResponse,
+    pub(super) assignment: Arc<Assignment>,
 }
 
 impl Fetcher {
-    /// Fetches until the broker stops. Each round fetches all partitions that are ready, then waits
-    /// until all received records are durable, because the next fetch confirms them.
-    pub(super) async fn run(self, stop: StopSignal) {
-        let mut leader = LeaderConnection::default();
-        let (mut failures, mut turn) = (0, 0_usize);
-        // The round whose partitions are in the leader's session.
-        let mut previous: Option<FetchRound> = None;
-        while !stop.is_requested() {
-            turn = turn.wrapping_add(1);
-            let now = Instant::now();
-            let quota = &self.context.services.throttles().follower;
-            let options = &self.context.options;
-            let updated = previous.take().and_then(|sent| self.partitions.update(self.leader, options, sent));
-            let round =
-                updated.unwrap_or_else(|| self.partitions.round(self.leader, options, quota, turn, now));
-            if round.awaits_flush || (round.requested.is_empty() && !round.is_update) {
-                let due = async {
-                    match round.due_at {
-                        Some(at) => tokio::time::sleep_until(at).await,
-                        None => std::future::pending().await,
+    /// Keeps a connection while the leader has partitions. Runs until it is dropped.
+    pub(super) async fn run(self) {
+        let mut failures = 0_u32;
+        loop {
+            if self.assignment.len() == 0 {
+                self.assignment.wait_for_addition().await;
+                failures = 0;
+            }
+            let ended = tokio::select! {
+                biased;
+                ended = self.connect_and_follow(&mut failures) => ended,
+                () = self.context.image.wait_for_failure(self.leader) => Ok(()),
+            };
+            let Err(error) = ended else { continue };
+            self.context.metrics.failed();
+            if failures == 0 {
+                tracing::warn!(
+                    event = "replication.fetch_failed", leader = %self.leader, %error,
+                    "cannot fetch from the leader",
+                );
+            }
+            failures = failures.saturating_add(1);
+            let pause = BACK_OFF.jittered_pause(failures, fastrand::f64());
+            if timeout(pause, self.assignment.wait_for_addition()).await.is_ok() {
+                failures = 1;
+            }
+        }
+    }
+
+    async fn connect_and_follow(&self, failures: &mut u32) -> io::Result<()> {
+        let FetcherContext { options, image, link, suspicions, .. } = &self.context;
+        let known = image.kafka_address_of(self.leader).map(Address::from).zip(link.status().broker_epoch);
+        let (address, epoch) = known.ok_or_else(|| {
+            io::Error::other("the leader has no address in the metadata, or this broker is not registered")
+        })?;
+        let connected = timeout(options.session_timeout, self.connect(&address, epoch)).await;
+        let mut stream = connected
+            .unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
+            .map_err(|error| io::Error::other(format!("cannot connect to {address}: {error}")))?;
+        tracing::debug!(event = "replication.connected", leader = %self.leader, %address, "connected to a leader");
+        let started = Instant::now();
+        let ended = self.follow(&mut stream, epoch).await;
+        if started.elapsed() >= options.heartbeat_interval {
+            *failures = 0;
+        }
+        // The controller then checks the leader, and detects a crash before its session ends.
+        ended.inspect_err(|error| suspicions.report(self.leader, format!("replication: {error}")))
+    }
+
+    /// Opens a stream with a Fetch request that has this broker's identity and no partitions.
+    async fn connect(&self, address: &Address, epoch: BrokerEpoch) -> io::Result<Stream> {
+        let ReplicationOptions { broker_id, response_bytes_max, .. } = self.context.options;
+        let replica_state =
+            ReplicaState { replica_id: broker_id.0, replica_epoch: epoch.0, proof: self.proof.clone() };
+        let request =
+            FetchRequest { replica_state, max_bytes: response_bytes_max, ..FetchRequest::default() };
+        let client_id = format!("dmq-broker-{broker_id}-fetcher");
+        let frame =
+            encode_request(0, Some(&client_id), HANDSHAKE_VERSION, &request).map_err(io::Error::other)?;
+        let mut stream = transport::connect(&address.host, address.port).await?;
+        stream.write_all(&frame.into_bytes().unwrap_or_default()).await?;
+        stream.flush().await?;
+        let mut inbox = Inbox::new(SMALL_FRAME_BYTES);
+        let frame = loop {
+            match inbox.next_frame()? {
+                Some(frame) => break frame,
+                None => inbox.read(&mut stream).await?,
+            }
+        };
+        let (_, response) =
+            decode_response::<FetchRequest>(&frame, HANDSHAKE_VERSION).map_err(io::Error::other)?;
+        match response.error_code {
+            code if code.is_none() => Ok(stream),
+            code => Err(io::Error::other(format!("the leader refused the fetch: {code:?}"))),
+        }
+    }
+
+    /// Replicates until the connection fails, is no longer needed, or has an outdated broker epoch.
+    async fn follow(&self, stream: &mut Stream, epoch: BrokerEpoch) -> io::Result<()> {
+        let FetcherContext { options, link, services, metrics, .. } = &self.context;
+        let quota = &services.throttles().follower;
+        let queued_bytes_max = usize::try_from(options.response_bytes_max).unwrap_or(usize::MAX);
+        let (mut input, output) = stream.split();
+        let mut inbox = Inbox::new(ConnectionOptions::default().response_bytes_max);
+        let mut receiver = Receiver::new(self.leader, Arc::clone(&self.assignment), metrics.clone());
+        let mut heartbeat = pin!(sleep(options.heartbeat_interval));
+        let (mut is_heartbeat_due, mut received_at) = (true, Instant::now());
+        loop {
+            while let Some(mut frame) = inbox.next_frame()? {
+                let message = LeaderMessage::decode(&mut frame).ok_or_else(invalid_message)?;
+                receiver.handle(message, frame);
+            }
+            receiver.run_round();
+            if std::mem::take(&mut is_heartbeat_due) || receiver.throttled_bytes > 0 {
+                if self.assignment.len() == 0 || link.status().broker_epoch != Some(epoch) {
+                    return Ok(());
+                }
+                heartbeat.as_mut().reset(send_heartbeat(&mut receiver, quota, options.heartbeat_interval));
+            }
+            let is_blocked = !receiver.outbox.send(&output)?;
+            let has_room = receiver.queued_bytes < queued_bytes_max;
+            tokio::select! {
+                read = inbox.read(&mut input), if has_room => {
+                    read?;
+                    received_at = Instant::now();
+                    metrics.fetched();
+                }
+                ready = output.writable(), if is_blocked => ready?,
+                () = receiver.wait_for_work() => {}
+                () = &mut heartbeat => {
+                    is_heartbeat_due = true;
+                    inbox.release_spare();
+                    if !has_room {
+                        received_at = Instant::now();
+                    } else if received_at.elapsed() > options.socket_timeout {
+                        return Err(io::Error::new(io::ErrorKind::TimedOut, "the leader does not respond"));
                     }
-                };
-                tokio::select! {
-                    () = stop.requested() => return,
-                    () = self.partitions.wait_for_change() => {}
-                    () = due => {}
-                }
-                previous = round.is_update.then_some(round);
-                continue;
-            }
-            let Some(fetched) = stop.or(self.fetch(&mut leader, &round)).await else { return };
-            match fetched {
-                Ok(()) => {
-                    failures = 0;
-                    previous = leader.session.is_incremental().then_some(round);
-                }
-                // On the first failure, retry immediately with a full fetch. A second identical
-                // response means that the leader refuses the fetch.
-                Err(FetchError::SessionOver(code)) if failures == 0 => {
-                    leader.session.on_error(code);
-                    failures = 1;
-                }
-                Err(error) => {
-                    leader.session.restart();
-                    self.report(&error, leader.connection.take().is_some(), failures);
-                    failures = failures.saturating_add(1);
-                    let pause = tokio::time::sleep(BACK_OFF.jittered_pause(failures, fastrand::f64()));
-                    tokio::select! {
-                        () = stop.requested() => return,
-                        () = self.partitions.new_partition(self.leader, &round.partitions) => failures = 0,
-                        () = pause => {}
-                    }
                 }
             }
-        }
-    }
-
-    /// Sends one request and applies the response.
-    async fn fetch(&self, leader: &mut LeaderConnection, round: &FetchRound) -> Result<(), FetchError> {
-        let LeaderConnection { connection, session } = leader;
-        let unknown = || FetchError::Unknown(self.leader);
-        let broker_epoch = self.context.link.status().broker_epoch.ok_or_else(unknown)?;
-        let open = match connection.take().filter(|connection| !connection.is_closed()) {
-            Some(open) => open,
-            None => self.connect(self.address().ok_or_else(unknown)?).await?,
-        };
-        let open = connection.insert(open);
-        let due_in = round.due_at.map(|at| at.saturating_duration_since(Instant::now()));
-        let wait = due_in.map_or(round.wait, |due| due.min(round.wait).max(Duration::from_millis(1)));
-        let identity = (broker_epoch, self.proof.clone());
-        let mut request = messages::request(&self.context.options, identity, &round.requested, wait);
-        if round.is_update {
-            session.apply_to_changes(&mut request);
-        } else {
-            session.apply_to(&mut request);
-        }
-        let pending = open.start::<FetchRequest>(&request, i16::MAX, wait).await?;
-        let response = tokio::select! {
-            biased;
-            response = pending.response() => Some(response?),
-            // The leader may delay this response while the new partition waits.
-            () = self.partitions.new_partition(self.leader, &round.partitions), if !round.expects_more => None,
-            () = self.context.image.wait_for_failure(self.leader) => None,
-        };
-        let Some(response) = response else {
-            *connection = None;
-            session.restart();
-            return Ok(());
-        };
-        self.context.metrics.fetched();
-        if FetchSession::is_session_error(response.error_code) {
-            return Err(FetchError::SessionOver(response.error_code));
-        }
-        if !response.error_code.is_none() {
-            return Err(FetchError::Refused(response.error_code));
-        }
-        session.on_response(response.session_id);
-        let results = messages::partition_responses(response.responses).filter_map(|(key, response)| {
-            let (partition, position, throttled) = round.partitions.get(&key)?;
-            let (partition, position, throttled) = (Arc::clone(partition), *position, *throttled);
-            Some(FetchedPartition { key, partition, position, throttled, response })
-        });
-        let results: Vec<_> = results.collect();
-        self.apply(results).await;
-        Ok(())
-    }
-
-    async fn connect(&self, address: Address) -> Result<Connection, FetchError> {
-        let options = ConnectionOptions {
-            client_id: format!("dmq-broker-{}-fetcher", self.context.options.broker_id),
-            connection_setup_timeout: self.context.options.session_timeout,
-            request_timeout: self.context.options.socket_timeout,
-            max_in_flight: 1,
-            ..ConnectionOptions::default()
-        };
-        let connection = Connection::open(&address, &options).await?;
-        if connection.versions().highest_common::<FetchRequest>(i16::MAX) < Some(fetch_session::VERSION_MIN) {
-            let api = kafka_wire::ApiKey::Fetch;
-            return Err(RequestError::Version { address, api }.into());
-        }
-        tracing::debug!(
-            event = "replication.connected", leader = %self.leader, %address,
-            "connected to a leader",
-        );
-        Ok(connection)
-    }
-
-    fn address(&self) -> Option<Address> {
-        self.context.image.kafka_address_of(self.leader).map(Address::from)
-    }
-
-    /// Applies the results to the partitions.
-    async fn apply(&self, results: Vec<FetchedPartition>) {
-        let records = |result: &FetchedPartition| match &result.response {
-            PartitionResponse::Fetched(_, records) => records.len(),
-            PartitionResponse::Refused(_) => 0,
-        };
-        let bytes: usize = results.iter().map(records).sum();
-        let throttled = results.iter().filter(|result| result.throttled).map(records).sum();
-        if throttled > 0 {
-            self.context.services.throttles().follower.spend(throttled, Instant::now());
-        }
-        self.context.metrics.received(bytes);
-        // Truncations and deletions sync the log.
-        let blocks = |result: &FetchedPartition| match &result.response {
-            PartitionResponse::Fetched(LeaderResponse::Records { log_start, high_watermark }, records) => {
-                let removes_clean_mark = result.partition.has_clean_mark() && !records.is_empty();
-                // A replica that is behind may have to empty its log.
-                let is_behind = *high_watermark > result.position.fetch_offset;
-                removes_clean_mark || is_behind || *log_start > result.position.log_start
-            }
-            PartitionResponse::Fetched(..) => true,
-            PartitionResponse::Refused(_) => false,
-        };
-        let (partitions, metrics) = (Arc::clone(&self.partitions), self.context.metrics.clone());
-        let deletions_end = Instant::now() + DELETION_TIME_MAX;
-        let apply_result = move |result| apply_one(&partitions, &metrics, result, deletions_end);
-        if bytes <= INLINE_BYTES_MAX && !results.iter().any(blocks) {
-            results.into_iter().for_each(apply_result);
-            return;
-        }
-        let apply = move || results.into_iter().for_each(apply_result);
-        blocking::run(apply).await;
-    }
-
-    /// Logs an error when it first occurs. Reports lost connections to the controller, so that it
-    /// detects a crashed leader sooner.
-    fn report(&self, error: &FetchError, was_connected: bool, failures: u32) {
-        self.context.metrics.failed();
-        if failures == 0 {
-            tracing::warn!(
-                event = "replication.fetch_failed", leader = %self.leader, %error,
-                "cannot fetch from the leader",
-            );
-        }
-        if was_connected
-            && matches!(
-                error,
-                FetchError::Call(RequestError::NoResponse { .. } | RequestError::NotSent { .. })
-            )
-        {
-            self.context.suspicions.report(self.leader, format!("replication: {error}"));
+            tokio::task::consume_budget().await;
         }
     }
 }
 
-fn apply_one(
-    partitions: &FetchedPartitions,
-    metrics: &ReplicationMetrics,
-    result: FetchedPartition,
-    deletions_end: Instant,
-) {
-    let FetchedPartition { key, partition, position, response, .. } = result;
-    let (name, leader) = (partition.name(), position.leader);
-    let failed = || partitions.record_failure(&key, None, Instant::now());
-    let outcome = match response {
-        PartitionResponse::Fetched(result, records) => {
-            if !records.is_empty() && partition.has_clean_mark() {
-                partition.remove_clean_mark();
-            }
-            partition.apply_fetch_until(&position, &result, &records, Some(deletions_end))
-        }
-        PartitionResponse::Refused(error) => {
-            if partitions.record_failure(&key, Some(error), Instant::now()) {
-                tracing::debug!(
-                    event = "replication.refused", partition = %name, %leader, ?error,
-                    "the leader refused the fetch for a partition; retrying later",
-                );
-            }
-            return;
-        }
+/// Sends a heartbeat with the remaining bytes of the throttle. Returns when the next one is due.
+pub(super) fn send_heartbeat(receiver: &mut Receiver, quota: &Quota, interval: Duration) -> Instant {
+    let now = Instant::now();
+    quota.spend(std::mem::take(&mut receiver.throttled_bytes), now);
+    let (allowance, next) = match quota.allowance(now) {
+        Ok(bytes) => (bytes.and_then(|bytes| u32::try_from(bytes).ok()).unwrap_or(u32::MAX), now + interval),
+        Err(refilled) => (0, refilled.min(now + interval)),
     };
-    match outcome {
-        Ok(FetchOutcome::Progress) => partitions.record_progress(&key),
-        Ok(FetchOutcome::NoProgress) => {
-            failed();
-        }
-        Ok(FetchOutcome::CommittedLost { to }) => {
-            metrics.committed_lost();
-            if failed() {
-                tracing::error!(
-                    event = "replication.committed_lost", partition = %name, %leader,
-                    leader_end = %to, log_end = %position.fetch_offset,
-                    "the leader is missing committed records that this replica has, so the replica stops \
-                     fetching",
-                );
-            }
-        }
-        Err(PartitionError::Storage(error)) => {
-            if failed() {
-                tracing::warn!(event = "replication.not_appended", partition = %name, %leader, "{error}");
-            }
-        }
-        // The partition's role has changed in the meantime. The router has been notified.
-        Err(_) => {}
+    if receiver.can_send() {
+        receiver.send(FollowerMessage::Heartbeat(allowance));
+    }
+    next
+}
+
+/// Waits until `deadline`, or forever without one.
+pub(super) async fn sleep_until(deadline: Option<Instant>) {
+    match deadline {
+        Some(deadline) => tokio::time::sleep_until(deadline).await,
+        None => std::future::pending().await,
     }
 }

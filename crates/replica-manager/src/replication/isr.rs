@@ -1,7 +1,7 @@
-//! Sends ISR changes to the controllers. All pending changes share one request, and only one
+//! Sends ISR changes to the controllers. Pending changes share large requests, and only one
 //! request is in flight at a time.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use cluster_link::controller_link::ControllerLink;
 use common::{BrokerEpoch, FaultPoint, limits::ISR_CHANGES_PER_COMMAND_MAX};
@@ -13,8 +13,22 @@ use metadata_client::{CallError, MetadataClient, api};
 use metadata_core::command::{IsrChange, IsrMember};
 use replica::{IsrProposal, IsrResult};
 
-use super::{ReplicationMetrics, ReplicationOptions, fetched_partitions::BACK_OFF};
+use super::{ReplicationMetrics, ReplicationOptions, fetcher::BACK_OFF};
 use crate::partition::{Partition, Services};
+
+/// The maximum size of a request, in bytes. The controllers refuse commands above 2 MiB.
+const REQUEST_BYTES_MAX: usize = 1 << 20;
+
+/// Upper bounds for the JSON of a change without its topic name and members, and of a member.
+const CHANGE_BYTES: usize = 180;
+const MEMBER_BYTES: usize = 64;
+
+/// This many changes at once indicate that a broker is rejoining, and that more will follow. Only
+/// this many changes of a request are logged individually.
+const MANY_CHANGES: usize = 32;
+
+/// The time in which changes then accumulate. Each request makes all brokers update their metadata.
+const LINGER: Duration = Duration::from_millis(100);
 
 /// The task that sends the ISR changes of this broker to the controllers.
 #[derive(Debug)]
@@ -32,13 +46,13 @@ impl IsrReporter {
     /// Runs until it is dropped.
     pub(super) async fn run(self) {
         loop {
-            let queued = self.services.isr_proposals().take().await.into_iter();
-            let pending: Vec<PendingChange> = queued
-                .filter_map(|partition| Some((partition.isr_proposal()?, partition)))
-                .map(swap)
-                .collect();
-            for batch in pending.chunks(ISR_CHANGES_PER_COMMAND_MAX) {
-                self.propose(batch).await;
+            let mut queued = self.services.isr_proposals().take().await.into_iter();
+            let are_many = queued.len() >= MANY_CHANGES;
+            while let Some(batch) = next_batch(&mut queued) {
+                self.propose(&batch).await;
+            }
+            if are_many {
+                tokio::time::sleep(LINGER).await;
             }
         }
     }
@@ -51,9 +65,23 @@ impl IsrReporter {
         let request = self.request(batch, broker_epoch);
         match self.send(batch, &request).await {
             Some(Ok(response)) => {
-                for ((partition, proposal), result) in batch.iter().zip(response.results) {
+                if batch.len() > MANY_CHANGES {
+                    let accepted = response.results.iter().filter(|result| result.state.is_some()).count();
+                    tracing::info!(
+                        event = "replication.isr_batch",
+                        proposed = batch.len(),
+                        accepted,
+                        "proposed many ISR changes; only the first {MANY_CHANGES} are logged",
+                    );
+                }
+                for (index, ((partition, proposal), result)) in batch.iter().zip(response.results).enumerate()
+                {
+                    if index < MANY_CHANGES {
+                        log_result(partition, &result);
+                    }
                     self.metrics.isr_answered(result.state.is_some());
-                    partition.complete_isr_proposal(proposal, interpret(partition, result));
+                    partition.complete_isr_proposal(proposal, interpret(result));
+                    tokio::task::consume_budget().await;
                 }
             }
             Some(Err(error)) => {
@@ -116,8 +144,18 @@ impl IsrReporter {
     }
 }
 
-fn swap((proposal, partition): (IsrProposal, Arc<Partition>)) -> PendingChange {
-    (partition, proposal)
+/// Takes the changes for one request. `None` after the last one.
+pub(super) fn next_batch(queued: &mut impl Iterator<Item = Arc<Partition>>) -> Option<Vec<PendingChange>> {
+    let (mut batch, mut bytes) = (Vec::new(), 0);
+    while bytes < REQUEST_BYTES_MAX
+        && batch.len() < ISR_CHANGES_PER_COMMAND_MAX
+        && let Some(partition) = queued.next()
+    {
+        let Some(proposal) = partition.isr_proposal() else { continue };
+        bytes += CHANGE_BYTES + partition.name().topic.as_str().len() + proposal.new_isr.len() * MEMBER_BYTES;
+        batch.push((partition, proposal));
+    }
+    (!batch.is_empty()).then_some(batch)
 }
 
 fn complete_all(batch: &[PendingChange], result: &IsrResult) {
@@ -126,24 +164,20 @@ fn complete_all(batch: &[PendingChange], result: &IsrResult) {
     }
 }
 
-fn interpret(partition: &Partition, result: PartitionChangeResult) -> IsrResult {
-    match (result.state, result.problem) {
-        (Some(state), _) => {
-            let members = state.isr.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
-            tracing::info!(
-                event = "replication.isr_changed", partition = %partition.name(), isr = %members,
-                "the ISR changed",
-            );
-            IsrResult::Committed(state)
-        }
-        (None, problem) => {
-            let code = problem.as_ref().map(|problem| problem.code);
-            let detail = problem.map(|problem| problem.detail).unwrap_or_default();
-            tracing::info!(event = "replication.isr_refused", partition = %partition.name(), "{detail}");
-            match code {
-                Some(ErrorCode::FencedLeaderEpoch | ErrorCode::InvalidUpdateVersion) => IsrResult::Outdated,
-                _ => IsrResult::Rejected,
-            }
-        }
+fn log_result(partition: &Partition, result: &PartitionChangeResult) {
+    let partition = partition.name();
+    if let Some(state) = &result.state {
+        let isr = state.isr.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
+        tracing::info!(event = "replication.isr_changed", %partition, %isr, "the ISR changed");
+    } else if let Some(problem) = &result.problem {
+        tracing::info!(event = "replication.isr_refused", %partition, "{}", problem.detail);
+    }
+}
+
+fn interpret(result: PartitionChangeResult) -> IsrResult {
+    match (result.state, result.problem.map(|problem| problem.code)) {
+        (Some(state), _) => IsrResult::Committed(state),
+        (None, Some(ErrorCode::FencedLeaderEpoch | ErrorCode::InvalidUpdateVersion)) => IsrResult::Outdated,
+        (None, _) => IsrResult::Rejected,
     }
 }

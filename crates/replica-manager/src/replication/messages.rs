@@ -1,184 +1,192 @@
-//! Converts replica fetches to and from Kafka protocol messages.
+//! The messages between a follower and its leader (ADR 0009).
+//!
+//! Each message is a frame with a one-byte tag and big-endian fields of fixed size. Records or a
+//! producer snapshot fill the rest of the frame.
 
-use std::time::Duration;
-
-use common::{BrokerEpoch, LeaderEpoch, Offset, PartitionId, TopicId};
-use kafka_wire::{
-    ErrorCode,
-    messages::{
-        FetchRequest,
-        fetch::{FetchPartition, FetchTopic, FetchableTopicResponse, PartitionData, ReplicaState},
-    },
-};
+use bytes::{Buf, BufMut};
+use common::{LeaderEpoch, Offset, PartitionId, TopicId};
 use replica::{EpochEnd, FetchPosition, LeaderResponse};
+use uuid::Uuid;
 
-use super::ReplicationOptions;
-use crate::partition::PartitionName;
+pub(super) type PartitionKey = (TopicId, PartitionId);
 
-/// A partition in a fetch request.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct RequestedPartition {
-    pub(super) name: PartitionName,
-    pub(super) position: FetchPosition,
-    pub(super) bytes_max: i32,
+/// Identifies one attempt to follow a partition. A connection never reuses an id, so both sides can
+/// ignore the messages that were in flight when a subscription ended.
+pub(super) type SubscriptionId = u64;
+
+/// An upper bound for a message without records, in bytes.
+pub(super) const HEAD_BYTES_MAX: usize = 128;
+
+/// The durable position of a follower in one partition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct FollowerReport {
+    pub(super) leader_epoch: LeaderEpoch,
+    pub(super) durable_end: Offset,
+    pub(super) last_epoch: Option<LeaderEpoch>,
+    pub(super) log_start: Offset,
+    pub(super) high_watermark: Offset,
+    /// Whether the follower's allowance applies while the replica catches up.
+    pub(super) is_throttled: bool,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum PartitionResponse {
-    /// A result for the replica, with the fetched records or the producer snapshot.
-    Fetched(LeaderResponse, bytes::Bytes),
-    /// An error. The fetch may succeed later, for example after a metadata change.
-    Refused(ErrorCode),
+/// A message from a follower to its leader.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FollowerMessage {
+    /// All subscriptions are still valid. Throttled ones may receive this many bytes from now on.
+    Heartbeat(u32),
+    /// Requests all records after this position, and confirms those before it.
+    Subscribe(SubscriptionId, PartitionKey, FollowerReport),
+    /// Confirms records.
+    Confirm(SubscriptionId, FollowerReport),
+    /// Ends a subscription.
+    Unsubscribe(SubscriptionId),
 }
 
-/// Returns a fetch request for these partitions, in this order. The leader fills its response in
-/// the same order.
-pub(super) fn request(
-    options: &ReplicationOptions,
-    (broker_epoch, proof): (BrokerEpoch, bytes::Bytes),
-    requested: &[RequestedPartition],
-    wait: Duration,
-) -> FetchRequest {
-    let mut topics: Vec<FetchTopic> = Vec::new();
-    for RequestedPartition { name, position, bytes_max } in requested {
-        let partition = FetchPartition {
-            partition: name.partition.0,
-            current_leader_epoch: position.leader_epoch.0,
-            fetch_offset: position.fetch_offset.0,
-            last_fetched_epoch: position.last_fetched_epoch.map_or(-1, |epoch| epoch.0),
-            log_start_offset: position.log_start.0,
-            high_watermark: position.high_watermark.0,
-            partition_max_bytes: *bytes_max,
-            ..FetchPartition::default()
+/// A message from a leader to a follower.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LeaderMessage {
+    /// The response to a heartbeat.
+    Heartbeat,
+    /// A change for a log that ends at this offset. Unless it is [`LeaderResponse::Records`], it
+    /// ends the subscription.
+    Update(SubscriptionId, Offset, LeaderResponse),
+    /// Ends a subscription. The follower subscribes again after a pause.
+    Refused {
+        /// The subscription.
+        id: SubscriptionId,
+        /// Whether the next attempt is likely to succeed, for example after a metadata update.
+        is_temporary: bool,
+    },
+}
+
+impl FollowerReport {
+    pub(super) fn new(position: &FetchPosition, is_throttled: bool) -> Self {
+        let FetchPosition { leader_epoch, log_start, high_watermark, .. } = *position;
+        let (durable_end, last_epoch) = (position.fetch_offset, position.last_fetched_epoch);
+        Self { leader_epoch, durable_end, last_epoch, log_start, high_watermark, is_throttled }
+    }
+
+    fn encode(&self, out: &mut impl BufMut) {
+        out.put_i32(self.leader_epoch.0);
+        out.put_i64(self.durable_end.0);
+        out.put_i32(self.last_epoch.map_or(-1, |epoch| epoch.0));
+        out.put_i64(self.log_start.0);
+        out.put_i64(self.high_watermark.0);
+        out.put_u8(self.is_throttled.into());
+    }
+
+    fn decode(frame: &mut impl Buf) -> Option<Self> {
+        Some(Self {
+            leader_epoch: epoch(frame)?,
+            durable_end: offset(frame)?,
+            last_epoch: Some(epoch(frame)?).filter(|epoch| epoch.0 >= 0),
+            log_start: offset(frame)?,
+            high_watermark: offset(frame)?,
+            is_throttled: frame.try_get_u8().ok()? != 0,
+        })
+    }
+}
+
+impl FollowerMessage {
+    /// Writes the message without the length of its frame.
+    pub fn encode(&self, out: &mut impl BufMut) {
+        match *self {
+            Self::Heartbeat(allowance) => {
+                out.put_u8(b'H');
+                out.put_u32(allowance);
+            }
+            Self::Subscribe(id, (topic, partition), report) => {
+                put_head(out, b'S', id);
+                out.put_u128(topic.0.as_u128());
+                out.put_i32(partition.0);
+                report.encode(out);
+            }
+            Self::Confirm(id, report) => {
+                put_head(out, b'C', id);
+                report.encode(out);
+            }
+            Self::Unsubscribe(id) => put_head(out, b'U', id),
+        }
+    }
+
+    /// Reads a message. `None` if it is invalid.
+    pub fn decode(frame: &mut impl Buf) -> Option<Self> {
+        let tag = frame.try_get_u8().ok()?;
+        if tag == b'H' {
+            return frame.try_get_u32().ok().map(Self::Heartbeat);
+        }
+        let id = frame.try_get_u64().ok()?;
+        match tag {
+            b'S' => {
+                let topic = TopicId(Uuid::from_u128(frame.try_get_u128().ok()?));
+                let partition = PartitionId(frame.try_get_i32().ok()?);
+                Some(Self::Subscribe(id, (topic, partition), FollowerReport::decode(frame)?))
+            }
+            b'C' => Some(Self::Confirm(id, FollowerReport::decode(frame)?)),
+            b'U' => Some(Self::Unsubscribe(id)),
+            _ => None,
+        }
+    }
+}
+
+impl LeaderMessage {
+    /// Writes the message without the length of its frame, and without records.
+    pub fn encode(&self, out: &mut impl BufMut) {
+        match *self {
+            Self::Heartbeat => out.put_u8(b'H'),
+            Self::Refused { id, is_temporary } => {
+                put_head(out, b'X', id);
+                out.put_u8(is_temporary.into());
+            }
+            Self::Update(id, from, response) => {
+                match response {
+                    LeaderResponse::Records { high_watermark, log_start } => {
+                        put_head(out, b'R', id);
+                        out.put_i64(high_watermark.0);
+                        out.put_i64(log_start.0);
+                    }
+                    LeaderResponse::Diverged(EpochEnd { epoch, end }) => {
+                        put_head(out, b'D', id);
+                        out.put_i32(epoch.0);
+                        out.put_i64(end.0);
+                    }
+                    LeaderResponse::OutOfRange { log_start } => {
+                        put_head(out, b'O', id);
+                        out.put_i64(log_start.0);
+                    }
+                }
+                out.put_i64(from.0);
+            }
+        }
+    }
+
+    /// Reads a message, and leaves its records in `frame`. `None` if it is invalid.
+    pub fn decode(frame: &mut impl Buf) -> Option<Self> {
+        let tag = frame.try_get_u8().ok()?;
+        if tag == b'H' {
+            return Some(Self::Heartbeat);
+        }
+        let id = frame.try_get_u64().ok()?;
+        let response = match tag {
+            b'X' => return Some(Self::Refused { id, is_temporary: frame.try_get_u8().ok()? != 0 }),
+            b'R' => LeaderResponse::Records { high_watermark: offset(frame)?, log_start: offset(frame)? },
+            b'D' => LeaderResponse::Diverged(EpochEnd { epoch: epoch(frame)?, end: offset(frame)? }),
+            b'O' => LeaderResponse::OutOfRange { log_start: offset(frame)? },
+            _ => return None,
         };
-        match topics.last_mut().filter(|topic| topic.topic_id == name.topic_id.0) {
-            Some(topic) => topic.partitions.push(partition),
-            None => topics.push(FetchTopic {
-                topic_id: name.topic_id.0,
-                partitions: vec![partition],
-                ..FetchTopic::default()
-            }),
-        }
-    }
-    FetchRequest {
-        replica_state: ReplicaState { replica_id: options.broker_id.0, replica_epoch: broker_epoch.0, proof },
-        max_wait_ms: i32::try_from(wait.as_millis()).unwrap_or(i32::MAX),
-        min_bytes: 1,
-        max_bytes: options.response_bytes_max,
-        topics,
-        ..FetchRequest::default()
+        Some(Self::Update(id, offset(frame)?, response))
     }
 }
 
-pub(super) fn partition_responses(
-    topics: Vec<FetchableTopicResponse>,
-) -> impl Iterator<Item = ((TopicId, PartitionId), PartitionResponse)> {
-    topics.into_iter().flat_map(|topic| {
-        let id = TopicId(topic.topic_id);
-        topic
-            .partitions
-            .into_iter()
-            .map(move |data| ((id, PartitionId(data.partition_index)), interpret(data)))
-    })
+fn put_head(out: &mut impl BufMut, tag: u8, id: SubscriptionId) {
+    out.put_u8(tag);
+    out.put_u64(id);
 }
 
-fn interpret(data: PartitionData) -> PartitionResponse {
-    let log_start = Offset(data.log_start_offset);
-    // Received records are always in one piece.
-    let records = data.records.bytes().cloned().unwrap_or_default();
-    match data.error_code {
-        ErrorCode::NONE if data.diverging_epoch.epoch >= 0 => {
-            let end = EpochEnd {
-                epoch: LeaderEpoch(data.diverging_epoch.epoch),
-                end: Offset(data.diverging_epoch.end_offset),
-            };
-            PartitionResponse::Fetched(LeaderResponse::Diverged(end), bytes::Bytes::new())
-        }
-        ErrorCode::NONE => {
-            let high_watermark = Offset(data.high_watermark);
-            PartitionResponse::Fetched(LeaderResponse::Records { high_watermark, log_start }, records)
-        }
-        ErrorCode::OFFSET_OUT_OF_RANGE if log_start.0 >= 0 => {
-            PartitionResponse::Fetched(LeaderResponse::OutOfRange { log_start }, records)
-        }
-        error => PartitionResponse::Refused(error),
-    }
+fn offset(frame: &mut impl Buf) -> Option<Offset> {
+    frame.try_get_i64().ok().filter(|offset| *offset >= 0).map(Offset)
 }
 
-#[cfg(test)]
-pub(super) mod tests {
-    use common::{BrokerId, TopicName};
-    use kafka_wire::messages::fetch::EpochEndOffset;
-    use uuid::Uuid;
-
-    use super::*;
-
-    pub(in crate::replication) fn requested(
-        topic: u128,
-        partition: i32,
-        last: Option<i32>,
-    ) -> RequestedPartition {
-        RequestedPartition {
-            name: PartitionName {
-                topic: TopicName::new("t").unwrap(),
-                topic_id: TopicId(Uuid::from_u128(topic)),
-                partition: PartitionId(partition),
-            },
-            position: FetchPosition {
-                leader: BrokerId(1),
-                leader_epoch: LeaderEpoch(4),
-                fetch_offset: Offset(70),
-                last_fetched_epoch: last.map(LeaderEpoch),
-                log_start: Offset(7),
-                high_watermark: Offset(60),
-            },
-            bytes_max: 100,
-        }
-    }
-
-    #[test]
-    fn a_request_has_the_position_of_the_replica() {
-        let options = ReplicationOptions::new(BrokerId(2), Duration::from_secs(3));
-        let requested = [requested(1, 0, Some(3)), requested(1, 2, None), requested(9, 0, Some(4))];
-        let request =
-            request(&options, (BrokerEpoch(55), "proof".into()), &requested, Duration::from_millis(250));
-        assert_eq!(
-            request.replica_state,
-            ReplicaState { replica_id: 2, replica_epoch: 55, proof: "proof".into() }
-        );
-        assert_eq!((request.max_wait_ms, request.min_bytes), (250, 1));
-        let partition_counts: Vec<_> = request.topics.iter().map(|topic| topic.partitions.len()).collect();
-        assert_eq!(partition_counts, [2, 1]);
-        let partition = &request.topics[0].partitions[0];
-        assert_eq!((partition.current_leader_epoch, partition.last_fetched_epoch), (4, 3));
-        assert_eq!((partition.fetch_offset, partition.log_start_offset), (70, 7));
-        assert_eq!(partition.high_watermark, 60);
-        assert_eq!(request.topics[0].partitions[1].last_fetched_epoch, -1);
-    }
-
-    #[test]
-    fn a_response_has_records_a_divergence_or_an_error() {
-        let data = || PartitionData { high_watermark: 5, log_start_offset: 3, ..PartitionData::default() };
-        let none = bytes::Bytes::new();
-        let (high_watermark, log_start) = (Offset(5), Offset(3));
-        assert_eq!(
-            interpret(data()),
-            PartitionResponse::Fetched(LeaderResponse::Records { high_watermark, log_start }, none.clone())
-        );
-        let diverging_epoch = EpochEndOffset { epoch: 0, end_offset: 4 };
-        let end = EpochEnd { epoch: LeaderEpoch(0), end: Offset(4) };
-        assert_eq!(
-            interpret(PartitionData { diverging_epoch, ..data() }),
-            PartitionResponse::Fetched(LeaderResponse::Diverged(end), none.clone())
-        );
-        let out_of_range = PartitionData { error_code: ErrorCode::OFFSET_OUT_OF_RANGE, ..data() };
-        assert_eq!(
-            interpret(out_of_range.clone()),
-            PartitionResponse::Fetched(LeaderResponse::OutOfRange { log_start }, none)
-        );
-        let unknown_start = PartitionData { log_start_offset: -1, ..out_of_range };
-        assert_eq!(interpret(unknown_start), PartitionResponse::Refused(ErrorCode::OFFSET_OUT_OF_RANGE));
-        let fenced = PartitionData { error_code: ErrorCode::FENCED_LEADER_EPOCH, ..data() };
-        assert_eq!(interpret(fenced), PartitionResponse::Refused(ErrorCode::FENCED_LEADER_EPOCH));
-    }
+fn epoch(frame: &mut impl Buf) -> Option<LeaderEpoch> {
+    frame.try_get_i32().ok().map(LeaderEpoch)
 }

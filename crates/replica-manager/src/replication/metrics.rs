@@ -29,8 +29,8 @@ impl ReplicationMetrics {
             "Bytes that replicas on this broker fetched from leaders",
             &self.bytes_in,
         );
-        counter("dmq_replication_fetches", "Fetches from leaders that succeeded", &self.fetches);
-        counter("dmq_replication_failed_fetches", "Fetches from leaders that failed", &self.failed_fetches);
+        counter("dmq_replication_fetches", "Transfers from leaders, including heartbeats", &self.fetches);
+        counter("dmq_replication_failed_fetches", "Connections to leaders that failed", &self.failed_fetches);
         counter(
             "dmq_replication_committed_lost",
             "Refused responses that would have made a replica truncate committed records",
@@ -51,11 +51,6 @@ impl ReplicationMetrics {
             "Replicas on this broker that follow a leader",
             self.following.clone(),
         );
-    }
-
-    /// Returns the number of successful fetches.
-    pub fn fetches(&self) -> u64 {
-        self.fetches.get()
     }
 
     pub(super) fn fetched(&self) {

@@ -1,37 +1,43 @@
-//! Replication: fetches records from partition leaders, and sends ISR changes to the controllers.
+//! Replication: streams records to followers, and sends ISR changes to the controllers.
 //!
 //! ```text
-//! partitions that follow --role changes--> router --> one fetcher per leader <-- Fetch --> leader
+//! partitions that follow --role changes--> router --> one fetcher per leader
+//!                                                     receiver <== one connection ==> sender
 //! partitions that lead   --ISR changes---> isr ----> POST /api/v1/metadata/isr
 //! partitions with gaps   --repairs-------> repair <-- Fetch --> any replica that has the records
 //! link to the controller --last success--> session --> does the session with the controllers last?
 //! ```
 //!
-//! - `router` assigns each partition to the fetcher of its leader.
-//! - `fetcher` is the connection to one leader: fetch, append, wait for the disk, fetch again.
-//!   `fetched_partitions` holds the state of its partitions, `messages` converts requests and
-//!   responses. [`kafka_client::FetchSession`] omits what the leader already knows.
+//! - `messages` is the protocol (ADR 0009), and `frames` has the buffers of a connection.
+//! - On a follower, `router` adds each partition to the `assignment` of its leader. `fetcher` is
+//!   the connection to that leader, and `receiver` appends and confirms the records.
+//! - On a leader, `stream` is the connection of one follower, and `sender` decides what it receives
+//!   next. Both sides keep the partitions that have work in `turns`.
 //! - `isr` sends ISR changes as compare-and-set operations, many partitions in one request.
 //! - `repair` fetches records that bit rot has damaged on this disk.
 //! - `session` tracks the session with the controllers.
 //!
-//! The crate `replica` decides how a response changes the log. A fetch confirms that all records
-//! below its offset are durable on this broker. A partition is therefore fetched only after its
-//! records have been synced.
+//! The crate `replica` decides which positions count, and how a message changes the log.
 
-mod fetched_partitions;
+mod assignment;
 mod fetcher;
+mod frames;
 mod isr;
 mod messages;
 mod metrics;
 mod options;
+mod receiver;
 mod repair;
 mod router;
+mod sender;
 mod session;
-
+mod stream;
 #[cfg(test)]
-pub(crate) use fetched_partitions::tests::partitions_fetched_without_quota;
+pub(crate) mod tests;
+mod turns;
 
+pub use messages::{FollowerMessage, FollowerReport, LeaderMessage};
 pub use metrics::ReplicationMetrics;
 pub use options::ReplicationOptions;
 pub use router::{Replication, start};
+pub use stream::{FollowerHandshake, LeaderHost, serve_follower};

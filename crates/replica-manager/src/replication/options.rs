@@ -9,15 +9,12 @@ use common::BrokerId;
 pub struct ReplicationOptions {
     /// The id of this broker.
     pub broker_id: BrokerId,
-    /// How long a leader may delay its response when it has no records
-    /// (`replica.fetch.wait.max.ms`).
-    pub fetch_wait_max: Duration,
-    /// The maximum record bytes per partition in a response (`replica.fetch.max.bytes`). At least
-    /// one batch is always sent.
-    pub partition_bytes_max: i32,
-    /// The maximum size of a response (`replica.fetch.response.max.bytes`).
+    /// The interval between a follower's heartbeats to each of its leaders.
+    pub heartbeat_interval: Duration,
+    /// The memory for records of one leader that are not appended yet, in bytes
+    /// (`replica.fetch.response.max.bytes`).
     pub response_bytes_max: i32,
-    /// How long to wait for a response beyond the requested wait time
+    /// A follower connects again if its leader is silent for this long
     /// (`replica.socket.timeout.ms`).
     pub socket_timeout: Duration,
     /// The controllers consider a broker offline if it sends no heartbeat for this long.
@@ -30,8 +27,8 @@ impl ReplicationOptions {
     pub fn new(broker_id: BrokerId, session_timeout: Duration) -> Self {
         Self {
             broker_id,
-            fetch_wait_max: Duration::from_millis(500),
-            partition_bytes_max: 1 << 20,
+            heartbeat_interval: (session_timeout / 6)
+                .clamp(Duration::from_millis(10), Duration::from_millis(500)),
             response_bytes_max: 10 << 20,
             socket_timeout: Duration::from_secs(10),
             session_timeout,

@@ -12,17 +12,17 @@ use cluster_link::{
 use common::BrokerId;
 use kafka_client::ConnectionOptions;
 use metadata_client::MetadataClient;
-use runtime::{StopSignal, TaskKind, Tasks, lock::abort_if_poisoned};
+use runtime::{StopSignal, TaskKind, Tasks, blocking, lock::abort_if_poisoned};
 
 use super::{
     ReplicationMetrics, ReplicationOptions,
-    fetched_partitions::FetchedPartitions,
+    assignment::Assignment,
     fetcher::{Fetcher, FetcherContext},
     isr,
     repair::Repairer,
     session,
 };
-use crate::partition::{Partitions, Peers};
+use crate::partition::{Partitions, Peers, Services};
 
 /// The components that replication uses.
 #[derive(Debug)]
@@ -44,7 +44,7 @@ pub struct Replication {
 struct Router {
     context: FetcherContext,
     partitions: Partitions,
-    fetchers: Mutex<BTreeMap<BrokerId, Arc<FetchedPartitions>>>,
+    fetchers: Mutex<BTreeMap<BrokerId, Arc<Assignment>>>,
     tasks: Tasks,
 }
 
@@ -85,6 +85,10 @@ pub fn start(replication: Replication, tasks: &Tasks) -> ReplicationMetrics {
         SuspicionReporter { broker_id: options.broker_id, link: link.clone(), http, tasks: tasks.clone() };
     let (services_, metrics_) = (Arc::clone(&services), metrics.clone());
     let context = FetcherContext { options, image, link, suspicions, services: services_, metrics: metrics_ };
+    tasks.spawn(TaskKind::Replication, "replication.deletion", {
+        let services = Arc::clone(&services);
+        move |stop| follow_deletions(services, stop)
+    });
     let repairer = Repairer { context: context.clone(), services };
     tasks.spawn(TaskKind::Replication, "replication.repair", move |stop| repairer.run(stop));
     let router = Router { context, partitions, fetchers: Mutex::default(), tasks: tasks.clone() };
@@ -92,43 +96,59 @@ pub fn start(replication: Replication, tasks: &Tasks) -> ReplicationMetrics {
     metrics
 }
 
+/// Deletes the records that leaders have deleted, one partition at a time.
+async fn follow_deletions(services: Arc<Services>, stop: StopSignal) {
+    while let Some(partitions) = stop.or(services.follower_deletions.take()).await {
+        for partition in partitions {
+            if stop.is_requested() {
+                return;
+            }
+            blocking::run(move || partition.follow_deletion()).await;
+        }
+    }
+}
+
 impl Router {
     async fn run(self, stop: StopSignal) {
         let services = Arc::clone(self.partitions.services());
         while let Some(partitions) = stop.or(services.role_changes().take()).await {
             for partition in partitions {
+                tokio::task::consume_budget().await;
+                let key = (partition.name().topic_id, partition.name().partition);
                 let leader = partition.followed_leader();
-                for (id, fetched) in self.lock().iter() {
+                for (id, assignment) in self.lock().iter() {
                     if Some(*id) != leader {
-                        fetched.remove(&partition);
+                        assignment.remove(key);
                     }
                 }
                 if let Some(leader) = leader {
-                    self.fetcher(leader).add(&partition);
+                    self.fetcher(leader).add(key, partition);
                 }
             }
-            let following = self.lock().values().map(|fetched| fetched.len()).sum();
+            let following = self.lock().values().map(|assignment| assignment.len()).sum();
             self.context.metrics.following(following);
         }
     }
 
-    fn fetcher(&self, leader: BrokerId) -> Arc<FetchedPartitions> {
+    fn fetcher(&self, leader: BrokerId) -> Arc<Assignment> {
         let mut fetchers = self.lock();
-        let fetched = fetchers.entry(leader).or_insert_with(|| {
-            let fetched = Arc::new(FetchedPartitions::default());
+        let assignment = fetchers.entry(leader).or_insert_with(|| {
+            let assignment = Arc::new(Assignment::default());
             let fetcher = Fetcher {
                 leader,
                 proof: self.context.link.proof_for(leader).to_bytes().into(),
                 context: self.context.clone(),
-                partitions: Arc::clone(&fetched),
+                assignment: Arc::clone(&assignment),
             };
-            self.tasks.spawn(TaskKind::Replication, "replication.fetcher", move |stop| fetcher.run(stop));
-            fetched
+            self.tasks.spawn(TaskKind::Replication, "replication.fetcher", move |stop| async move {
+                stop.or(Box::pin(fetcher.run())).await;
+            });
+            assignment
         });
-        Arc::clone(fetched)
+        Arc::clone(assignment)
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<BrokerId, Arc<FetchedPartitions>>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<BrokerId, Arc<Assignment>>> {
         abort_if_poisoned(self.fetchers.lock())
     }
 }

@@ -20,7 +20,7 @@ impl Leader {
         }
         let mut committed = log.confirmed();
         for (id, follower) in &self.followers {
-            let counts = self.may_be_in_isr(*id) || self.is_about_to_join(*id, follower, log, now_ms);
+            let counts = self.waits_for(*id, log, now_ms);
             let is_trusted = Mutant::TrustEarlierEpochs.is_active() && follower.log_end.is_none();
             if counts && !is_trusted {
                 committed = committed.min(follower.log_end?);
@@ -58,6 +58,12 @@ impl Leader {
             return self.change.adds(id);
         }
         self.isr.contains(&id) || self.change.adds(id)
+    }
+
+    /// Whether the high watermark waits for the follower `id`.
+    pub fn waits_for(&self, id: BrokerId, log: &impl ReplicaLog, now_ms: i64) -> bool {
+        self.may_be_in_isr(id)
+            || self.followers.get(&id).is_some_and(|it| self.is_about_to_join(id, it, log, now_ms))
     }
 
     /// Whether a follower outside the ISR is keeping up. The high watermark waits for such a

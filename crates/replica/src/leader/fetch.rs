@@ -6,7 +6,11 @@ use common::{BrokerEpoch, BrokerId, LeaderEpoch, Offset};
 use super::state::{Effects, FollowerState, Leader};
 use crate::{EpochEnd, ReplicaLog, epochs};
 
-/// A follower's fetch of one partition (Fetch v15 and later, with ReplicaState).
+/// A follower outside the ISR keeps up if it lags by less than this, or by one fetch. Producers
+/// then wait until it has closed the gap.
+const JOINING_LAG_MS: i64 = 250;
+
+/// A follower's position in one partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FollowerFetch {
     /// The follower.
@@ -16,13 +20,13 @@ pub struct FollowerFetch {
     /// The leader epoch that the follower is following. The follower has already truncated its log
     /// for this epoch.
     pub leader_epoch: LeaderEpoch,
-    /// The follower's log end offset. The follower has durably stored all records below it.
+    /// The follower has durably stored all records below this offset.
     pub fetch_offset: Offset,
-    /// The leader epoch of the follower's last record. `None` if its log is empty.
+    /// The leader epoch of the last of these records. `None` if there are none.
     pub last_fetched_epoch: Option<LeaderEpoch>,
     /// The follower's log start offset.
     pub log_start: Offset,
-    /// The high watermark that the follower knows (Fetch v18, KIP-1166).
+    /// The high watermark that the follower knows.
     pub high_watermark: Offset,
 }
 
@@ -33,9 +37,6 @@ pub enum FetchDecision {
     Read {
         /// The high watermark for the response.
         high_watermark: Offset,
-        /// Whether the follower's high watermark is behind the leader's. If so, the response must
-        /// not wait for records.
-        has_new_high_watermark: bool,
         /// The effects of the fetch.
         effects: Effects,
     },
@@ -110,7 +111,7 @@ impl Leader {
     ) -> Result<FetchDecision, FetchError> {
         self.check_epoch(Some(fetch.leader_epoch))?;
         let id = fetch.broker_id;
-        let follower = *self.followers.get(&id).ok_or(FetchError::NotAReplica(id))?;
+        let follower = **self.followers.get(&id).ok_or(FetchError::NotAReplica(id))?;
         let newest_epoch = follower.broker_epoch.max(self.online.get(&id).copied());
         if let Some(current) = newest_epoch.filter(|newest| fetch.broker_epoch < *newest) {
             return Err(FetchError::StaleBrokerEpoch {
@@ -143,9 +144,7 @@ impl Leader {
         }
         self.record_fetch(fetch, follower, log_end, now_ms);
         let effects = self.reevaluate(log, now_ms);
-        let high_watermark = self.high_watermark;
-        let has_new_high_watermark = fetch.high_watermark < high_watermark;
-        Ok(FetchDecision::Read { high_watermark, has_new_high_watermark, effects })
+        Ok(FetchDecision::Read { high_watermark: self.high_watermark, effects })
     }
 
     /// Whether the follower that sent `fetch` has committed records that this leader lacks, because
@@ -199,8 +198,13 @@ impl Leader {
     fn record_fetch(&mut self, fetch: &FollowerFetch, known: FollowerState, log_end: Offset, now_ms: i64) {
         let is_same = known.broker_epoch == Some(fetch.broker_epoch);
         let caught_up_now = (fetch.fetch_offset >= log_end).then_some(now_ms);
-        let had_all_then = is_same && fetch.fetch_offset >= known.end_at_fetch;
-        let caught_up_then = known.fetched_ms.filter(|_| had_all_then);
+        let target = known.target.filter(|_| is_same);
+        let caught_up_then = target.filter(|(end, _)| fetch.fetch_offset >= *end).map(|(_, at_ms)| at_ms);
+        // Several transfers are in flight, so a follower needs several fetches to reach it.
+        let pending_target = target.filter(|(end, at_ms)| {
+            fetch.fetch_offset < *end
+                && (self.may_be_in_isr(fetch.broker_id) || now_ms.saturating_sub(*at_ms) < JOINING_LAG_MS)
+        });
         let caught_up_before = known.caught_up_ms.filter(|_| is_same || known.broker_epoch.is_none());
         let state = FollowerState {
             broker_epoch: Some(fetch.broker_epoch),
@@ -209,9 +213,9 @@ impl Leader {
             log_start: fetch.log_start,
             caught_up_ms: caught_up_now.or(caught_up_then).max(caught_up_before),
             fetched_ms: Some(now_ms),
-            end_at_fetch: log_end,
+            target: pending_target.or(Some((log_end, now_ms))),
         };
-        self.followers.insert(fetch.broker_id, state);
+        self.followers.entry(fetch.broker_id).and_modify(|known| **known = state);
     }
 }
 

@@ -124,7 +124,7 @@ impl Leader {
         // A removed replica can rejoin only after a later fetch. If its earlier progress were kept,
         // it would rejoin immediately.
         for id in previous_isr.iter().filter(|id| !self.isr.contains(id)) {
-            self.followers.entry(*id).and_modify(FollowerState::reset_progress);
+            self.followers.entry(*id).and_modify(|follower| follower.reset_progress());
         }
         self.change = IsrChange::None { not_before_ms: None };
         self.update_followers(now_ms);
@@ -148,10 +148,10 @@ impl Leader {
             };
             Some(IsrMember { broker_id: *id, broker_epoch })
         });
-        let new_isr: Vec<_> = in_sync.collect();
-        if new_isr.iter().map(|member| &member.broker_id).eq(&self.isr) {
+        if in_sync.clone().map(|member| member.broker_id).eq(self.isr.iter().copied()) {
             return None;
         }
+        let new_isr = in_sync.collect();
         let proposal =
             IsrProposal { leader_epoch: self.leader_epoch, partition_epoch: self.partition_epoch, new_isr };
         self.change = IsrChange::Proposed(proposal.clone());

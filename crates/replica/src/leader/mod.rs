@@ -2,6 +2,7 @@
 //!
 //! - `state`: the state, and the events that change it.
 //! - `fetch`: follower fetches.
+//! - `stream`: followers between their fetches.
 //! - `commit`: the high watermark.
 //! - `isr`: ISR changes.
 //! - `serve`: producer and consumer requests.
@@ -11,6 +12,7 @@ mod fetch;
 mod isr;
 mod serve;
 mod state;
+mod stream;
 
 pub use fetch::{FetchDecision, FetchError, FollowerFetch, WrongEpoch};
 pub use isr::{IsrMember, IsrProposal, IsrResult};

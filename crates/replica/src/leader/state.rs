@@ -34,12 +34,13 @@ pub struct FollowerState {
     pub reported_end: Option<Offset>,
     /// The start of the follower's log.
     pub log_start: Offset,
-    /// The last time at which the follower had all records that existed at its previous fetch.
+    /// The latest time whose records the follower is known to have completely.
     pub caught_up_ms: Option<i64>,
-    /// The time of the last fetch.
+    /// The time of the last fetch or heartbeat.
     pub fetched_ms: Option<i64>,
-    /// The leader's log end offset at the time of the last fetch.
-    pub(super) end_at_fetch: Offset,
+    /// The leader's log end at an earlier fetch, and the time of that fetch. It becomes
+    /// `caught_up_ms` when the follower reaches the offset.
+    pub(super) target: Option<(Offset, i64)>,
 }
 
 impl FollowerState {
@@ -51,7 +52,7 @@ impl FollowerState {
             log_start: Offset(0),
             caught_up_ms: None,
             fetched_ms: None,
-            end_at_fetch: Offset(0),
+            target: None,
         }
     }
 
@@ -73,6 +74,8 @@ pub struct Leader {
     /// The log end at the start of this epoch. Earlier leaders may have acknowledged all records
     /// below it.
     pub(super) epoch_start: Offset,
+    /// The log end at the latest event.
+    pub(super) evaluated_end: Offset,
     pub(super) replicas: Vec<BrokerId>,
     /// The controller's ISR in the newest metadata.
     pub(super) isr: Vec<BrokerId>,
@@ -82,8 +85,8 @@ pub struct Leader {
     pub(super) online: BTreeMap<BrokerId, BrokerEpoch>,
     pub(super) change: IsrChange,
     /// The state of each other replica. Each leader epoch starts with new states, so that progress
-    /// from earlier epochs does not count.
-    pub(super) followers: BTreeMap<BrokerId, FollowerState>,
+    /// from earlier epochs does not count. They are boxed, because a map has at least 11 slots.
+    pub(super) followers: BTreeMap<BrokerId, Box<FollowerState>>,
     /// Never decreases. Can be below `epoch_start` at first.
     pub(super) high_watermark: Offset,
     /// Whether this broker has a session with the controller.
@@ -116,6 +119,7 @@ impl Leader {
             leader_epoch: partition.leader_epoch,
             partition_epoch: partition.partition_epoch,
             epoch_start: log.log_end(),
+            evaluated_end: log.log_end(),
             replicas: partition.replicas,
             isr: partition.isr,
             eligible_leaders: partition.eligible_leader_replicas,
@@ -148,7 +152,7 @@ impl Leader {
         self.settings = settings;
     }
 
-    /// Handles a change to the leader's own log: records were confirmed, or the log start moved.
+    /// Handles a change to the leader's own log: an append, a sync or a new log start.
     pub fn on_log_change(&mut self, log: &impl ReplicaLog, now_ms: i64) -> Effects {
         self.high_watermark = self.high_watermark.max(log.log_start());
         self.reevaluate(log, now_ms)
@@ -191,7 +195,7 @@ impl Leader {
 
     /// The state of each follower.
     pub fn followers(&self) -> impl Iterator<Item = (BrokerId, &FollowerState)> {
-        self.followers.iter().map(|(id, state)| (*id, state))
+        self.followers.iter().map(|(id, state)| (*id, &**state))
     }
 
     /// The number of records that `follower` lacks, as of its last fetch. Also available for a
@@ -221,6 +225,7 @@ impl Leader {
 
     /// Updates the high watermark and the ISR proposal after any state change.
     pub(super) fn reevaluate(&mut self, log: &impl ReplicaLog, now_ms: i64) -> Effects {
+        self.evaluated_end = log.log_end();
         let was_ready = self.is_ready();
         let high_watermark = self.advance_high_watermark(log, now_ms);
         let proposal = self.propose_isr(log, now_ms);
@@ -233,7 +238,7 @@ impl Leader {
         let (me, replicas) = (self.me, &self.replicas);
         self.followers.retain(|id, _| replicas.contains(id));
         for id in replicas.iter().filter(|id| **id != me) {
-            let follower = self.followers.entry(*id).or_insert_with(FollowerState::unknown);
+            let follower = self.followers.entry(*id).or_insert_with(|| Box::new(FollowerState::unknown()));
             if self.isr.contains(id) {
                 follower.caught_up_ms.get_or_insert(now_ms);
             }

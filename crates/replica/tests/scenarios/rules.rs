@@ -491,18 +491,48 @@ fn a_follower_resets_only_if_it_is_too_far_behind_or_empty() {
 }
 
 #[test]
-fn a_fetch_shows_whether_the_follower_knows_the_high_watermark() {
-    let log = MemoryLog::with_epochs(&[0]);
+fn a_confirmation_has_the_end_and_the_epoch_of_the_durable_records() {
+    let mut log = MemoryLog::with_epochs(&[3, 3]);
+    let follower = Follower::new(SETTINGS, &metadata(2, 5, 0, &[1, 2]), &log, Offset(0));
+    let durable = follower.next_fetch(&log).unwrap();
+    log.append((LeaderEpoch(5), 0));
+    assert_eq!(follower.confirmation(&log), Some(durable));
+    log.disk_failed = true;
+    assert_eq!(follower.confirmation(&log), None);
+}
+
+#[test]
+fn heartbeats_keep_a_follower_in_sync_only_while_it_lacks_nothing() {
+    let mut log = MemoryLog::default();
     let (mut leader, _) = leader(&[1, 2], &log, 0);
-    let has_new_high_watermark = |leader: &mut Leader, fetch| match leader.on_fetch(&fetch, &log, 0) {
-        Ok(FetchDecision::Read { has_new_high_watermark, .. }) => has_new_high_watermark,
-        other => panic!("{other:?}"),
-    };
-    assert!(!has_new_high_watermark(&mut leader, fetch(3, 1, 0)), "no records are committed yet");
-    assert!(has_new_high_watermark(&mut leader, fetch(2, 1, 0)), "this fetch commits the record");
-    assert!(has_new_high_watermark(&mut leader, fetch(3, 1, 0)));
-    let up_to_date = FollowerFetch { high_watermark: Offset(1), ..fetch(3, 1, 0) };
-    assert!(!has_new_high_watermark(&mut leader, up_to_date));
+    leader.set_in_session(false);
+    leader.on_heartbeat(BrokerId(2), BrokerEpoch(12), 0);
+    assert!(leader.is_cut_off(0) && leader.needs_tick(&log), "the follower has not fetched in this epoch");
+    let _ = send_fetch(&mut leader, &fetch(2, 0, -1), &log, 0);
+    assert!(!leader.needs_tick(&log));
+    leader.on_heartbeat(BrokerId(2), BrokerEpoch(11), 50_000);
+    assert!(leader.is_cut_off(50_000), "the heartbeat is from another registration");
+    log.append((LeaderEpoch(5), 0));
+    for (now_ms, expected) in [(50_000, None), (60_000, None), (60_001, Some(vec![1]))] {
+        leader.on_heartbeat(BrokerId(2), BrokerEpoch(12), now_ms);
+        assert_eq!(proposed_isr(&leader.on_log_change(&log, now_ms)), expected);
+        assert!(!leader.is_cut_off(now_ms));
+    }
+}
+
+#[test]
+fn a_follower_keeps_up_although_several_transfers_are_always_in_flight() {
+    for (isr, step_ms, keeps_up) in [(&[1, 2][..], 1_000, true), (&[1], 10, true), (&[1], 1_000, false)] {
+        let mut log = MemoryLog::default();
+        let (mut leader, _) = leader(isr, &log, 0);
+        for step in 0..40 {
+            log.append((LeaderEpoch(5), 0));
+            log.confirm();
+            let _ = send_fetch(&mut leader, &fetch(2, (step - 2).max(0), -1), &log, step * step_ms);
+        }
+        let members = leader.proposal().map_or(isr.len(), |proposal| proposal.new_isr.len());
+        assert_eq!(members == 2, keeps_up, "{isr:?}, {step_ms} ms");
+    }
 }
 
 #[test]

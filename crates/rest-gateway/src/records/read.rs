@@ -329,8 +329,7 @@ async fn read_batches(
     isolation: replica::Isolation,
     from: Offset,
 ) -> Result<(PartitionOffsets, ReadRecords), PartitionError> {
-    let reader =
-        Reader::Consumer { isolation, leader_epoch: None, last_fetched_epoch: None, from_follower: false };
+    let reader = Reader { isolation, leader_epoch: None, last_fetched_epoch: None, from_follower: false };
     let planned = replica.plan_loaded_read(reader, from, READ_BYTES_MAX).await?;
     let offsets = planned.offsets.clone();
     if planned.is_ready() {

@@ -28,7 +28,7 @@ use crate::support::{
         Client, batch, fetch_partition, fetch_request, follower_state, produce_batch, produce_request,
         record_values, start,
     },
-    metadata::{PUSH_MS, create_topic, id_of_topic},
+    metadata::{PUSH_MS, create_topic},
     without_heartbeats,
 };
 
@@ -331,32 +331,20 @@ fn partitions_without_a_role_delay_a_fetch_only_once() {
         eventually("the broker reports the error", async || !broker.readiness().await.ready).await;
         let mut client = Client::new(&broker).await;
         assert_eq!(produce_batch(&mut client, batch(&["a"])).await.base_offset, 0);
-        cluster.start_brokers(&[102], &[]).await;
-        for is_follower in [false, true] {
-            let mut request = fetch_request(0, 0, 0);
-            let template = request.topics[0].partitions[0].clone();
-            let partitions =
-                (0..40).map(|partition| FetchPartition { partition, ..template.clone() }).collect();
-            request.topics.push(FetchTopic { topic: "stuck".into(), partitions, ..FetchTopic::default() });
-            if is_follower {
-                request.replica_state = follower_state(cluster).await;
-                for topic in &mut request.topics {
-                    topic.topic_id = id_of_topic(cluster, &topic.topic).await;
-                }
-            }
-            // The broker waits up to a second for a partition that has no role yet.
-            let sent = Stopwatch::start();
-            let response = client.call(if is_follower { 17 } else { 12 }, &request).await;
-            sent.assert_ms(0..=1_010);
-            let stuck = &response.responses[1].partitions;
-            assert!(
-                stuck.iter().all(|partition| partition.error_code == ErrorCode::NOT_LEADER_OR_FOLLOWER),
-                "{stuck:?}"
-            );
-            if !is_follower {
-                assert_eq!(record_values(&response.responses[0].partitions[0]), ["a"]);
-            }
-        }
+        let mut request = fetch_request(0, 0, 0);
+        let template = request.topics[0].partitions[0].clone();
+        let partitions = (0..40).map(|partition| FetchPartition { partition, ..template.clone() }).collect();
+        request.topics.push(FetchTopic { topic: "stuck".into(), partitions, ..FetchTopic::default() });
+        // The broker waits up to a second for a partition that has no role yet.
+        let sent = Stopwatch::start();
+        let response = client.call(12, &request).await;
+        sent.assert_ms(0..=1_010);
+        let stuck = &response.responses[1].partitions;
+        assert!(
+            stuck.iter().all(|partition| partition.error_code == ErrorCode::NOT_LEADER_OR_FOLLOWER),
+            "{stuck:?}"
+        );
+        assert_eq!(record_values(&response.responses[0].partitions[0]), ["a"]);
         drop(client);
         broker.stop().await;
     });
@@ -472,36 +460,51 @@ fn an_incremental_fetch_returns_only_partitions_with_new_records() {
 }
 
 #[test]
-fn a_follower_whose_partitions_are_idle_waits_for_the_next_record() {
+fn an_idle_follower_confirms_at_once_although_other_partitions_have_no_role() {
     scenario(async |cluster| {
         let broker = start(cluster, &[]).await;
         cluster.start_brokers(&[102], &[]).await;
-        // The test fetches in the name of the follower.
-        cluster.partition(101, 102).await;
-        let topic_id = create_topic(cluster, "idle", 1, &[101, 102]).await.0;
+        create_topic(cluster, "idle", 1, &[101, 102]).await;
+        sleep_ms(40_000).await;
+        std::fs::write(cluster.data_dir(101).join("stuck-0"), "").unwrap();
+        create_topic(cluster, "stuck", 1, &[101, 102]).await;
         sleep_ms(PUSH_MS).await;
-        let mut follower = Client::new(&broker).await;
         let mut producer = Client::new(&broker).await;
-        let replica_state = follower_state(cluster).await;
-        let mut request = FetchRequest { replica_state, session_epoch: 0, ..fetch_request(0, 0, 0) };
-        request.topics[0].topic_id = topic_id;
-        request.topics[0].partitions[0].current_leader_epoch = 0;
-        let full = follower.call(17, &request).await;
-        assert_eq!(full.responses[0].partitions[0].error_code, ErrorCode::NONE);
-        request.topics.clear();
-        (request.session_id, request.session_epoch) = (full.session_id, 1);
-        let idle = follower.call(17, &request).await;
-        assert_eq!((idle.error_code, idle.responses.len()), (ErrorCode::NONE, 0));
-        (request.session_epoch, request.max_wait_ms) = (2, 600_000);
-        follower.send(1, 17, &request).await;
-        let mut produce = produce_request(1, 0, batch(&["news"]));
+        let mut produce = produce_request(-1, 0, batch(&["news"]));
         produce.topic_data[0].name = "idle".into();
-        sleep_ms(1_000).await;
         let sent = Stopwatch::start();
-        producer.call(9, &produce).await;
-        let (_, news) = follower.receive::<FetchRequest>(17).await;
-        sent.assert_ms(0..=10);
-        assert_eq!(record_values(&news.responses[0].partitions[0]), ["news"]);
+        let response = producer.call(9, &produce).await;
+        sent.assert_ms(0..=15);
+        assert_eq!(response.responses[0].partition_responses[0].error_code, ErrorCode::NONE);
+        sleep_ms(PUSH_MS).await;
+        let topic = cluster.call(metadata_client::api::topic("idle")).await;
+        assert_eq!(topic.partitions[0].partition_epoch.0, 0, "the ISR has never changed");
+    });
+}
+
+#[test]
+fn only_a_proven_follower_gets_a_stream_and_only_one() {
+    scenario(async |cluster| {
+        const HEARTBEAT: &[u8] = b"\0\0\0\x05H\0\0\0\0";
+        let broker = start(cluster, &[]).await;
+        cluster.start_brokers(&[102], &[]).await;
+        let proven = FetchRequest { replica_state: follower_state(cluster).await, ..FetchRequest::default() };
+        let open = async |request: &FetchRequest, expected| {
+            let mut client = Client::new(&broker).await;
+            assert_eq!(client.call(17, request).await.error_code, expected);
+            client.write_bytes(HEARTBEAT).await;
+            client
+        };
+        let mut forged = proven.clone();
+        forged.replica_state.proof = Bytes::new();
+        assert!(open(&forged, ErrorCode::TOPIC_AUTHORIZATION_FAILED).await.is_closed().await);
+        let mut first = open(&proven, ErrorCode::NONE).await;
+        assert_eq!(first.receive_frame().await, "H");
+        let mut second = open(&proven, ErrorCode::NONE).await;
+        assert_eq!(second.receive_frame().await, "H");
+        assert!(first.is_closed().await);
+        second.write_bytes(&1_000_u32.to_be_bytes()).await;
+        assert!(second.is_closed().await, "no message of a follower is that large");
     });
 }
 

@@ -13,6 +13,7 @@ use kafka_wire::{
     frame::{Frame, Piece},
 };
 use metadata_client::{Call, CallError};
+use replica_manager::replication::FollowerHandshake;
 use runtime::{ClientSession, Permissions, StopSignal, budget::Reservation, lock::abort_if_poisoned};
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
@@ -44,6 +45,8 @@ pub(crate) struct Client {
     /// Ends the client's share sessions when the connection closes.
     pub(crate) share: Arc<ShareConnection>,
     pub(crate) memory: Arc<ConnectionMemory>,
+    /// Set once a follower has proven its identity. The connection then carries its stream.
+    pub(crate) follower: OnceLock<FollowerHandshake>,
     /// Ends long polls when the broker shuts down.
     pub(crate) stop: StopSignal,
 }

@@ -2,7 +2,6 @@
 
 use std::cell::Cell;
 
-use common::BrokerId;
 use kafka_wire::messages::fetch::{
     FetchPartition, FetchTopic, FetchableTopicResponse, ForgottenTopic, PartitionData,
 };
@@ -10,7 +9,6 @@ use kafka_wire::messages::fetch::{
 use super::*;
 
 const VERSION: i16 = 17;
-const FOLLOWER: Owner = Owner::Follower(BrokerId(102));
 
 fn sessions(slots: usize) -> FetchSessions {
     FetchSessions::new(slots, Duration::from_secs(120))
@@ -44,22 +42,20 @@ fn fetched(request: &FetchRequest) -> Vec<(i32, i64)> {
 fn respond(
     sessions: &FetchSessions,
     request: FetchRequest,
-    follower: bool,
     high_watermark: impl Fn(i32) -> i64,
     records: &[i32],
 ) -> Result<(i32, Vec<i32>), ErrorCode> {
-    respond_at(Instant::now(), sessions, request, follower, high_watermark, records)
+    respond_at(Instant::now(), sessions, request, high_watermark, records)
 }
 
 fn respond_at(
     now: Instant,
     sessions: &FetchSessions,
     mut request: FetchRequest,
-    follower: bool,
     high_watermark: impl Fn(i32) -> i64,
     records: &[i32],
 ) -> Result<(i32, Vec<i32>), ErrorCode> {
-    let owner = if follower { FOLLOWER } else { consumer("alice") };
+    let owner = consumer("alice");
     let context = sessions.resolve(&mut request, VERSION, owner, now)?;
     let data = |requested: &FetchPartition| PartitionData {
         partition_index: requested.partition,
@@ -85,13 +81,13 @@ fn respond_at(
 #[test]
 fn session_transfers_only_changes() {
     let sessions = sessions(10);
-    let (id, sent) = respond(&sessions, request(0, 0, &[(0, 5), (1, 6), (2, 7)]), false, |_| 9, &[]).unwrap();
+    let (id, sent) = respond(&sessions, request(0, 0, &[(0, 5), (1, 6), (2, 7)]), |_| 9, &[]).unwrap();
     assert!(id > 0);
     assert_eq!(sent, [0, 1, 2], "the first response is full");
-    assert_eq!(respond(&sessions, request(id, 1, &[]), false, |_| 9, &[]), Ok((id, vec![])));
+    assert_eq!(respond(&sessions, request(id, 1, &[]), |_| 9, &[]), Ok((id, vec![])));
     let one_moved = |partition| if partition == 1 { 10 } else { 9 };
-    assert_eq!(respond(&sessions, request(id, 2, &[]), false, one_moved, &[]), Ok((id, vec![1])));
-    assert_eq!(respond(&sessions, request(id, 3, &[]), false, one_moved, &[0]), Ok((id, vec![0])));
+    assert_eq!(respond(&sessions, request(id, 2, &[]), one_moved, &[]), Ok((id, vec![1])));
+    assert_eq!(respond(&sessions, request(id, 3, &[]), one_moved, &[0]), Ok((id, vec![0])));
     // A partition that returned records comes last next time. A new offset replaces the old
     // one.
     let mut next = request(id, 4, &[(0, 8), (3, 0)]);
@@ -104,7 +100,7 @@ fn session_transfers_only_changes() {
 #[test]
 fn requests_that_do_not_continue_a_session_are_rejected() {
     let sessions = sessions(10);
-    let (id, _) = respond(&sessions, request(0, 0, &[(0, 0)]), false, |_| 0, &[]).unwrap();
+    let (id, _) = respond(&sessions, request(0, 0, &[(0, 0)]), |_| 0, &[]).unwrap();
     let reject = |mut request: FetchRequest, version| {
         sessions.resolve(&mut request, version, consumer("alice"), Instant::now()).unwrap_err()
     };
@@ -113,13 +109,13 @@ fn requests_that_do_not_continue_a_session_are_rejected() {
     assert_eq!(reject(request(0, 1, &[]), VERSION), ErrorCode::FETCH_SESSION_ID_NOT_FOUND);
     assert_eq!(reject(request(id, 1, &[]), 12), ErrorCode::FETCH_SESSION_TOPIC_ID_ERROR);
     // These requests did not change the session. The same request is accepted only once.
-    assert!(respond(&sessions, request(id, 1, &[]), false, |_| 0, &[]).is_ok());
+    assert!(respond(&sessions, request(id, 1, &[]), |_| 0, &[]).is_ok());
     assert_eq!(reject(request(id, 1, &[]), VERSION), ErrorCode::INVALID_FETCH_SESSION_EPOCH);
     // Requests with epoch 0 or -1 end the session.
-    let (other, _) = respond(&sessions, request(id, 0, &[(0, 0)]), false, |_| 0, &[]).unwrap();
+    let (other, _) = respond(&sessions, request(id, 0, &[(0, 0)]), |_| 0, &[]).unwrap();
     assert_ne!(other, id);
     assert_eq!(reject(request(id, 2, &[]), VERSION), ErrorCode::FETCH_SESSION_ID_NOT_FOUND);
-    let (none, sent) = respond(&sessions, request(other, -1, &[(0, 0)]), false, |_| 0, &[]).unwrap();
+    let (none, sent) = respond(&sessions, request(other, -1, &[(0, 0)]), |_| 0, &[]).unwrap();
     assert_eq!((none, sent), (0, vec![0]));
     assert_eq!(reject(request(other, 1, &[]), VERSION), ErrorCode::FETCH_SESSION_ID_NOT_FOUND);
     assert_eq!(sessions.metrics.sessions.get(), 0);
@@ -128,26 +124,20 @@ fn requests_that_do_not_continue_a_session_are_rejected() {
 #[test]
 fn only_its_owner_can_continue_or_end_a_session() {
     let (sessions, now) = (sessions(10), Instant::now());
-    let (of_consumer, _) = respond(&sessions, request(0, 0, &[(0, 5)]), false, |_| 5, &[]).unwrap();
-    let (id, _) = respond(&sessions, request(0, 0, &[(0, 5)]), true, |_| 5, &[]).unwrap();
-    let other = Owner::Follower(BrokerId(103));
-    for (id, stranger) in [(id, consumer("alice")), (id, other), (of_consumer, consumer("bob"))] {
-        let errors = [1, FIRST_EPOCH, FINAL_EPOCH].map(|epoch| {
-            sessions.resolve(&mut request(id, epoch, &[(0, 99)]), VERSION, stranger.clone(), now).err()
-        });
-        assert_eq!(errors, [Some(ErrorCode::FETCH_SESSION_ID_NOT_FOUND), None, None]);
-    }
-    for (id, owner) in [(id, FOLLOWER), (of_consumer, consumer("alice"))] {
-        let mut next = request(id, 1, &[]);
-        sessions.resolve(&mut next, VERSION, owner, Instant::now()).unwrap();
-        assert_eq!(fetched(&next), [(0, 5)]);
-    }
+    let (id, _) = respond(&sessions, request(0, 0, &[(0, 5)]), |_| 5, &[]).unwrap();
+    let errors = [1, FIRST_EPOCH, FINAL_EPOCH].map(|epoch| {
+        sessions.resolve(&mut request(id, epoch, &[(0, 99)]), VERSION, consumer("bob"), now).err()
+    });
+    assert_eq!(errors, [Some(ErrorCode::FETCH_SESSION_ID_NOT_FOUND), None, None]);
+    let mut next = request(id, 1, &[]);
+    sessions.resolve(&mut next, VERSION, consumer("alice"), now).unwrap();
+    assert_eq!(fetched(&next), [(0, 5)]);
 }
 
 #[test]
 fn end_of_an_error_is_reported() {
     let sessions = sessions(10);
-    let (id, _) = respond(&sessions, request(0, 0, &[(0, 0)]), false, |_| 4, &[]).unwrap();
+    let (id, _) = respond(&sessions, request(0, 0, &[(0, 0)]), |_| 4, &[]).unwrap();
     let mut next = request(id, 1, &[]);
     let context = sessions.resolve(&mut next, VERSION, consumer("alice"), Instant::now()).unwrap();
     let data = PartitionData { error_code: ErrorCode::NOT_LEADER_OR_FOLLOWER, ..Default::default() };
@@ -156,8 +146,8 @@ fn end_of_an_error_is_reported() {
     let mut response = FetchResponse { responses: vec![topic], ..FetchResponse::default() };
     context.finish(&sessions, &next, &mut response, Instant::now());
     assert_eq!(response.responses.len(), 1);
-    assert_eq!(respond(&sessions, request(id, 2, &[]), false, |_| 4, &[]), Ok((id, vec![0])));
-    assert_eq!(respond(&sessions, request(id, 3, &[]), false, |_| 4, &[]), Ok((id, vec![])));
+    assert_eq!(respond(&sessions, request(id, 2, &[]), |_| 4, &[]), Ok((id, vec![0])));
+    assert_eq!(respond(&sessions, request(id, 3, &[]), |_| 4, &[]), Ok((id, vec![])));
 }
 
 /// Returns the id of a new session with this many partitions, or 0.
@@ -192,7 +182,6 @@ fn a_user_cannot_take_the_memory_of_others() {
     let grown = sessions.resolve(&mut request(id, 1, &more), VERSION, mallory, now);
     assert_eq!(grown.unwrap_err(), ErrorCode::FETCH_SESSION_ID_NOT_FOUND);
     assert!(create_for(&sessions, &consumer("alice"), 100, now) > 0);
-    assert!(create_for(&sessions, &FOLLOWER, 2_000, now) > 0);
 }
 
 #[test]
@@ -200,34 +189,25 @@ fn more_important_sessions_evict_others() {
     let sessions = sessions(2);
     let now = Cell::new(Instant::now());
     let advance = |seconds| now.set(now.get() + Duration::from_secs(seconds));
-    let create = |follower, partitions: i32| {
+    let create = |partitions: i32| {
         let all: Vec<_> = (0..partitions).map(|id| (id, 0)).collect();
-        respond_at(now.get(), &sessions, request(0, 0, &all), follower, |_| 0, &[]).unwrap().0
+        respond_at(now.get(), &sessions, request(0, 0, &all), |_| 0, &[]).unwrap().0
     };
-    let continues = |follower, id, epoch| {
-        respond_at(now.get(), &sessions, request(id, epoch, &[]), follower, |_| 0, &[]).is_ok()
-    };
-    let (small, large) = (create(false, 1), create(false, 5));
-    assert_eq!(create(false, 9), 0, "a consumer cannot evict a new session");
-    let follower = create(true, 1);
-    assert!(follower > 0);
-    assert!(!continues(false, small, 1), "a follower evicts the smallest consumer");
-    let second = create(true, 2);
-    assert!(second > 0 && !continues(false, large, 1));
-    assert_eq!(create(true, 3), 0, "a new session of a follower cannot be evicted");
+    let continues = |id, epoch| respond_at(now.get(), &sessions, request(id, epoch, &[]), |_| 0, &[]).is_ok();
+    let (first, second) = (create(1), create(2));
+    assert_eq!(create(9), 0, "a new session cannot be evicted");
     // All sessions are in use but have existed for a while. Now their size decides.
     for epoch in 1..3 {
         advance(100);
-        assert!(continues(true, follower, epoch) && continues(true, second, epoch));
+        assert!(continues(first, epoch) && continues(second, epoch));
     }
-    assert_eq!(create(false, 9), 0, "a consumer is less important than any follower");
-    let third = create(true, 2);
-    assert!(third > 0 && !continues(true, follower, 3));
+    let third = create(2);
+    assert!(third > 0 && !continues(first, 3));
     // An unused session can always be evicted.
     advance(100);
-    assert!(continues(true, third, 1));
+    assert!(continues(third, 1));
     advance(21);
-    assert!(create(false, 1) > 0);
-    assert!(continues(true, third, 2) && !continues(true, second, 3));
+    assert!(create(1) > 0);
+    assert!(continues(third, 2) && !continues(second, 3));
     assert_eq!(sessions.metrics.partitions.get(), 3);
 }

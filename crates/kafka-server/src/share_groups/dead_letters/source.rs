@@ -46,7 +46,7 @@ impl GroupPartition {
 
     /// Reads the batch that contains a record. Returns no batches if the log no longer contains it.
     async fn read_batches(&self, offset: Offset) -> Result<Vec<Bytes>, String> {
-        let reader = Reader::Consumer {
+        let reader = Reader {
             isolation: Isolation::ReadUncommitted,
             leader_epoch: Some(self.leader_epoch),
             last_fetched_epoch: None,

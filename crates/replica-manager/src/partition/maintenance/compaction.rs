@@ -62,7 +62,7 @@ async fn compact_all(mut partitions: Vec<Arc<Partition>>, stop: &StopSignal) {
 impl Partition {
     /// Returns the offset up to which all other replicas are compacted. `None` if it is unknown.
     async fn compacted_on_other_replicas(&self) -> Option<Offset> {
-        let known = self.lock_in_same_revision().desired.metadata.partition.clone();
+        let known = self.lock().desired.metadata.partition.clone();
         if known.isr.len() < known.replicas.len() {
             return None;
         }
@@ -135,7 +135,7 @@ impl Partition {
             kept_bytes += step.kept_bytes;
             let permit = self.services.cleanup_holds().permit_swap(self.name(), job.end());
             // A job can take minutes, in which an operator may revert a wrong setting.
-            let allowed = self.allowed_compaction(&self.lock_in_same_revision().desired.config);
+            let allowed = self.allowed_compaction(&self.lock().desired.config);
             if permit.is_none() || allowed != Some(planned) {
                 step.cancel();
             }

@@ -116,7 +116,7 @@ impl Partition {
         let emptied = log.reset_keeping_producers(log_start);
         follower.on_truncate(&LogView(log));
         self.finish_change(state, emptied)?;
-        Ok(Some(FetchOutcome::Progress))
+        Ok(Some(FetchOutcome::Truncated))
     }
 
     /// Whether the cluster's feature level lets this replica withdraw from the ISR. At an older

@@ -30,11 +30,13 @@ impl Partition {
         let tier = TierRange::of(&state.desired).with_storage(self.services.tier_reader().is_some());
         // Without copies in object storage, the local log holds all records of the partition.
         let total = if tier.is_used() { None } else { total_retention(&state.desired.config) };
-        let Ok(Running { log, replica, retention, deletion_guard, leader_log_start, .. }) = state.running()
+        let Ok(Running {
+            log, replica, retention, deletion_guard, leader_log_start, stored_log_start, ..
+        }) = state.running()
         else {
             return false;
         };
-        if log.fence().is_some() || is_start_unknown {
+        if log.fence().is_some() || is_start_unknown || stored_log_start.is_some() {
             return false;
         }
         log.expire_producers(now.monotonic_ms, expiration);
@@ -81,12 +83,27 @@ impl Partition {
                 let own = log.log_start();
                 leader_log_start.take_if(|(epoch, start)| *epoch != follower.leader_epoch() || *start <= own);
                 let start = leader_log_start.map(|(_, start)| deletion_guard.limit(self, tier, start));
-                let start = start.map(|start| start.min(follower.high_watermark()));
-                start.filter(|start| *start > own).map_or(Ok(None), |start| log.plan_log_start(start))
+                let start = start.map(|it| it.min(follower.high_watermark())).filter(|it| *it > own);
+                *stored_log_start = start.map(|_| own);
+                start.map_or(Ok(None), |start| log.plan_log_start(start))
             }
         };
+        let is_follower_deletion = stored_log_start.is_some();
         drop(state);
+        self.finish_retention(job, is_follower_deletion)
+    }
+
+    /// Runs the job of a retention pass. Returns whether it has deleted segments. Blocks.
+    fn finish_retention(
+        self: &Arc<Self>,
+        job: Result<Option<LogStartJob>, LogError>,
+        is_follower_deletion: bool,
+    ) -> bool {
         let segments = self.advance_log_start(job).unwrap_or(0);
+        if is_follower_deletion && let Ok(running) = self.lock().running() {
+            running.stored_log_start = None;
+            self.wake_readers();
+        }
         if segments > 0 {
             tracing::info!(event = "partition.retained", partition = %self.name(), segments, "deleted old segments");
         }

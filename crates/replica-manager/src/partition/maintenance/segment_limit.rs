@@ -53,7 +53,7 @@ impl SegmentPool {
         let refusals = before.refusals + u64::from(is_full);
         let mut usage = PoolUsage { bytes: 0, largest_share_bytes: 0, refusals, ..before };
         for partition in partitions {
-            let mut state = partition.lock_in_same_revision();
+            let mut state = partition.lock();
             let Ok(running) = state.running() else { continue };
             let log = &mut running.log;
             if log.options().small_segments_max != small_segments_max {

@@ -164,6 +164,7 @@ impl Partition {
             tracing::warn!(event = "partition.not_removed", partition = %self.name(), "{error}");
         }
         let flush = !queued && running.log.fence().is_none() && running.is_sync_due(now.monotonic_ms);
+        running.apply_heartbeats();
         let Running { log, replica, .. } = running;
         if let Replica::Leader(leader) = replica {
             leader.set_in_session(self.services.has_session());

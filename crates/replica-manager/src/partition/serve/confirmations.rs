@@ -115,10 +115,7 @@ mod tests {
     use uuid::Uuid;
 
     use super::*;
-    use crate::partition::{
-        Reader,
-        testing::{EPOCH, ME, leader_with},
-    };
+    use crate::partition::testing::{EPOCH, ME, leader_with};
 
     #[test]
     fn a_record_is_committed_after_all_replicas_have_confirmed_it() {
@@ -139,7 +136,7 @@ mod tests {
             log_start: Offset(0),
             high_watermark: Offset(0),
         };
-        partition.plan_read(Reader::Follower(fetch), Offset(1), 1 << 20).unwrap();
+        partition.accept_fetch(&fetch).unwrap();
         let times = partition.replication_times(Offset(0), arrived);
         let replicas: Vec<BrokerId> = times.confirmed.iter().map(|(id, _)| *id).collect();
         assert_eq!(replicas, [ME, follower]);

@@ -6,33 +6,27 @@ use bytes::Bytes;
 use commit_log::{AbortedTransaction, AbortedTransactions, Log, LogError, ReadPlan};
 use common::{BrokerId, LeaderEpoch, Offset};
 use record_batch::{BatchHeader, HEADER_BYTES};
-use replica::{EpochEnd, FetchDecision, FollowerFetch, Isolation, Positions, Replica};
+use replica::{EpochEnd, Isolation, Positions, Replica};
 use tiered_storage::TierRecords;
-use tokio::time::Instant;
 
 use crate::partition::{
-    Partition, PartitionError, Revision,
-    state::{LogView, PartitionState, Running},
+    Partition, PartitionError,
+    state::{LogView, Running},
     tier::range::TierRange,
 };
 
-/// The kind of reader, which determines the records that are visible.
+/// A consumer, which reads only committed records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Reader {
-    /// A consumer reads committed records.
-    Consumer {
-        /// Whether the consumer reads records of open transactions.
-        isolation: Isolation,
-        /// The leader epoch that the consumer knows.
-        leader_epoch: Option<LeaderEpoch>,
-        /// The leader epoch of the last record that the consumer has. Used to detect log truncation
-        /// (KIP-320).
-        last_fetched_epoch: Option<LeaderEpoch>,
-        /// Whether a follower may serve the read (KIP-392).
-        from_follower: bool,
-    },
-    /// A follower reads all records. Its fetch also reports its position.
-    Follower(FollowerFetch),
+pub struct Reader {
+    /// Whether the consumer reads records of open transactions.
+    pub isolation: Isolation,
+    /// The leader epoch that the consumer knows.
+    pub leader_epoch: Option<LeaderEpoch>,
+    /// The leader epoch of the last record that the consumer has. Used to detect log truncation
+    /// (KIP-320).
+    pub last_fetched_epoch: Option<LeaderEpoch>,
+    /// Whether a follower may serve the read (KIP-392).
+    pub from_follower: bool,
 }
 
 /// A planned read.
@@ -50,16 +44,8 @@ pub struct PlannedRead {
     /// The aborted transactions that the records may belong to. `None` unless the consumer reads
     /// committed transactions only.
     pub(in crate::partition) aborted: Option<AbortedTransactions>,
-    /// Whether the read counts against the replication throttle.
-    pub(in crate::partition) throttled: bool,
     /// The offsets for the response.
     pub offsets: PartitionOffsets,
-    /// Whether the reader is a member of the ISR that has all records.
-    pub has_all_records: bool,
-    /// Set if such a reader also knows the high watermark.
-    /// While this revision is current, the same fetch has the same result. It then only shows that
-    /// the follower is still alive.
-    pub caught_up: Option<Revision>,
 }
 
 /// The offsets of a partition in a fetch response.
@@ -74,19 +60,15 @@ pub struct PartitionOffsets {
     /// Set if the reader's log diverges from this one. Contains the end of the last epoch that the
     /// logs may have in common. The response then has no records.
     pub diverged: Option<EpochEnd>,
-    /// Whether the follower's high watermark is behind, so that even a response without records is
-    /// worth sending.
-    pub has_new_high_watermark: bool,
 }
 
 impl PartitionOffsets {
-    fn at(positions: &Positions) -> Self {
+    pub(super) fn at(positions: &Positions) -> Self {
         Self {
             log_start: positions.log_start(),
             last_stable: positions.last_stable(),
             high_watermark: positions.high_watermark(),
             diverged: None,
-            has_new_high_watermark: false,
         }
     }
 }
@@ -99,6 +81,8 @@ pub struct ReadRecords {
     /// The aborted transactions that overlap the records, if the consumer reads committed
     /// transactions only.
     pub aborted: Option<Vec<AbortedTransaction>>,
+    /// The offset after the batches, if they are from the local log.
+    pub next: Option<Offset>,
 }
 
 impl ReadRecords {
@@ -136,15 +120,11 @@ impl Partition {
         from: Offset,
         max_bytes: usize,
     ) -> Result<PlannedRead, PartitionError> {
-        match reader {
-            Reader::Consumer { isolation, leader_epoch, last_fetched_epoch, from_follower } => {
-                if from_follower && self.followed_leader().is_some() {
-                    return self.plan_at_follower(isolation, leader_epoch, from, max_bytes);
-                }
-                self.plan_for_consumer(isolation, leader_epoch, last_fetched_epoch, from, max_bytes)
-            }
-            Reader::Follower(fetch) => self.plan_for_follower(&fetch, max_bytes),
+        let Reader { isolation, leader_epoch, last_fetched_epoch, from_follower } = reader;
+        if from_follower && self.followed_leader().is_some() {
+            return self.plan_at_follower(isolation, leader_epoch, from, max_bytes);
         }
+        self.plan_for_consumer(isolation, leader_epoch, last_fetched_epoch, from, max_bytes)
     }
 
     fn plan_for_consumer(
@@ -231,85 +211,6 @@ impl Partition {
             Replica::Follower(_) => None,
         }
     }
-
-    fn plan_for_follower(
-        self: &Arc<Self>,
-        fetch: &FollowerFetch,
-        max_bytes: usize,
-    ) -> Result<PlannedRead, PartitionError> {
-        let now_ms = self.services.monotonic_ms();
-        let mut state = self.lock_in_same_revision();
-        self.step_down_if_behind(&mut state, fetch);
-        let Running { log, replica: Replica::Leader(leader), is_older_copy: false, .. } = state.running()?
-        else {
-            return Err(PartitionError::NotLeader);
-        };
-        let from = fetch.fetch_offset;
-        let fetched = leader.on_fetch(fetch, &LogView(log), now_ms)?;
-        let positions = leader.positions(&LogView(log));
-        let mut offsets = PartitionOffsets::at(&positions);
-        let effects = match fetched {
-            FetchDecision::Diverged(end) => {
-                let offsets = PartitionOffsets { diverged: Some(end), ..offsets };
-                return Ok(PlannedRead::without_records(self, from, offsets));
-            }
-            FetchDecision::Read { effects, has_new_high_watermark, .. } => {
-                offsets.has_new_high_watermark = has_new_high_watermark;
-                effects
-            }
-        };
-        self.note_confirmed(&mut state, fetch.broker_id, from);
-        // Producers that waited for this fetch are acknowledged even if the read fails.
-        self.apply_effects(&mut state, effects);
-        let throttled = self.is_throttled_here(&state);
-        let is_behind = !state.desired.metadata.partition.isr.contains(&fetch.broker_id);
-        let allowance = if throttled && is_behind { self.leader_allowance() } else { Some(u64::MAX) };
-        let log = &state.running()?.log;
-        let plan = match allowance {
-            Some(most) => {
-                let max_bytes = max_bytes.min(usize::try_from(most).unwrap_or(usize::MAX));
-                Some(log.plan_read(from, log.log_end(), max_bytes)?)
-            }
-            // The follower receives the offsets only, and fetches again.
-            None => None,
-        };
-        let has_all_records = !is_behind && from == log.log_end();
-        let caught_up = (has_all_records && !offsets.has_new_high_watermark).then(|| self.revision());
-        Ok(PlannedRead {
-            plan,
-            throttled,
-            has_all_records,
-            caught_up,
-            ..PlannedRead::without_records(self, from, offsets)
-        })
-    }
-}
-
-impl Partition {
-    /// Returns the encoded producers for a follower that restarts its log at `start`.
-    ///
-    /// # Errors
-    /// Returns [`PartitionError`] if the leader epoch has changed, or the log is not open.
-    pub fn producer_snapshot(&self, epoch: LeaderEpoch, start: Offset) -> Result<Bytes, PartitionError> {
-        let mut state = self.lock_in_same_revision();
-        let Running { log, replica, .. } = state.running()?;
-        replica.check_epoch(Some(epoch))?;
-        let snapshot = log.producer_snapshot(start);
-        drop(state);
-        Ok(snapshot.encode())
-    }
-
-    /// Whether the topic throttles this broker's replication traffic to followers.
-    fn is_throttled_here(&self, state: &PartitionState) -> bool {
-        let me = self.services.settings.broker_id;
-        state.desired.config.leader_throttled_replicas.contains(self.name().partition, me)
-    }
-
-    /// Returns how many bytes a throttled follower can receive now. `None` if its quota is used up.
-    fn leader_allowance(&self) -> Option<u64> {
-        let allowance = self.services.throttles.leader.allowance(Instant::now()).ok()?;
-        Some(allowance.unwrap_or(u64::MAX))
-    }
 }
 
 /// Returns the aborted transactions that a read may need. They are looked up after the read, once
@@ -334,10 +235,7 @@ impl PlannedRead {
             awaits_tier: false,
             from,
             aborted: None,
-            throttled: false,
             offsets,
-            has_all_records: false,
-            caught_up: None,
         }
     }
 
@@ -369,7 +267,7 @@ impl PlannedRead {
             let copied = records.copy(self.from, max_bytes);
             let aborted = self.aborted.is_some().then_some(copied.aborted);
             let pieces = if copied.batches.is_empty() { Vec::new() } else { vec![copied.batches] };
-            return Ok(ReadRecords { pieces, aborted });
+            return Ok(ReadRecords { pieces, aborted, next: None });
         }
         let Some(plan) = self.plan else { return Ok(ReadRecords::default()) };
         let read = plan.read().inspect_err(|error| {
@@ -377,10 +275,6 @@ impl PlannedRead {
                 self.partition.report_damage(damage);
             }
         })?;
-        if self.throttled {
-            let bytes = read.pieces.iter().map(Bytes::len).sum();
-            self.partition.services.throttles().leader.spend(bytes, Instant::now());
-        }
         for segment in read.damaged_indexes {
             self.partition.rebuild_index(segment);
         }
@@ -388,7 +282,7 @@ impl PlannedRead {
         let aborted = self
             .aborted
             .map(|aborted| if from < next { aborted.overlapping(&(from..next)) } else { Vec::new() });
-        Ok(ReadRecords { pieces: read.pieces, aborted })
+        Ok(ReadRecords { pieces: read.pieces, aborted, next: Some(next) })
     }
 }
 
@@ -411,7 +305,7 @@ mod tests {
             partition.produce(batch.into(), Acks::All).unwrap();
         }
         while partition.flush() {}
-        let reader = Reader::Consumer {
+        let reader = Reader {
             isolation: Isolation::ReadUncommitted,
             leader_epoch: None,
             last_fetched_epoch: None,

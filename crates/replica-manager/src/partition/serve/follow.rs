@@ -7,7 +7,6 @@ use commit_log::{LogError, ProducerSnapshot};
 use common::{BrokerId, Offset};
 use replica::{FetchPosition, LeaderResponse, LogAction, Replica};
 use settings::broker_config;
-use tokio::time::Instant;
 
 use crate::partition::{
     Partition, PartitionError,
@@ -22,14 +21,11 @@ pub enum NextFetch {
     Fetch {
         /// The position of the replica.
         position: FetchPosition,
-        /// Whether the replica is in the ISR according to the metadata. The leader and its
-        /// producers then wait for it.
-        in_isr: bool,
         /// Whether the topic throttles replication to this broker. Replicas in the ISR are not
         /// throttled.
         throttled: bool,
     },
-    /// Wait until the records of the last fetch are durable, see [`Partition::watch`].
+    /// Wait until all records are durable, see [`Partition::watch`].
     AwaitFlush,
     /// Nothing to fetch, because the replica is the leader, the partition has no leader, the disk
     /// has failed, or the log is about to be emptied.
@@ -39,9 +35,10 @@ pub enum NextFetch {
 /// The outcome of a fetch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FetchOutcome {
-    /// The response was applied. The next fetch is due once its records are durable, see
-    /// [`Partition::watch`].
-    Progress,
+    /// The records were appended. The leader's next records belong at this position.
+    Appended(FetchPosition),
+    /// The log was truncated or emptied. Fetch again from its new end.
+    Truncated,
     /// The response was not usable. Fetch again after a pause.
     NoProgress,
     /// The leader lacks committed records, see [`LogAction::CommittedLost`]. The log was not
@@ -64,8 +61,18 @@ impl Partition {
 
     /// Returns the next request to the leader.
     pub fn next_fetch(&self) -> NextFetch {
+        self.report_position(None)
+    }
+
+    /// Returns the durable position of a replica that has received records up to `received`.
+    /// Returns [`NextFetch::Idle`] if the leader or the log has changed in another way.
+    pub(crate) fn next_confirmation(&self, received: &FetchPosition) -> NextFetch {
+        self.report_position(Some(received))
+    }
+
+    fn report_position(&self, received: Option<&FetchPosition>) -> NextFetch {
         let me = self.services.settings.broker_id;
-        let mut state = self.lock_in_same_revision();
+        let mut state = self.lock();
         let in_isr = state.desired.metadata.partition.isr.contains(&me);
         let is_listed = state.desired.config.follower_throttled_replicas.contains(self.name().partition, me);
         let is_moving_here = !in_isr && state.desired.metadata.partition.reassignment.is_some();
@@ -74,18 +81,27 @@ impl Partition {
         let is_counted_on = state.desired.metadata.relies_on(me);
         // A replica that is about to be recreated must not rejoin the ISR.
         let is_leaving = state.data_dir_failure.is_some() && !in_isr;
-        let Ok(Running { log, replica: Replica::Follower(follower), rebuilding, .. }) = state.running()
+        let Ok(Running { log, replica: Replica::Follower(follower), rebuilding, stored_log_start, .. }) =
+            state.running()
         else {
             return NextFetch::Idle;
         };
         if is_leaving || *rebuilding && !is_counted_on {
             return NextFetch::Idle;
         }
-        let next = follower.next_fetch(&LogView(log));
+        let next = match received {
+            None => follower.next_fetch(&LogView(log)),
+            Some(received) if follower.is_current(received, &LogView(log)) => {
+                follower.confirmation(&LogView(log))
+            }
+            Some(_) => return NextFetch::Idle,
+        };
         match next {
-            Some(position) => {
+            Some(mut position) => {
+                // DeleteRecords completes with this value, so it must survive a crash.
+                position.log_start = position.log_start.min(stored_log_start.unwrap_or(position.log_start));
                 state.fetched_in = Some(position.leader_epoch);
-                NextFetch::Fetch { position, in_isr, throttled }
+                NextFetch::Fetch { position, throttled }
             }
             None if follower.leader().is_some() && log.fence().is_none() => NextFetch::AwaitFlush,
             None => NextFetch::Idle,
@@ -93,8 +109,7 @@ impl Partition {
     }
 
     /// Applies the response to a fetch from `position`. Blocks if the log has to be truncated.
-    /// With [`LeaderResponse::OutOfRange`], `records` is the leader's
-    /// [producer snapshot](Self::producer_snapshot).
+    /// With [`LeaderResponse::OutOfRange`], `records` is the leader's producer snapshot.
     ///
     /// # Errors
     /// Returns [`PartitionError`].
@@ -103,18 +118,6 @@ impl Partition {
         position: &FetchPosition,
         response: &LeaderResponse,
         records: &Bytes,
-    ) -> Result<FetchOutcome, PartitionError> {
-        self.apply_fetch_until(position, response, records, None)
-    }
-
-    /// Like [`apply_fetch`](Self::apply_fetch), but from `deletions_end` on, it leaves a new log
-    /// start to the maintenance task. A deletion needs several syncs.
-    pub(crate) fn apply_fetch_until(
-        self: &Arc<Self>,
-        position: &FetchPosition,
-        response: &LeaderResponse,
-        records: &Bytes,
-        deletions_end: Option<Instant>,
     ) -> Result<FetchOutcome, PartitionError> {
         let producers = leader_producers(response, records)?;
         let mut state = self.lock();
@@ -134,7 +137,6 @@ impl Partition {
         {
             return Ok(FetchOutcome::NoProgress);
         }
-        let mut log_start_job = None;
         let (result, outcome) = match follower.on_response(position, response, &LogView(log)) {
             LogAction::Append => {
                 let LeaderResponse::Records { high_watermark, log_start } = *response else {
@@ -149,25 +151,34 @@ impl Partition {
                     // Consumers can wait for records on a follower (KIP-392).
                     self.wake_readers();
                 }
-                if let Some(start) = progress.log_start {
-                    let is_late = deletions_end.is_some_and(|end| end <= Instant::now());
-                    let allowed =
-                        if is_late { log.log_start() } else { deletion_guard.limit(self, tier, start) };
-                    *leader_log_start = (allowed < start).then_some((position.leader_epoch, start));
-                    log_start_job = (allowed > log.log_start()).then(|| log.plan_log_start(allowed));
+                if let Some(start) = progress.log_start.map(|start| (position.leader_epoch, start))
+                    && leader_log_start.replace(start) != Some(start)
+                {
+                    // A deletion needs several syncs, for which the next records must not wait.
+                    self.services.follower_deletions.add(self);
                 }
-                (Ok(()), FetchOutcome::Progress)
+                let outcome =
+                    follower.position(&LogView(log)).map_or(FetchOutcome::NoProgress, FetchOutcome::Appended);
+                if records.is_empty() {
+                    return Ok(outcome);
+                }
+                (Ok(()), outcome)
             }
-            LogAction::Truncate { to } => (log.truncate(to).map(drop), FetchOutcome::Progress),
-            LogAction::Reset { to } => (log.reset_with_producers(to, &producers), FetchOutcome::Progress),
+            LogAction::Truncate { to } => (log.truncate(to).map(drop), FetchOutcome::Truncated),
+            LogAction::Reset { to } => (log.reset_with_producers(to, &producers), FetchOutcome::Truncated),
             LogAction::CommittedLost { to } => (Ok(()), FetchOutcome::CommittedLost { to }),
             LogAction::Ignore => (Ok(()), FetchOutcome::NoProgress),
         };
         follower.on_truncate(&LogView(log));
         self.finish_change(&mut state, result)?;
-        drop(state);
-        log_start_job.map_or(Ok(0), |job| self.advance_log_start(job))?;
         Ok(outcome)
+    }
+
+    /// Deletes the records that the leader has deleted. The maintenance task retries this. Blocks.
+    pub(crate) fn follow_deletion(self: &Arc<Self>) {
+        if self.has_deleted_records() {
+            self.run_retention_passes();
+        }
     }
 
     /// Finishes a change to the log: an append, a truncation or a reset.
@@ -226,23 +237,30 @@ mod tests {
         let NextFetch::Fetch { position, .. } = follower.next_fetch() else { panic!("the replica follows") };
         let batch = BatchBuilder::default().record(0, None, None).build(Offset(0)).unwrap().into();
         let response = LeaderResponse::Records { high_watermark: Offset(1), log_start: Offset(0) };
-        assert_eq!(follower.apply_fetch(&position, &response, &batch), Ok(FetchOutcome::Progress));
+        assert!(matches!(follower.apply_fetch(&position, &response, &batch), Ok(FetchOutcome::Appended(_))));
         assert!(news.notified().now_or_never().is_some());
     }
 
     #[test]
-    fn a_late_deletion_is_left_to_the_maintenance_task() {
-        let replicas = [BrokerId(2), ME];
-        let follower = partition(&SimDisk::new(), &Default::default(), &[], &replicas, &replicas);
-        let log_start = || follower.lock().running().unwrap().log.log_start();
+    fn a_deletion_is_left_to_another_task_and_reported_once_it_is_stored() {
+        let (disk, replicas) = (SimDisk::new(), [BrokerId(2), ME]);
+        let follower = partition(&disk, &Default::default(), &[], &replicas, &replicas);
+        let reporting = Arc::clone(&follower);
+        let log_start = move || match reporting.next_fetch() {
+            NextFetch::Fetch { position, .. } => position.log_start,
+            other => panic!("{other:?}"),
+        };
         let NextFetch::Fetch { position, .. } = follower.next_fetch() else { panic!("the replica follows") };
         let batch = BatchBuilder::default().record(0, None, None).build(Offset(0)).unwrap().into();
         let response = LeaderResponse::Records { high_watermark: Offset(1), log_start: Offset(1) };
-        follower.apply_fetch_until(&position, &response, &batch, Some(Instant::now())).unwrap();
+        follower.apply_fetch(&position, &response, &batch).unwrap();
         while follower.flush() {}
         assert_eq!(log_start(), Offset(0));
         assert!(follower.has_deleted_records());
-        follower.run_retention_passes();
+        let during_write = log_start.clone();
+        disk.interrupt_after(0, move || assert_eq!(during_write(), Offset(0)));
+        follower.services.follower_deletions.take().now_or_never().unwrap()[0].follow_deletion();
+        assert!(!disk.cancel_interruption());
         assert_eq!(log_start(), Offset(1));
     }
 

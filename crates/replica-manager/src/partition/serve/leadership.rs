@@ -63,8 +63,7 @@ impl Partition {
         arrived: Instant,
     ) -> Result<PlannedRead, PartitionError> {
         match self.plan_read(reader, from, max_bytes) {
-            Err(PartitionError::OffsetOutOfRange { range, .. })
-                if from > range.end && matches!(reader, Reader::Consumer { .. }) => {}
+            Err(PartitionError::OffsetOutOfRange { range, .. }) if from > range.end => {}
             planned => return planned,
         }
         self.confirm_leadership(arrived).await?;
@@ -116,7 +115,7 @@ impl LeadershipCheck {
     fn leader_state(&self) -> Result<(Offset, Vec<BrokerId>), PartitionError> {
         let services = &self.partition.services;
         let now = services.now();
-        let mut state = self.partition.lock_in_same_revision();
+        let mut state = self.partition.lock();
         let (_, leader) = state.running()?.serving_leader(services, now)?;
         if leader.leader_epoch() != self.epoch {
             return Err(PartitionError::NotLeader);

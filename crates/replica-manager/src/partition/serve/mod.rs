@@ -6,6 +6,7 @@
 //! - [`transactions`] appends transactional batches and markers.
 //! - [`fetch`] reads batches, [`offsets`] finds and deletes them. [`watchers`] wakes long polls.
 //! - [`follow`] appends the records that a fetcher received from the leader.
+//! - [`lead`] accepts the positions of followers, and reads for them.
 //! - [`coordinator_log`] gives coordinators access to the log that holds their state.
 //! - [`leadership`] confirms that this leader has not been replaced.
 //! - [`decompression`], [`producer_memory`] and [`throttle`] limit memory, threads and bandwidth.
@@ -17,6 +18,7 @@ pub(super) mod decompression;
 pub(super) mod fetch;
 pub(super) mod follow;
 mod import;
+pub(super) mod lead;
 pub(super) mod leadership;
 pub(super) mod offsets;
 pub(super) mod prepare;

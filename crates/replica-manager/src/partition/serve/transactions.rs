@@ -215,7 +215,7 @@ mod tests {
         assert_eq!((ack.try_recv(), repeated.try_recv()), (Ok(Ok(())), Ok(Ok(()))));
         assert!(partition.write_marker(&marker(1, TransactionResult::Abort), None).unwrap().is_none());
         assert_eq!(latest(&partition, Isolation::ReadCommitted), Offset(2));
-        let reader = Reader::Consumer {
+        let reader = Reader {
             isolation: Isolation::ReadCommitted,
             leader_epoch: None,
             last_fetched_epoch: None,

@@ -2,12 +2,48 @@
 //! records. When notified, it reads again.
 
 use std::{
-    collections::BTreeMap,
+    collections::BTreeSet,
     sync::{Arc, Mutex, MutexGuard},
 };
 
 use runtime::lock::abort_if_poisoned;
 use tokio::sync::Notify;
+
+/// The partitions of one reader that have changed, so that it need not visit the others. The reader
+/// chooses a token for each partition.
+#[derive(Debug, Default)]
+pub struct ChangedPartitions {
+    tokens: Mutex<BTreeSet<u64>>,
+    wake: Notify,
+}
+
+impl ChangedPartitions {
+    /// Removes and returns the tokens.
+    pub fn take(&self) -> BTreeSet<u64> {
+        std::mem::take(&mut *self.lock())
+    }
+
+    /// Waits until there is a token. Only one task may wait. Cancel safe.
+    pub async fn wait(&self) {
+        while self.lock().is_empty() {
+            self.wake.notified().await;
+        }
+    }
+
+    fn add(&self, token: u64) {
+        let mut tokens = self.lock();
+        let is_first = tokens.is_empty();
+        tokens.insert(token);
+        drop(tokens);
+        if is_first {
+            self.wake.notify_one();
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeSet<u64>> {
+        abort_if_poisoned(self.tokens.lock())
+    }
+}
 
 /// The subscribers of one kind of event. Clones share them.
 #[derive(Debug, Clone, Default)]
@@ -18,7 +54,17 @@ pub(in crate::partition) struct Watchers {
 #[derive(Debug, Default)]
 struct Table {
     next: u64,
-    watching: BTreeMap<u64, Arc<Notify>>,
+    events: u64,
+    /// Sorted by number. Most partitions have one or two entries, for which a map is too large.
+    watching: Vec<(u64, Watcher)>,
+}
+
+#[derive(Debug)]
+enum Watcher {
+    Task(Arc<Notify>),
+    EachEvent(Arc<ChangedPartitions>, u64),
+    /// Ends with its event, so that abandoned fetch sessions do not slow down a partition.
+    NextEvent(Arc<ChangedPartitions>, u64),
 }
 
 /// A subscription to a partition's events. Dropping it unsubscribes.
@@ -29,22 +75,60 @@ pub struct Watch {
     number: u64,
 }
 
+/// A point in the events of a partition. Take it before you read the partition.
+#[derive(Debug)]
+pub struct EventMark {
+    watchers: Watchers,
+    events: u64,
+}
+
+impl EventMark {
+    /// Adds `token` to `changed` at the first event after the mark. Returns `None` if that event
+    /// has already occurred.
+    pub fn watch_once(self, changed: &Arc<ChangedPartitions>, token: u64) -> Option<Watch> {
+        let watch = self.watchers.insert(Watcher::NextEvent(Arc::clone(changed), token));
+        let is_unchanged = self.watchers.lock().events == self.events;
+        is_unchanged.then_some(watch)
+    }
+}
+
 impl Watchers {
     /// Notifies `notify` of each event. The notification is kept as a permit until the reader
     /// waits.
     pub(in crate::partition) fn add(&self, notify: &Arc<Notify>) -> Watch {
-        let mut table = self.lock();
-        table.next += 1;
-        let number = table.next;
-        table.watching.insert(number, Arc::clone(notify));
-        drop(table);
-        Watch { watchers: self.clone(), number }
+        self.insert(Watcher::Task(Arc::clone(notify)))
+    }
+
+    /// Adds `token` to `changed` at each event.
+    pub(in crate::partition) fn add_token(&self, changed: &Arc<ChangedPartitions>, token: u64) -> Watch {
+        self.insert(Watcher::EachEvent(Arc::clone(changed), token))
+    }
+
+    pub(in crate::partition) fn mark(&self) -> EventMark {
+        EventMark { watchers: self.clone(), events: self.lock().events }
     }
 
     pub(in crate::partition) fn wake(&self) {
-        for notify in self.lock().watching.values() {
-            notify.notify_one();
-        }
+        let mut table = self.lock();
+        table.events += 1;
+        table.watching.retain(|(_, watcher)| {
+            match watcher {
+                Watcher::Task(notify) => notify.notify_one(),
+                Watcher::EachEvent(changed, token) | Watcher::NextEvent(changed, token) => {
+                    changed.add(*token)
+                }
+            }
+            !matches!(watcher, Watcher::NextEvent(..))
+        });
+    }
+
+    fn insert(&self, watcher: Watcher) -> Watch {
+        let mut table = self.lock();
+        table.next += 1;
+        let number = table.next;
+        table.watching.push((number, watcher));
+        drop(table);
+        Watch { watchers: self.clone(), number }
     }
 
     fn lock(&self) -> MutexGuard<'_, Table> {
@@ -54,7 +138,13 @@ impl Watchers {
 
 impl Drop for Watch {
     fn drop(&mut self) {
-        self.watchers.lock().watching.remove(&self.number);
+        let watching = &mut self.watchers.lock().watching;
+        if let Ok(index) = watching.binary_search_by_key(&self.number, |(number, _)| *number) {
+            watching.remove(index);
+        }
+        if watching.capacity() > 4 * (watching.len() + 1) {
+            watching.shrink_to(2 * watching.len());
+        }
     }
 }
 
@@ -71,5 +161,18 @@ mod tests {
         notify.notified().await;
         drop(watch);
         assert!(watchers.lock().watching.is_empty());
+    }
+
+    #[test]
+    fn a_mark_reports_only_the_first_event_after_it() {
+        let (watchers, changed) = (Watchers::default(), Arc::default());
+        let outdated = watchers.mark();
+        watchers.wake();
+        assert!(outdated.watch_once(&changed, 1).is_none());
+        let _watches = (watchers.mark().watch_once(&changed, 2), watchers.add_token(&changed, 3));
+        watchers.wake();
+        assert_eq!(changed.take(), [2, 3].into());
+        watchers.wake();
+        assert_eq!(changed.take(), [3].into());
     }
 }

@@ -6,13 +6,11 @@ use std::{fmt::Write as _, path::Path, sync::Arc};
 
 use bytes::Bytes;
 use commit_log::disk::{Disk as _, sim::SimDisk};
-use common::{
-    BrokerId, IncarnationId, LeaderEpoch, MetadataVersion, Offset, TierPointer, TopicId, TopicName,
-};
+use common::{BrokerId, IncarnationId, MetadataVersion, Offset, TierPointer, TopicId, TopicName};
 use metadata_core::{Command, Proposal, State};
 use object_storage::SimulatedStorage;
 use record_batch::{Batch, BatchBuilder, Compression};
-use replica::{Acks, FollowerFetch, Isolation};
+use replica::{Acks, Isolation};
 use runtime::{StopSignal, Tasks, clock::unix_ms};
 use settings::{Configs, topic_config};
 use tiered_storage::TierReader;
@@ -21,7 +19,7 @@ use uuid::Uuid;
 use crate::partition::{
     Partition, Reader,
     state::DesiredState,
-    testing::{EPOCH, ME, leader, partition},
+    testing::{ME, leader, partition},
     tier::copy::TierProgress,
 };
 
@@ -58,8 +56,8 @@ const EFFECTS: &[Effect] = &[
     Effect { others: INTERVAL, ..effect("flush.messages", ["1", "100"], is_sync_due) },
     Effect { others: INTERVAL, ..effect("flush.ms", ["0", "1000000000"], is_sync_due) },
     effect("flush.policy", ["ack", "os"], waits_for_disk),
-    effect("follower.replication.throttled.replicas", ["", "0:1"], fetched_partitions_when_throttled),
-    effect("leader.replication.throttled.replicas", ["", "0:1"], served_bytes_when_throttled),
+    effect("follower.replication.throttled.replicas", ["", "0:1"], transfers_when_throttled),
+    effect("leader.replication.throttled.replicas", ["", "0:1"], transfers_when_throttled),
     Effect { others: COPIED, ..effect("local.retention.bytes", ["2000", "-1"], after_local_retention) },
     Effect { others: COPIED, ..effect("local.retention.ms", ["1000", "-1"], after_local_retention) },
     Effect { others: COMPACTED, ..effect("max.compaction.lag.ms", ["100", "1000000"], segments_by_time) },
@@ -162,7 +160,7 @@ fn sync(partition: &Arc<Partition>) {
 /// Reads everything that a consumer can read.
 fn read(partition: &Arc<Partition>) -> Bytes {
     let (isolation, leader_epoch, last_fetched_epoch) = (Isolation::ReadUncommitted, None, None);
-    let reader = Reader::Consumer { isolation, leader_epoch, last_fetched_epoch, from_follower: false };
+    let reader = Reader { isolation, leader_epoch, last_fetched_epoch, from_follower: false };
     let planned = partition.plan_read(reader, log_start(partition), 1 << 20).unwrap();
     planned.read().unwrap().pieces.concat().into()
 }
@@ -379,34 +377,10 @@ fn waits_for_disk(settings: &Configs) -> String {
     produced.unwrap().ack.is_some().to_string()
 }
 
-/// Returns how many partitions a replica outside of the ISR fetches after its broker has used up
-/// the limit.
-fn fetched_partitions_when_throttled(settings: &Configs) -> String {
-    let started = ["follower.replication.throttled.rate=1"];
-    let follower = partition(&SimDisk::new(), settings, &started, &[BrokerId(2), ME], &[BrokerId(2)]);
-    crate::replication::partitions_fetched_without_quota(&follower, BrokerId(2)).to_string()
-}
-
-/// Returns what a follower outside of the ISR receives after its leader has used up the limit.
-fn served_bytes_when_throttled(settings: &Configs) -> String {
-    let started = ["leader.replication.throttled.rate=1"];
-    let partition = partition(&SimDisk::new(), settings, &started, &[ME, BrokerId(2)], &[ME]);
-    partition.produce(record(1_000, b"key", Some(b"value")), Acks::Leader).unwrap();
-    let fetch = FollowerFetch {
-        broker_id: BrokerId(2),
-        broker_epoch: EPOCH,
-        leader_epoch: LeaderEpoch(0),
-        fetch_offset: Offset(0),
-        last_fetched_epoch: None,
-        log_start: Offset(0),
-        high_watermark: Offset(0),
-    };
-    let mut sizes = String::new();
-    for _ in 0..2 {
-        let planned = partition.plan_read(Reader::Follower(fetch), Offset(0), 1 << 20).unwrap();
-        write!(sizes, "{} ", planned.read().unwrap().size_bytes()).unwrap();
-    }
-    sizes
+/// Returns how many messages a replica outside of the ISR receives if both limits are low.
+fn transfers_when_throttled(settings: &Configs) -> String {
+    let started = ["follower.replication.throttled.rate=1", "leader.replication.throttled.rate=1"];
+    crate::replication::tests::transfers_while_catching_up(settings, &started).to_string()
 }
 
 /// Returns the leader that the controllers elect after the only in-sync replica went offline.

@@ -193,7 +193,7 @@ impl LeaderLog {
             }
         })?;
         // Recent batches can be in two pieces.
-        Ok(ReadRecords { pieces: read.pieces, aborted: None }.take_batches())
+        Ok(ReadRecords { pieces: read.pieces, ..ReadRecords::default() }.take_batches())
     }
 }
 

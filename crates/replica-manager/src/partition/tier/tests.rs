@@ -104,7 +104,7 @@ fn offset(partition: &Arc<Partition>, spec: OffsetSpec) -> i64 {
 
 /// Reads from an offset on, and waits until the records are loaded.
 async fn read(partition: &Arc<Partition>, from: i64) -> Result<Vec<u8>, PartitionError> {
-    let reader = Reader::Consumer {
+    let reader = Reader {
         isolation: Isolation::ReadCommitted,
         leader_epoch: None,
         last_fetched_epoch: None,
@@ -386,7 +386,7 @@ async fn reads_of_copied_records_respect_the_size_limit() {
     retain(&partition).await;
     assert_eq!(offset(&partition, OffsetSpec::EarliestLocal), END);
     let batch_bytes = read(&partition, END - 1).await.unwrap().len();
-    let reader = Reader::Consumer {
+    let reader = Reader {
         isolation: Isolation::ReadUncommitted,
         leader_epoch: None,
         last_fetched_epoch: None,
@@ -526,6 +526,7 @@ async fn followers_and_new_replicas_skip_only_records_that_are_in_their_store() 
             let NextFetch::Fetch { position, .. } = follower.next_fetch() else { panic!("it follows") };
             follower.apply_fetch(&position, &response, &records).unwrap();
             while follower.flush() {}
+            follower.follow_deletion();
             assert_eq!(start(), 0);
             follower.confirm_copies(&Ok(()), || ready(writer.pointer)).await;
             if response == deleted {

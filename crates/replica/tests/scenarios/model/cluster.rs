@@ -28,6 +28,20 @@ pub(crate) enum Step {
     Fetch {
         node: u8,
     },
+    /// A leader sends a follower its next records, without waiting for a fetch.
+    Push {
+        node: u8,
+        at_once: bool,
+    },
+    /// A follower confirms the durable part of its log.
+    Confirm {
+        node: u8,
+        at_once: bool,
+    },
+    /// All leaders receive a heartbeat of a broker.
+    Heartbeat {
+        node: u8,
+    },
     /// A follower flushes, fetches and receives the response at once.
     Replicate {
         node: u8,
@@ -140,6 +154,7 @@ impl Node {
 
 enum Message {
     Fetch { from: usize, requested: FetchPosition, broker_epoch: BrokerEpoch },
+    Confirmation { from: usize, durable: FetchPosition, broker_epoch: BrokerEpoch },
     FetchResponse { to: usize, requested: FetchPosition, response: LeaderResponse, records: Vec<Record> },
     IsrProposal { from: usize, broker_epoch: BrokerEpoch, key: u128, proposal: IsrProposal },
     IsrResult { to: usize, proposal: IsrProposal, result: IsrResult },
@@ -151,6 +166,8 @@ pub(crate) struct Cluster {
     pub(crate) clients: ClientView,
     pub(crate) settings: ReplicaSettings,
     messages: Vec<Message>,
+    /// For each follower: the fetch that a leader has accepted, and the end of the sent records.
+    streams: [Option<(FollowerFetch, FetchPosition)>; 3],
     now_ms: i64,
     last_value: u64,
     last_key: u128,
@@ -186,6 +203,7 @@ impl Cluster {
             clients: ClientView::default(),
             settings,
             messages: Vec::new(),
+            streams: [None; 3],
             now_ms: 0,
             last_value: 0,
             last_key: 0,
@@ -199,6 +217,12 @@ impl Cluster {
             Step::Produce { node, records } => self.produce(node.into(), records),
             Step::Flush { node } => self.flush(node.into()),
             Step::Fetch { node } => self.send_fetch(node.into()),
+            Step::Push { node, at_once } => {
+                let records = self.next_records(node.into());
+                self.send(records, at_once);
+            }
+            Step::Confirm { node, at_once } => self.send(self.confirmation(node.into()), at_once),
+            Step::Heartbeat { node } => self.heartbeat(node.into()),
             Step::Replicate { node } => self.replicate(node.into()),
             Step::DeliverAll => self.deliver_all(),
             Step::Deliver { message } => {
@@ -462,12 +486,56 @@ impl Cluster {
         self.messages.push(Message::Fetch { from: index, requested, broker_epoch: node.broker_epoch });
     }
 
+    fn send(&mut self, message: Option<Message>, at_once: bool) {
+        match message {
+            Some(message) if at_once => self.deliver(&message),
+            message => self.messages.extend(message),
+        }
+    }
+
+    fn next_records(&mut self, to: usize) -> Option<Message> {
+        let (accepted, sent) = self.streams[to].as_mut()?;
+        let Node { log, replica: Some(Replica::Leader(leader)), .. } = &self.nodes[sent.leader.0 as usize]
+        else {
+            return None;
+        };
+        if !leader.continues(accepted) || sent.fetch_offset < log.log_start() {
+            return None;
+        }
+        let (requested, records) = (*sent, log.read(sent.fetch_offset, 4));
+        sent.fetch_offset = Offset(sent.fetch_offset.0 + records.len() as i64);
+        sent.last_fetched_epoch = records.last().map(|(epoch, _)| *epoch).or(sent.last_fetched_epoch);
+        let response =
+            LeaderResponse::Records { high_watermark: leader.high_watermark(), log_start: log.log_start() };
+        Some(Message::FetchResponse { to, requested, response, records })
+    }
+
+    fn confirmation(&self, from: usize) -> Option<Message> {
+        let node = &self.nodes[from];
+        let Some(Replica::Follower(follower)) = &node.replica else { return None };
+        let durable = follower.confirmation(&node.log)?;
+        let has_fetched = node.last_fetch_epoch == Some(durable.leader_epoch);
+        has_fetched.then_some(Message::Confirmation { from, durable, broker_epoch: node.broker_epoch })
+    }
+
+    fn heartbeat(&mut self, from: usize) {
+        let broker_epoch = self.nodes[from].broker_epoch;
+        for index in 0..3 {
+            if let Some(Replica::Leader(leader)) = &mut self.nodes[index].replica {
+                leader.on_heartbeat(BROKERS[from], broker_epoch, self.now_ms);
+            }
+            self.update_leader(index);
+        }
+    }
+
     fn wait(&mut self, seconds: u8) {
         self.now_ms += i64::from(seconds) * 1_000;
         for index in 0..3 {
             let node = &mut self.nodes[index];
             if let Some(Replica::Leader(leader)) = &mut node.replica {
+                let needs_tick = leader.needs_tick(&node.log);
                 let effects = leader.tick(&node.log, self.now_ms);
+                assert!(needs_tick || effects == Effects::default(), "an idle leader misses {effects:?}");
                 self.apply_effects(index, effects);
             }
         }
@@ -536,7 +604,10 @@ impl Cluster {
     fn deliver(&mut self, message: &Message) {
         match message {
             Message::Fetch { from, requested, broker_epoch } => {
-                self.handle_fetch(*from, requested, *broker_epoch);
+                self.handle_fetch(*from, requested, *broker_epoch, false);
+            }
+            Message::Confirmation { from, durable, broker_epoch } => {
+                self.handle_fetch(*from, durable, *broker_epoch, true);
             }
             Message::FetchResponse { to, requested, response, records } => {
                 self.handle_response(*to, requested, response, records);
@@ -557,7 +628,13 @@ impl Cluster {
         }
     }
 
-    fn handle_fetch(&mut self, from: usize, requested: &FetchPosition, broker_epoch: BrokerEpoch) {
+    fn handle_fetch(
+        &mut self,
+        from: usize,
+        requested: &FetchPosition,
+        broker_epoch: BrokerEpoch,
+        only_confirms: bool,
+    ) {
         let index = usize::try_from(requested.leader.0).unwrap();
         let fetch = FollowerFetch {
             broker_id: BROKERS[from],
@@ -572,22 +649,26 @@ impl Cluster {
         let node = &mut self.nodes[index];
         let Some(Replica::Leader(leader)) = &mut node.replica else { return };
         assert!(!leader.lacks_committed(&fetch), "a leader with all records would step down for {fetch:?}");
-        let log_start = node.log.log_start();
-        let (response, records, effects) = match leader.on_fetch(&fetch, &node.log, self.now_ms) {
-            Ok(FetchDecision::Read { high_watermark, effects, .. }) => {
-                let records = node.log.read(requested.fetch_offset, 4);
-                (LeaderResponse::Records { high_watermark, log_start }, records, effects)
+        let response = match leader.on_fetch(&fetch, &node.log, self.now_ms) {
+            Ok(FetchDecision::Read { effects, .. }) => {
+                if !only_confirms {
+                    self.streams[from] = Some((fetch, *requested));
+                    let records = self.next_records(from);
+                    self.messages.extend(records);
+                }
+                return self.apply_effects(index, effects);
             }
-            Ok(FetchDecision::Diverged(end)) => {
-                (LeaderResponse::Diverged(end), Vec::new(), Effects::default())
-            }
-            Err(FetchError::OutOfRange { log_start, .. }) => {
-                (LeaderResponse::OutOfRange { log_start }, Vec::new(), Effects::default())
-            }
+            _ if only_confirms => return,
+            Ok(FetchDecision::Diverged(end)) => LeaderResponse::Diverged(end),
+            Err(FetchError::OutOfRange { log_start, .. }) => LeaderResponse::OutOfRange { log_start },
             Err(_) => return,
         };
-        self.messages.push(Message::FetchResponse { to: from, requested: *requested, response, records });
-        self.apply_effects(index, effects);
+        self.messages.push(Message::FetchResponse {
+            to: from,
+            requested: *requested,
+            response,
+            records: Vec::new(),
+        });
     }
 
     fn handle_response(

@@ -22,6 +22,9 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
         30 => node.clone().prop_map(|node| Step::Replicate { node }),
         6 => Just(Step::DeliverAll),
         10 => node.clone().prop_map(|node| Step::Fetch { node }),
+        20 => (node.clone(), any::<bool>()).prop_map(|(node, at_once)| Step::Push { node, at_once }),
+        20 => (node.clone(), any::<bool>()).prop_map(|(node, at_once)| Step::Confirm { node, at_once }),
+        5 => node.clone().prop_map(|node| Step::Heartbeat { node }),
         20 => index.prop_map(|message| Step::Deliver { message }),
         4 => index.prop_map(|message| Step::Duplicate { message }),
         2 => index.prop_map(|message| Step::Lose { message }),
@@ -41,7 +44,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
         2 => Just(Step::ElectPreferred),
         1 => (node, 1..4_u8).prop_map(|(node, records)| Step::DeleteOld { node, records }),
     ];
-    prop::collection::vec(step, 60..160)
+    prop::collection::vec(step, 80..210)
 }
 
 proptest! {

@@ -8,7 +8,7 @@ use replica::{Acks, EpochEnd, FollowerFetch, LeaderResponse};
 
 use super::*;
 use crate::partition::{
-    FetchOutcome, NextFetch, PartitionError, Reader,
+    FetchOutcome, NextFetch, PartitionError,
     testing::{EPOCH, ME, leader, leader_with, partition},
 };
 
@@ -187,7 +187,7 @@ fn a_follower_with_a_failed_disk_stops_fetching_and_leaves_the_isr() {
     };
     let batch = BatchBuilder::default().record(0, None, None).build(Offset(0)).unwrap().into();
     let response = LeaderResponse::Records { high_watermark: Offset(0), log_start: Offset(0) };
-    assert_eq!(follower.apply_fetch(&asked, &response, &batch), Ok(FetchOutcome::Progress));
+    assert!(matches!(follower.apply_fetch(&asked, &response, &batch), Ok(FetchOutcome::Appended(_))));
     assert_eq!(follower.next_fetch(), NextFetch::AwaitFlush);
     disk.fail_after(0, Fault::Broken);
     follower.flush();
@@ -236,7 +236,7 @@ fn a_leader_sends_its_pending_proposal_after_its_disk_has_recovered() {
         log_start: Offset(0),
         high_watermark: Offset(0),
     };
-    partition.plan_read(Reader::Follower(fetch), Offset(0), 1 << 20).unwrap();
+    partition.accept_fetch(&fetch).unwrap();
     disk.set_full(true);
     assert!(produce(&partition).is_err());
     partition.reopen_if_fenced();
