@@ -22,7 +22,7 @@ use replica_manager::{
     directories::DirectoryOptions, partition::PartitionSettings, replication::ReplicationOptions,
 };
 use runtime::{
-    budget::{memory_headroom, memory_limit},
+    budget::{machine_memory, memory_headroom, memory_limit},
     http::KnownHosts,
     open_files::{self, FileShares},
     services_json::{self, LoadError},
@@ -40,6 +40,11 @@ use crate::{
 
 /// The memory of a replica with one segment, including its replication, in bytes.
 const REPLICA_BYTES: usize = 12 << 10;
+
+/// Returns the memory that partitions can take by default. Buffers and the page cache need the rest.
+fn partition_bytes_max() -> usize {
+    (memory_headroom() / 8).min(machine_memory() / 4)
+}
 
 /// Upper limit for the number of threads of one kind, regardless of the settings. The runtime has
 /// 512 threads for all blocking work.
@@ -329,7 +334,7 @@ impl Settings {
             capacity: Some(BrokerCapacity {
                 memory_bytes: self
                     .config
-                    .get_within(broker_config::PARTITION_MEMORY_MAX_BYTES, memory_headroom() / 8),
+                    .get_within(broker_config::PARTITION_MEMORY_MAX_BYTES, partition_bytes_max()),
                 replica_bytes: REPLICA_BYTES,
                 user_replicas: self.config.get(broker_config::MAX_USER_REPLICAS),
             }),

@@ -37,6 +37,12 @@ pub fn memory_limit() -> usize {
     if simulation::is_active() { usize::MAX } else { LIMIT_BYTES.unwrap_or(usize::MAX) }
 }
 
+/// Returns the physical memory in bytes, or `usize::MAX` if it is unknown or in a simulation.
+pub fn machine_memory() -> usize {
+    let info = nix::sys::sysinfo::sysinfo().ok().filter(|_| !simulation::is_active());
+    info.and_then(|info| usize::try_from(info.ram_total()).ok()).unwrap_or(usize::MAX)
+}
+
 /// Returns the limit in the environment, or the reason why it is invalid.
 pub(crate) fn configured_limit() -> Result<Option<usize>, String> {
     env::var_os(VARIABLE).map_or(Ok(None), |text| parse_limit(&text.to_string_lossy()))

@@ -26,5 +26,5 @@ pub use common::pool::{Class, Owner};
 pub use keyed_semaphore::KeyedSemaphore;
 pub use long_work::{LongWork, OwnerThread};
 pub(crate) use memory_limit::configured_limit;
-pub use memory_limit::{fit_to_memory_limit, memory_headroom, memory_limit};
+pub use memory_limit::{fit_to_memory_limit, machine_memory, memory_headroom, memory_limit};
 pub use turns::{Turn, Turns};

@@ -176,7 +176,7 @@ settings! {
     ReadOnly "max.incremental.fetch.session.cache.slots" MAX_INCREMENTAL_FETCH_SESSION_CACHE_SLOTS: usize =
         int(0), "1000",
         "Maximum number of incremental fetch sessions.";
-    ReadOnly "max.user.replicas" MAX_USER_REPLICAS: usize = int(0), "2500",
+    ReadOnly "max.user.replicas" MAX_USER_REPLICAS: usize = int(0), "100000",
         "Number of replicas on this broker above which only administrators can add partitions (not in Kafka).";
     ReadOnly "min.incremental.fetch.session.eviction.ms"
         MIN_INCREMENTAL_FETCH_SESSION_EVICTION_MS: Duration =
@@ -203,9 +203,9 @@ settings! {
         "Number of replicas of `__consumer_offsets`. Limited to the number of brokers in the cluster.";
     ReadOnly "offsets.topic.segment.bytes" OFFSETS_TOPIC_SEGMENT_BYTES: i32 = int(14), "104857600",
         "Segment size of `__consumer_offsets`, in bytes.";
-    ReadOnly "partition.memory.max.bytes" PARTITION_MEMORY_MAX_BYTES: usize = long(1_048_576), "4294967296",
+    ReadOnly "partition.memory.max.bytes" PARTITION_MEMORY_MAX_BYTES: usize = long(1_048_576), "2147483648",
         "Memory for replicas and the metadata of topics, in bytes (not in Kafka). The cluster refuses \
-         partitions that do not fit. The default follows the cgroup's limit.";
+         partitions that do not fit. The default follows the machine's memory and the cgroup's limit.";
     PerBroker "producer.id.expiration.ms" PRODUCER_ID_EXPIRATION_MS: i32 = int(1), "86400000",
         "Forget an idempotent producer that has not written for longer than this.";
     ReadOnly "producer.state.memory.max.bytes" PRODUCER_STATE_MEMORY_MAX_BYTES: usize = long(1_048_576), "1073741824",
