@@ -96,6 +96,7 @@ impl<K: Ord + Clone, V: Clone> CowMap<K, V> {
                 self.len += 1;
                 if chunk.len() > CHUNK_MAX {
                     let upper = chunk.split_off(chunk.len() / 2);
+                    chunk.shrink_to_fit();
                     chunks.insert(which + 1, Arc::new(upper));
                 }
                 None
@@ -173,6 +174,21 @@ impl<K: Ord + Clone, V: Clone> CowMap<K, V> {
         chunks.iter().flat_map(|chunk| chunk.iter().map(|(key, value)| (key, value))).skip(skip)
     }
 
+    /// The entries that `other` may lack, or may have with another value. Skips the chunks that
+    /// both maps share, so a comparison with a recent clone visits few entries.
+    pub fn unshared_with(&self, other: &Self) -> impl Iterator<Item = (&K, &V)> {
+        let mut position = 0;
+        let unshared = self.chunks.iter().filter(move |chunk| {
+            let is_at = |position: usize| other.chunks.get(position).is_some_and(|it| Arc::ptr_eq(it, chunk));
+            if !is_at(position) {
+                position = chunk.first().map_or(position, |(key, _)| other.chunk_of(key));
+            }
+            position += 1;
+            !is_at(position - 1)
+        });
+        unshared.flat_map(|chunk| chunk.iter().map(|(key, value)| (key, value)))
+    }
+
     /// The index of the chunk that would contain `key`: the first chunk whose highest key is not
     /// below it.
     fn chunk_of<Q: Ord + ?Sized>(&self, key: &Q) -> usize
@@ -225,5 +241,21 @@ mod tests {
             check(&map, &model);
             check(&earlier.0, &earlier.1);
         }
+    }
+
+    #[test]
+    fn a_comparison_with_a_clone_visits_only_changed_chunks() {
+        let mut before = CowMap::default();
+        for key in 0..10_000 {
+            before.insert(key, 0);
+        }
+        let mut after = before.clone();
+        after.insert(7_000, 1);
+        for key in 100..200 {
+            after.remove(&key);
+        }
+        let keys: Vec<i32> = before.unshared_with(&after).map(|(key, _)| *key).collect();
+        assert!((100..200).chain([7_000]).all(|key| keys.contains(&key)));
+        assert!(keys.len() <= 100 + 3 * CHUNK_MAX, "{}", keys.len());
     }
 }

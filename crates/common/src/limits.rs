@@ -77,7 +77,8 @@ pub const REQUESTS_PARTITIONS_MAX: usize = 250_000;
 
 // --- Change log ---
 
-/// Maximum number of events that a node keeps for brokers that need a delta.
+/// Maximum number of events that a node keeps for brokers that need a delta. A cluster with many
+/// partitions keeps more.
 pub const CHANGE_LOG_EVENTS_MAX: usize = 20_000;
 /// Maximum size of these events in memory, in bytes (estimated).
 pub const CHANGE_LOG_BYTES_MAX: usize = 4 * 1_024 * 1_024;

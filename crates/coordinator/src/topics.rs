@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use common::{TopicId, TopicName};
+use common::{CowMap, TopicId, TopicName};
 
 /// A topic.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -13,11 +13,12 @@ pub struct TopicInfo {
     pub partitions: i32,
 }
 
-/// All topics at one point in time. All coordinators of a broker share one instance.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+/// All topics at one point in time. All coordinators of a broker share one instance. Clones
+/// share the topics that do not change.
+#[derive(Debug, Clone, Default, PartialEq)]
 pub struct Topics {
-    by_name: BTreeMap<TopicName, TopicInfo>,
-    by_id: BTreeMap<TopicId, TopicName>,
+    by_name: CowMap<TopicName, TopicInfo>,
+    by_id: CowMap<TopicId, TopicName>,
     /// Deleted topics that can be restored, and whose names are not in use. Committed offsets are
     /// kept for them.
     restorable: BTreeMap<TopicName, TopicId>,
@@ -25,7 +26,15 @@ pub struct Topics {
     deleted: BTreeMap<TopicId, TopicName>,
 }
 
+impl Eq for Topics {}
+
 impl Topics {
+    /// Returns the topics without the deleted ones.
+    #[must_use]
+    pub fn without_restorable(&self) -> Self {
+        Self { by_name: self.by_name.clone(), by_id: self.by_id.clone(), ..Self::default() }
+    }
+
     /// Adds a topic, or replaces the topic with this name.
     pub fn insert(&mut self, name: TopicName, info: TopicInfo) {
         self.remove(name.as_str());
@@ -86,7 +95,8 @@ impl Topics {
 
     /// The topic names that, in `later`, refer to a different topic or to none.
     pub(crate) fn deleted_in(&self, later: &Self) -> BTreeSet<&TopicName> {
-        let names = self.by_name.keys().chain(self.restorable.keys());
+        let changed = self.by_name.unshared_with(&later.by_name).map(|(name, _)| name);
+        let names = changed.chain(self.restorable.keys());
         let is_gone =
             |name: &&TopicName| later.owner_of_offsets(name.as_str()) != self.owner_of_offsets(name.as_str());
         names.filter(is_gone).collect()

@@ -84,8 +84,17 @@ pub fn cluster() -> Call<ClusterImage> {
 /// Returns the changes after `since`, or the full image if the change log does not reach that far
 /// back.
 pub fn cluster_since(since: MetadataVersion) -> Call<ClusterMetadata> {
-    let query = ClusterQuery { since: Some(since), ..ClusterQuery::default() };
-    Call::read(paths::CLUSTER).query(&query)
+    cluster_update(Some(since))
+}
+
+/// Like [`cluster_since`], but requests the full image if there is no version.
+pub fn cluster_update(since: Option<MetadataVersion>) -> Call<ClusterMetadata> {
+    let query = ClusterQuery { since, ..ClusterQuery::default() };
+    // The parser of an untagged enum first builds a tree that is many times as large as the JSON.
+    Call::read(paths::CLUSTER).query(&query).parsed_by(|json| {
+        let deltas = serde_json::from_slice(json).map(ClusterMetadata::Deltas);
+        deltas.or_else(|_| serde_json::from_slice(json).map(ClusterMetadata::Full))
+    })
 }
 
 /// Like [`cluster_since`], but includes every change acknowledged before the call. Requires a

@@ -198,6 +198,23 @@ impl<T> Call<T> {
         self.parse(&self.untyped().send_untyped(http, base_url, timeout).await?)
     }
 
+    /// Like [`Call::send_within`], but returns the size of the response in bytes and a function that
+    /// parses it. The caller can thus parse a large response on another thread.
+    pub async fn send_unparsed(
+        self,
+        http: &HttpClient,
+        base_url: &str,
+        timeout: Duration,
+    ) -> Result<(usize, impl FnOnce() -> Result<T, CallError> + use<T>), CallError> {
+        let response = self.untyped().send_untyped(http, base_url, timeout).await?;
+        Ok((response.body.len(), move || self.parse(&response)))
+    }
+
+    /// Replaces the parser of the response.
+    pub(crate) fn parsed_by(self, parse: fn(&[u8]) -> serde_json::Result<T>) -> Self {
+        Self { parse, ..self }
+    }
+
     /// Parses the response to this call.
     pub(crate) fn parse(&self, response: &CallResponse) -> Result<T, CallError> {
         // A 204 response has no body, so substitute `null`, the JSON form of `()`.

@@ -22,6 +22,8 @@ pub struct ChangeLog {
     bytes: usize,
     events_max: usize,
     bytes_max: usize,
+    /// The number of changes of single partitions that fit regardless of the bounds.
+    events_min: usize,
 }
 
 #[derive(Debug)]
@@ -37,7 +39,7 @@ impl ChangeLog {
     /// Creates an empty log for a state at `version`, bounded by event count and estimated size in
     /// bytes.
     pub fn new(version: MetadataVersion, events_max: usize, bytes_max: usize) -> Self {
-        Self { entries: VecDeque::new(), floor: version, bytes: 0, events_max, bytes_max }
+        Self { entries: VecDeque::new(), floor: version, bytes: 0, events_max, bytes_max, events_min: 0 }
     }
 
     /// Removes all events, because the state was replaced by one at `version`.
@@ -45,6 +47,12 @@ impl ChangeLog {
         self.entries.clear();
         self.bytes = 0;
         self.floor = version;
+    }
+
+    /// Raises the bounds so that each of this many partitions can change twice. When a broker
+    /// restarts, all others would otherwise need full images. The next push applies the bounds.
+    pub fn fit_to(&mut self, partitions: usize) {
+        self.events_min = partitions.saturating_mul(2);
     }
 
     /// Adds the events of a command.
@@ -59,7 +67,9 @@ impl ChangeLog {
                 bytes,
             });
         }
-        while self.entries.len() > self.events_max || self.bytes > self.bytes_max {
+        let events_max = self.events_max.max(self.events_min);
+        let bytes_max = self.bytes_max.max(self.events_min.saturating_mul(EVENT + size_of::<Partition>()));
+        while self.entries.len() > events_max || self.bytes > bytes_max {
             let Some(oldest) = self.entries.pop_front() else { break };
             self.bytes -= oldest.bytes;
             self.floor = oldest.version;
@@ -228,5 +238,25 @@ mod tests {
         let positions = ["9@1", "10", "12", "12@500", "12@499", "13", "16"];
         let lacking: Vec<_> = positions.into_iter().filter(|it| log.lacks(it.parse().unwrap())).collect();
         assert_eq!(lacking, ["12@499", "13", "16"]);
+    }
+
+    #[test]
+    fn the_bounds_follow_the_number_of_partitions() {
+        let event = |seq| Change {
+            version: MetadataVersion(1),
+            seq,
+            time_ms: 0,
+            author: "test".into(),
+            request_id: None,
+            before: crate::PreviousValue::Nothing,
+            event: Arc::new(Event::FeatureLevelChanged { level: 1 }),
+        };
+        let mut log = ChangeLog::new(MetadataVersion(0), 3, 1_000);
+        log.fit_to(50);
+        log.push(&(0..200).map(event).collect::<Vec<_>>());
+        assert_eq!(log.len(), 100);
+        log.fit_to(0);
+        log.push(&[]);
+        assert_eq!(log.len(), 3);
     }
 }

@@ -93,8 +93,7 @@ fn make_room(state: &State, sender: &Sender, added: &Topic) -> Result<Vec<Event>
         check_limit(&format!("partitions of deleted topics {advice}"), partitions, DELETED_PARTITIONS_MAX)?;
         pool.check_growth(sender, &shares, size)?;
     }
-    let mut kept: Vec<_> =
-        deleted.iter().map(|it| (state.owners.of_topic(it.topic.topic_id), &it.topic)).collect();
+    let mut kept: Vec<_> = deleted.iter().map(|it| &it.topic).collect();
     let mut events = Vec::new();
     while topics > DELETED_TOPICS_MAX || partitions > DELETED_PARTITIONS_MAX {
         let held = shares.held(&sender.owner);
@@ -102,8 +101,11 @@ fn make_room(state: &State, sender: &Sender, added: &Topic) -> Result<Vec<Event>
             held > 0 && held + size > GUARANTEED_SIZE && pool.check_growth(sender, &shares, size).is_err();
         let loser =
             if is_above_share { Some(&sender.owner) } else { shares.largest().map(|(owner, _)| owner) };
-        let Some(position) = kept.iter().position(|(owner, _)| Some(owner) == loser) else { break };
-        let (owner, oldest) = kept.remove(position);
+        let Some(owner) = loser.cloned() else { break };
+        let Some(position) = kept.iter().position(|it| state.owners.of_topic(it.topic_id) == owner) else {
+            break;
+        };
+        let oldest = kept.remove(position);
         shares.refund(&owner, deleted_size(oldest));
         topics -= 1;
         partitions -= oldest.partitions.len();

@@ -118,7 +118,7 @@ pub(crate) fn deleted_size(topic: &Topic) -> usize {
 /// A quantity that is counted for each owner.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Resource {
-    /// A pool other than that of deleted topics, which are few enough to be counted on demand.
+    /// A limit of the cluster.
     Pool(MetadataPool),
     /// The memory of topics and partitions in the image of each broker.
     ImageBytes,
@@ -240,12 +240,7 @@ impl State {
             MetadataPool::Topics => self.topic_count(),
             MetadataPool::Partitions => self.total_partitions(),
             MetadataPool::GroupConfigs => self.group_configs.len(),
-            MetadataPool::DeletedTopics => {
-                for topic in self.deleted_topics.iter().map(|deleted| &deleted.topic) {
-                    shares.charge(&self.owners.of_topic(topic.topic_id), deleted_size(topic));
-                }
-                return shares;
-            }
+            MetadataPool::DeletedTopics => self.deleted_topics.iter().map(|it| deleted_size(&it.topic)).sum(),
         };
         shares.charge(&Owner::Cluster, total.saturating_sub(shares.used()));
         shares
@@ -329,7 +324,10 @@ impl State {
         match object {
             OwnedObject::Topic(id) => {
                 let Some(topic) = self.topic_by_id(*id) else {
-                    return self.deleted_topics.get(*id).map(|deleted| image_amounts(&deleted.topic));
+                    let topic = &self.deleted_topics.get(*id)?.topic;
+                    let mut amounts = image_amounts(topic);
+                    amounts.push((Resource::Pool(MetadataPool::DeletedTopics), deleted_size(topic)));
+                    return Some(amounts);
                 };
                 let pools = topic_amounts(topic.partitions.len()).into_iter();
                 let pools = pools.map(|(pool, amount)| (Resource::Pool(pool), amount));

@@ -24,9 +24,12 @@ use super::{
     sender_proof::SenderProof,
 };
 
-/// A client that has missed more changes than this receives the full image, which is then no larger
-/// than the changes.
+/// A client receives the full image if it has missed this many changes, and two for each topic.
+/// The image is then smaller than the changes.
 const DELTAS_MAX: usize = 10_000;
+
+/// More changes than this are serialized on a blocking thread, so that Raft is not delayed.
+const DELTAS_INLINE_MAX: usize = 500;
 
 /// Get the metadata of the cluster
 ///
@@ -66,7 +69,7 @@ pub(super) async fn get(
     let is_broker = sender.identify_broker(&api).is_some();
     if let Some(since) = query.since
         && let Some(changes) = api.consensus.deltas_since(since)
-        && changes.len() <= DELTAS_MAX
+        && changes.len() <= DELTAS_MAX + 2 * api.consensus.read(metadata_core::State::topic_count)
     {
         let delta = |(version, event): (MetadataVersion, Arc<Event>)| Delta {
             version,
@@ -76,8 +79,10 @@ pub(super) async fn get(
         // Use the last delta's version, because the state may have advanced in the meantime.
         let version = deltas.last().map_or(since, |delta| delta.version);
         let changed_at = api.consensus.read_changes(|changes| changes.time_of(version));
+        let is_large = deltas.len() > DELTAS_INLINE_MAX;
         let answer = Json(DeltaSet { from_version: since, version, changed_at, deltas });
-        return Ok(([(header::ETAG, etag(version))], answer).into_response());
+        let respond = move || ([(header::ETAG, etag(version))], answer).into_response();
+        return Ok(if is_large { runtime::blocking::run(respond).await } else { respond() });
     }
     let (json, version) = match if_none_match(&headers, api.consensus.read(metadata_core::State::version)) {
         Some(version) if query.since.is_none() => {

@@ -94,6 +94,7 @@ impl StateMachine {
                 let revision = applied.kv.revision_at(entry.log_id.index);
                 let EntryEffect { decided, changes, key_changes, unclean_elections } =
                     apply_entry(applied, entry.log_id, entry.payload)?;
+                history.metadata.fit_to(applied.state.total_partitions());
                 history.metadata.push(&changes);
                 history.keys.push(key_changes);
                 if applied.kv.revision() > revision {
