@@ -28,13 +28,13 @@ use kafka_wire::{
     },
 };
 use metadata_client::api;
-use metadata_core::{Command, CommandOutcome, Rejection, command::ABSENT_BROKERS_LEVEL};
+use metadata_core::{Command, CommandOutcome, Rejection, State, command::ABSENT_BROKERS_LEVEL};
 use settings::{broker_config, topic_config};
 use tokio::time::timeout_at;
 
 use super::shared::{
     Refusal, RequestContext,
-    request_items::{duplicate_item, find_duplicates, run_concurrently},
+    request_items::{duplicate_item, find_duplicates, run_in_two_steps},
 };
 use crate::{Server, errors};
 
@@ -50,48 +50,74 @@ pub(super) struct NewTopic {
     pub(super) configs: BTreeMap<String, String>,
 }
 
+#[expect(clippy::async_yields_async, reason = "`run_in_two_steps` awaits both futures")]
 pub(super) async fn handle(
     context: Arc<RequestContext>,
     request: CreateTopicsRequest,
 ) -> CreateTopicsResponse {
     let deadline = context.arrived + Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
     let duplicates = find_duplicates(request.topics.iter().map(|topic| topic.name.as_str()));
-    let results = request.topics.iter().map(async |topic| {
+    let (context, duplicates) = (&*context, &duplicates);
+    let results = request.topics.iter().map(|topic| async move {
         let created = match parse_topic(topic) {
             _ if duplicates.contains(topic.name.as_str()) => Err(duplicate_item()),
             Err(refusal) => Err(refusal),
             Ok(new_topic) if request.validate_only => validate_only(&context.server, new_topic),
-            Ok(new_topic) => {
-                let message = "timed out waiting for the new topic to appear in this broker's metadata";
-                let timed_out = Refusal::new(ErrorCode::REQUEST_TIMED_OUT, message);
-                timeout_at(deadline, create_and_wait(&context, new_topic)).await.unwrap_or(Err(timed_out))
-            }
+            // Boxed, so that only the items in progress take the memory of a call.
+            Ok(new_topic) => timeout_at(deadline, Box::pin(commit_item(context, new_topic)))
+                .await
+                .unwrap_or_else(|_| Err(timed_out())),
         };
-        match created {
-            Ok(created) => created.into_result(&context.server),
-            Err(refusal) => failed_topic(&topic.name, refusal),
+        async move {
+            let topic_id = created.as_ref().ok().and_then(|created| created.topic_id);
+            if let Some(id) = topic_id
+                && timeout_at(deadline, wait_for_topic(&context.server, id)).await.is_err()
+            {
+                return failed_topic(&topic.name, timed_out());
+            }
+            match created {
+                Ok(created) => created.into_result(&context.server),
+                Err(refusal) => failed_topic(&topic.name, refusal),
+            }
         }
     });
     CreateTopicsResponse {
-        topics: run_concurrently(results.collect()).await,
+        topics: run_in_two_steps(results.collect()).await,
         ..CreateTopicsResponse::default()
     }
 }
 
-async fn create_and_wait(context: &RequestContext, new_topic: NewTopic) -> Result<CreatedTopic, Refusal> {
-    let info = create(context, &new_topic).await?;
+fn timed_out() -> Refusal {
+    let message = "timed out waiting for the new topic to appear in this broker's metadata";
+    Refusal::new(ErrorCode::REQUEST_TIMED_OUT, message)
+}
+
+/// Waits until this broker knows a new topic. Another client may have deleted it since.
+async fn wait_for_topic(server: &Server, id: TopicId) {
+    let is_known =
+        |state: &State| state.topic_by_id(id).is_some() || state.deleted_topics().get(id).is_some();
+    server.image.wait_for(|state| is_known(state).then_some(())).await;
+}
+
+async fn commit_item(context: &RequestContext, new_topic: NewTopic) -> Result<CreatedTopic, Refusal> {
+    let info = commit(context, &new_topic).await?;
     let partitions = i32::try_from(info.num_partitions).unwrap_or(i32::MAX);
-    Ok(CreatedTopic { partitions, replicas: info.replication_factor, info: Some(info), new_topic })
+    Ok(CreatedTopic {
+        partitions,
+        replicas: info.replication_factor,
+        topic_id: Some(info.topic_id),
+        new_topic,
+    })
 }
 
 fn validate_only(server: &Server, new_topic: NewTopic) -> Result<CreatedTopic, Refusal> {
     let (partitions, replicas) = validate(server, &new_topic)?;
-    Ok(CreatedTopic { info: None, partitions, replicas, new_topic })
+    Ok(CreatedTopic { topic_id: None, partitions, replicas, new_topic })
 }
 
 /// A topic that was created, or could be created with `validate_only`.
 struct CreatedTopic {
-    info: Option<TopicInfo>,
+    topic_id: Option<TopicId>,
     partitions: i32,
     replicas: i16,
     new_topic: NewTopic,
@@ -111,7 +137,7 @@ impl CreatedTopic {
             })
         });
         CreatableTopicResult {
-            topic_id: self.info.map(|info| info.topic_id.0).unwrap_or_default(),
+            topic_id: self.topic_id.map(|id| id.0).unwrap_or_default(),
             num_partitions: self.partitions,
             replication_factor: self.replicas,
             configs: Some(configs.collect()),
@@ -254,6 +280,13 @@ fn partition_and_replica_count(server: &Server, new_topic: &NewTopic) -> (i32, i
 
 /// Creates a topic and waits until it appears in this broker's metadata.
 pub(super) async fn create(context: &RequestContext, new_topic: &NewTopic) -> Result<TopicInfo, Refusal> {
+    let info = commit(context, new_topic).await?;
+    wait_for_topic(&context.server, info.topic_id).await;
+    Ok(info)
+}
+
+/// Creates a topic at the controllers.
+async fn commit(context: &RequestContext, new_topic: &NewTopic) -> Result<TopicInfo, Refusal> {
     let server = &context.server;
     check_internal_topic(new_topic)?;
     let (partitions, replicas) = partition_and_replica_count(server, new_topic);
@@ -272,9 +305,7 @@ pub(super) async fn create(context: &RequestContext, new_topic: &NewTopic) -> Re
         }
         _ => create_normal_topic(context, new_topic, partitions, replicas).await,
     };
-    let info = created.inspect_err(|_| context.refund_partitions(added))?;
-    server.image.wait_for(|state| state.topic_by_id(info.topic_id).map(drop)).await;
-    Ok(info)
+    created.inspect_err(|_| context.refund_partitions(added))
 }
 
 async fn create_normal_topic(

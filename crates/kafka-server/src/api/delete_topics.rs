@@ -12,11 +12,11 @@ use kafka_wire::{
     },
 };
 use metadata_client::api;
-use tokio::time::timeout_at;
+use tokio::time::{error::Elapsed, timeout_at};
 
 use super::shared::{
     Refusal, RequestContext, error_fields,
-    request_items::{duplicate_item, find_duplicates, run_concurrently},
+    request_items::{duplicate_item, find_duplicates, run_in_two_steps},
     topics::TopicRef,
 };
 use crate::errors;
@@ -24,6 +24,7 @@ use crate::errors;
 /// First version that can identify topics by id.
 const TOPIC_IDS_SINCE: i16 = 6;
 
+#[expect(clippy::async_yields_async, reason = "`run_in_two_steps` awaits both futures")]
 pub(super) async fn handle(
     context: Arc<RequestContext>,
     request: DeleteTopicsRequest,
@@ -45,29 +46,38 @@ pub(super) async fn handle(
     let requested: Vec<_> = requested.collect();
     let duplicates =
         find_duplicates(requested.iter().filter_map(|(found, _)| Some(found.as_ref().ok()?.topic_id)));
-    let responses = requested.into_iter().map(async |(found, topic)| {
-        let found = match found {
-            Ok(found) => found,
-            Err(error_code) => {
-                let (name, topic_id) = (topic.name, topic.topic_id);
-                return DeletableTopicResult { name, topic_id, error_code, error_message: None };
+    let (context, duplicates) = (&*context, &duplicates);
+    let responses = requested.into_iter().map(|(found, topic)| async move {
+        let mut deleted = match &found {
+            Ok(found) if duplicates.contains(&found.topic_id) => Err(duplicate_item()),
+            // Boxed, so that only the items in progress take the memory of a call.
+            Ok(found) => {
+                timeout_at(deadline, Box::pin(delete(context, found))).await.unwrap_or_else(timed_out)
             }
+            Err(_) => Ok(()),
         };
-        let timed_out = Refusal::new(
-            ErrorCode::REQUEST_TIMED_OUT,
-            "timed out waiting for the deletion to appear in this broker's metadata",
-        );
-        let deleted = if duplicates.contains(&found.topic_id) {
-            Err(duplicate_item())
-        } else {
-            timeout_at(deadline, delete(&context, &found)).await.unwrap_or(Err(timed_out))
-        };
-        let (error_code, error_message) = error_fields(deleted);
-        let name = Some(found.topic_name.as_str().to_owned());
-        DeletableTopicResult { name, topic_id: found.topic_id.0, error_code, error_message }
+        async move {
+            let found = match found {
+                Ok(found) => found,
+                Err(error_code) => {
+                    let (name, topic_id) = (topic.name, topic.topic_id);
+                    return DeletableTopicResult { name, topic_id, error_code, error_message: None };
+                }
+            };
+            if deleted.is_ok() {
+                let gone = context
+                    .server
+                    .image
+                    .wait_for(|state| state.topic_by_id(found.topic_id).is_none().then_some(()));
+                deleted = timeout_at(deadline, gone).await.or_else(timed_out);
+            }
+            let (error_code, error_message) = error_fields(deleted);
+            let name = Some(found.topic_name.as_str().to_owned());
+            DeletableTopicResult { name, topic_id: found.topic_id.0, error_code, error_message }
+        }
     });
     DeleteTopicsResponse {
-        responses: run_concurrently(responses.collect()).await,
+        responses: run_in_two_steps(responses.collect()).await,
         ..DeleteTopicsResponse::default()
     }
 }
@@ -76,7 +86,10 @@ async fn delete(context: &RequestContext, topic: &Topic) -> Result<(), Refusal> 
     context.charge_partitions(topic.partitions.len())?;
     let deleted = context.call_controller(api::delete_topic(topic.topic_name.as_str())).await;
     let deleted = deleted.inspect_err(|_| context.refund_partitions(topic.partitions.len()));
-    deleted.map_err(|error| Refusal::new(errors::from_call_error(&error), error.to_string()))?;
-    context.server.image.wait_for(|state| state.topic_by_id(topic.topic_id).is_none().then_some(())).await;
-    Ok(())
+    deleted.map_err(|error| Refusal::new(errors::from_call_error(&error), error.to_string()))
+}
+
+fn timed_out(_: Elapsed) -> Result<(), Refusal> {
+    let message = "timed out waiting for the deletion to appear in this broker's metadata";
+    Err(Refusal::new(ErrorCode::REQUEST_TIMED_OUT, message))
 }

@@ -18,6 +18,20 @@ pub(crate) async fn run_concurrently<F: Future>(items: Vec<F>) -> Vec<F::Output>
     stream::iter(items).buffered(CONCURRENCY_MAX).collect().await
 }
 
+/// The concurrency of [`run_in_two_steps`]. It determines how many changes share a commit.
+const BATCH_ITEMS_MAX: usize = 64;
+
+/// Like [`run_concurrently`], for items that return a second step: the wait for their change in
+/// this broker's metadata. All changes are sent first, so that they share a few metadata pulls.
+pub(crate) async fn run_in_two_steps<F: Future<Output = S>, S: Future>(items: Vec<F>) -> Vec<S::Output> {
+    let waits: Vec<S> = stream::iter(items).buffered(BATCH_ITEMS_MAX).collect().await;
+    let mut results = Vec::with_capacity(waits.len());
+    for wait in waits {
+        results.push(wait.await);
+    }
+    results
+}
+
 /// Returns the keys that occur more than once.
 pub(crate) fn find_duplicates<K: Ord + Clone>(keys: impl IntoIterator<Item = K>) -> BTreeSet<K> {
     let mut seen = BTreeSet::new();
