@@ -74,6 +74,7 @@ impl Balancer {
         // balanced, whereas starting a new one requires a larger imbalance.
         let mut is_active = false;
         let mut balanced: Option<BalancedReplicas> = None;
+        let mut hashed: Option<(common::MetadataVersion, u64)> = None;
         loop {
             tokio::time::sleep(INTERVAL).await;
             let is_enabled = self.config.get(broker_config::AUTO_BALANCE_ENABLE);
@@ -82,7 +83,10 @@ impl Balancer {
                 balanced = balanced.filter(|_| is_enabled);
                 continue;
             }
-            let (hash, checked) = (self.image.read(hash_replicas), Instant::now());
+            let version = self.image.version();
+            let known = hashed.filter(|(at, _)| *at == version).map(|(_, hash)| hash);
+            let (hash, checked) = (known.unwrap_or_else(|| self.image.read(hash_replicas)), Instant::now());
+            hashed = Some((version, hash));
             if balanced.is_some_and(|balanced| balanced.are_current(hash, checked)) {
                 continue;
             }
@@ -137,13 +141,10 @@ impl Balancer {
 /// replicas are in sync, and none is being moved.
 fn can_move(state: &State, me: BrokerId) -> bool {
     let mut brokers = state.brokers();
-    let is_settled = |topic: &Arc<Topic>| {
-        let mut partitions = topic.partitions.iter();
-        partitions.all(|it| it.reassignment.is_none() && it.isr.len() == it.replicas.len())
-    };
     state.brokers().map(|broker| broker.broker_id).min() == Some(me)
         && brokers.all(|broker| broker.status == BrokerStatus::Online)
-        && state.topics().all(is_settled)
+        && state.under_replicated_partitions() == 0
+        && state.reassigning_topics().next().is_none()
 }
 
 /// Returns a hash that changes when a broker or a replica is added, moved or removed.

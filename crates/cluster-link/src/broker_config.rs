@@ -2,7 +2,7 @@
 //! (`--set num.partitions=4`) and from the controllers. Values from the controllers take precedence
 //! and can change at any time.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 use common::{BrokerId, Topic};
 use metadata_core::State;
@@ -88,9 +88,24 @@ pub struct TopicDefaults {
     /// The same without the command line.
     stored: Configs,
     is_cleanup_paused: bool,
+    /// The results for topics that are not internal, by their own settings.
+    shared: BTreeMap<Configs, Arc<TopicConfig>>,
 }
 
 impl TopicDefaults {
+    /// Like [`apply_to`](Self::apply_to), but topics with the same settings share the result.
+    pub fn shared_config(&mut self, topic: &Topic) -> Arc<TopicConfig> {
+        if topic.topic_name.is_internal() {
+            return Arc::new(self.apply_to(topic));
+        }
+        if let Some(known) = self.shared.get(&topic.configs) {
+            return Arc::clone(known);
+        }
+        let config = Arc::new(self.apply_to(topic));
+        self.shared.insert(topic.configs.clone(), Arc::clone(&config));
+        config
+    }
+
     /// Returns the settings that are in effect for a topic.
     pub fn apply_to(&self, topic: &Topic) -> TopicConfig {
         let mut config = TopicConfig::of(topic, &self.all);
@@ -166,6 +181,7 @@ impl LiveConfig {
             let cluster_wide = state.broker_configs().cluster_wide();
             TopicDefaults {
                 all: broker_config::topic_defaults(&[of_broker, cluster_wide, &self.startup.values]),
+                shared: BTreeMap::new(),
                 stored: broker_config::topic_defaults(&[of_broker, cluster_wide]),
                 is_cleanup_paused: state.broker_configs().cluster_value(broker_config::LOG_CLEANUP_PAUSED),
             }

@@ -19,12 +19,16 @@ pub struct Changes {
     pub full: bool,
     /// The full image is this broker's first one since `dmq metadata recover`.
     pub recovered: bool,
-    /// Topics that were created or changed.
+    /// Topics that were created, or whose settings or replicas changed.
     pub topics: BTreeSet<TopicName>,
+    /// Partitions that changed, for example their leader or their ISR.
+    pub partitions: BTreeSet<(TopicId, PartitionId)>,
     /// Whether topics or partitions were created or deleted.
     pub topology: bool,
     /// Whether the settings of brokers, groups or internal topics changed.
     pub configs: bool,
+    /// Whether the settings of brokers changed, which topics inherit.
+    pub topic_defaults: bool,
     /// Whether ACLs, users or quotas changed.
     pub access: bool,
     /// Brokers that are new or whose status changed.
@@ -43,8 +47,10 @@ impl Changes {
         self.recovered |= later.recovered;
         self.topology |= later.topology;
         self.configs |= later.configs;
+        self.topic_defaults |= later.topic_defaults;
         self.access |= later.access;
         self.topics.extend(later.topics);
+        self.partitions.extend(later.partitions);
         self.brokers.extend(later.brokers);
         self.deleted.extend(later.deleted);
         self.removed.extend(later.removed);
@@ -60,8 +66,8 @@ impl Changes {
                 self.topology = true;
                 self.topics.insert(topic_name.clone());
             }
-            Event::PartitionsChanged { topic_name, .. } => {
-                self.topics.insert(topic_name.clone());
+            Event::PartitionsChanged { topic_id, partitions, .. } => {
+                self.partitions.extend(partitions.iter().map(|partition| (*topic_id, partition.id)));
             }
             Event::TopicConfigsChanged { topic_name, .. } => {
                 self.configs |= topic_name.is_internal();
@@ -78,7 +84,8 @@ impl Changes {
             Event::BrokerStatusChanged { broker_id, .. } | Event::BrokerRemoved { broker_id } => {
                 self.brokers.insert(*broker_id);
             }
-            Event::BrokerConfigsChanged { .. } | Event::GroupConfigsChanged { .. } => self.configs = true,
+            Event::BrokerConfigsChanged { .. } => (self.configs, self.topic_defaults) = (true, true),
+            Event::GroupConfigsChanged { .. } => self.configs = true,
             Event::AclsChanged { .. }
             | Event::UserChanged { .. }
             | Event::DecoyKeyCreated { .. }
@@ -134,9 +141,13 @@ impl Feeds {
         abort_if_poisoned(self.0.lock()).retain(|feed| {
             let Some(feed) = feed.upgrade() else { return false };
             let mut pending = abort_if_poisoned(feed.changes.lock());
-            let (merged, newest) = pending.get_or_insert_default();
-            merged.merge(changes.clone());
-            *newest = version.max(*newest);
+            match &mut *pending {
+                Some((merged, newest)) => {
+                    merged.merge(changes.clone());
+                    *newest = version.max(*newest);
+                }
+                None => *pending = Some((changes.clone(), version)),
+            }
             drop(pending);
             feed.wake.notify_one();
             true

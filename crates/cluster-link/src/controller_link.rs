@@ -303,22 +303,19 @@ impl ControllerLinkTask {
         // registration lacks them, and later deltas would not add them.
         let since = since.filter(|_| !self.image.read(|state| state.access().users().lack_secrets()));
         let proof = self.link.controller_proof();
-        let answer = match since {
-            Some(since) => {
-                let call = api::cluster_since(since).sent_by(proof);
-                call.send_within(&self.http, url, PULL_TIMEOUT).await
-            }
-            None => {
-                let image = api::cluster().sent_by(proof).send_within(&self.http, url, PULL_TIMEOUT).await;
-                image.map(|image| ClusterMetadata::Full(Box::new(image)))
-            }
+        let call = api::cluster_update(since).sent_by(proof);
+        let failed = |error: CallError| PullFailure::Failed { detail: error.to_string() };
+        let (bytes, parse) = call.send_unparsed(&self.http, url, PULL_TIMEOUT).await.map_err(failed)?;
+        let image = Arc::clone(&self.image);
+        let apply = move || {
+            let metadata = parse().map_err(failed)?;
+            let kind = match &metadata {
+                ClusterMetadata::Full(_) => PullKind::Full,
+                ClusterMetadata::Deltas(_) => PullKind::Delta,
+            };
+            image.apply(metadata).map(|()| kind).map_err(pull_failure)
         };
-        let metadata = answer.map_err(|error| PullFailure::Failed { detail: error.to_string() })?;
-        let kind = match &metadata {
-            ClusterMetadata::Full(_) => PullKind::Full,
-            ClusterMetadata::Deltas(_) => PullKind::Delta,
-        };
-        self.apply(metadata).await?;
+        let kind = if bytes <= INLINE_BYTES_MAX { apply() } else { blocking::run(apply).await }?;
         self.http.require_position(self.image.position());
         self.store_quorum_id().await;
         let version = self.image.version();
@@ -356,20 +353,10 @@ impl ControllerLinkTask {
             || level >= TIERED_STORAGE_LEVEL && own.remote_storage != self.registration.remote_storage
             || level >= SHARES_LEVEL && own.capacity != self.registration.capacity
     }
-
-    /// Applies metadata. Large changes are applied on another thread, so that they do not delay
-    /// heartbeats.
-    async fn apply(&self, metadata: ClusterMetadata) -> Result<(), PullFailure> {
-        if matches!(&metadata, ClusterMetadata::Deltas(set) if set.deltas.len() <= SMALL_DELTAS) {
-            return self.image.apply(metadata).map_err(pull_failure);
-        }
-        let image = Arc::clone(&self.image);
-        blocking::run(move || image.apply(metadata)).await.map_err(pull_failure)
-    }
 }
 
-/// The maximum number of deltas that are applied inline rather than on another thread.
-const SMALL_DELTAS: usize = 256;
+/// Larger metadata is parsed and applied on another thread, so that it does not delay heartbeats.
+const INLINE_BYTES_MAX: usize = 64 << 10;
 
 fn pull_failure(error: ImageError) -> PullFailure {
     let detail = error.to_string();

@@ -2,7 +2,6 @@
 //! controllers, so deltas and full images lead to the same state.
 
 use std::{
-    collections::BTreeSet,
     pin::pin,
     sync::{
         Arc, RwLock,
@@ -11,8 +10,7 @@ use std::{
 };
 
 use common::{
-    BrokerId, BrokerStatus, ClusterId, Endpoint, MetadataVersion, Partition, PartitionId, TopicId,
-    limits::REPLICATION_FACTOR_MAX,
+    BrokerId, BrokerStatus, ClusterId, Endpoint, MetadataVersion, Partition, limits::REPLICATION_FACTOR_MAX,
 };
 use http_api::{AccessImage, ClusterImage, ClusterMetadata, DeltaSet, quotas::QuotaInfo};
 use metadata_core::{DeletedTopic, Event, MetadataPosition, State, recovery::is_recovered_between};
@@ -239,7 +237,7 @@ impl MetadataImage {
         }
         let mut changes = Changes::default();
         for delta in deltas.deltas.iter().filter(|delta| delta.version > own) {
-            changes.removed.extend(removed_replicas(&inner.state, &delta.event));
+            add_moves(&mut changes, &inner.state, &delta.event);
             inner.state.evolve(delta.version, &delta.event);
             changes.add(&delta.event);
         }
@@ -252,10 +250,10 @@ impl MetadataImage {
     }
 }
 
-/// Returns the replicas that `event` removes.
-fn removed_replicas(before: &State, event: &Event) -> BTreeSet<(TopicId, PartitionId, BrokerId)> {
-    let Event::PartitionsChanged { topic_id, partitions, .. } = event else { return BTreeSet::new() };
-    let Some(topic) = before.topic_by_id(*topic_id) else { return BTreeSet::new() };
+/// Adds the changes of replicas that `event` makes.
+fn add_moves(changes: &mut Changes, before: &State, event: &Event) {
+    let Event::PartitionsChanged { topic_id, partitions, .. } = event else { return };
+    let Some(topic) = before.topic_by_id(*topic_id) else { return };
     let previous = |after: &Partition| {
         let position = usize::try_from(after.id.0).ok();
         position
@@ -263,11 +261,11 @@ fn removed_replicas(before: &State, event: &Event) -> BTreeSet<(TopicId, Partiti
             .filter(|it| it.replicas != after.replicas)
     };
     let changed = partitions.iter().filter_map(|after| Some((previous(after)?, after)));
-    let gone = changed.flat_map(|(previous, after)| {
+    for (previous, after) in changed {
+        changes.topics.insert(topic.topic_name.clone());
         let gone = previous.replicas.iter().filter(|replica| !after.replicas.contains(replica));
-        gone.map(|replica| (*topic_id, after.id, *replica))
-    });
-    gone.collect()
+        changes.removed.extend(gone.map(|replica| (*topic_id, after.id, *replica)));
+    }
 }
 
 /// Whether the deltas are ordered and end at the version that they claim.

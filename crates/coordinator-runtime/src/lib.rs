@@ -19,6 +19,7 @@ mod share_states;
 mod state_machine;
 mod topic;
 mod topic_creator;
+mod topics;
 mod transactions;
 
 pub use audit::{AuditLog, AuditWriter};

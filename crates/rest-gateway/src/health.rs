@@ -185,7 +185,7 @@ fn replicas(directories: &DirectoryStatus) -> Check {
 fn logs(partitions: &Partitions) -> Check {
     let failed =
         |partition: &Arc<Partition>| Some((partition.name().to_string(), partition.storage_error()?));
-    let failed: Vec<_> = partitions.all().iter().filter_map(failed).collect();
+    let failed: Vec<_> = partitions.active().iter().filter_map(failed).collect();
     match failed.iter().min() {
         Some((name, error)) => check(
             "logs",
@@ -235,7 +235,7 @@ async fn disk_of(dir: &LogDir, partitions: &Partitions) -> Check {
 fn damage(partitions: &Partitions) -> String {
     let damaged =
         |partition: &Arc<Partition>| Some((partition.name().to_string(), partition.describe_damage()?));
-    let damaged: Vec<_> = partitions.all().iter().filter_map(damaged).collect();
+    let damaged: Vec<_> = partitions.active().iter().filter_map(damaged).collect();
     match damaged.iter().min() {
         Some((name, damage)) => {
             format!(
@@ -271,7 +271,7 @@ fn transactions(transactions: &Transactions, partitions: &Partitions) -> Check {
     let check = coordinators("transactions", TRANSACTION_STATE_TOPIC, coordinated, &errors);
     let late =
         |partition: &Arc<Partition>| Some((partition.name().to_string(), partition.late_transaction()?));
-    let late: Vec<_> = partitions.all().iter().filter_map(late).collect();
+    let late: Vec<_> = partitions.active().iter().filter_map(late).collect();
     let Some((name, first)) = late.iter().min() else { return check };
     let detail = format!(
         "{}; {} partitions have a long-running open transaction, for example {name} since offset {first}; \

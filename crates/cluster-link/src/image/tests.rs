@@ -7,7 +7,7 @@ use access::{
     AclBinding, Operation, PatternType, Permission, ResourceType, SecretBytes, TokenCredential,
     token::TokenKey,
 };
-use common::{BrokerId, BrokerStatus, IncarnationId, TopicName};
+use common::{BrokerId, BrokerStatus, IncarnationId, TopicId, TopicName};
 use http_api::{BrokerInfo, Delta, TopicInfo};
 use metadata_core::{ChangeLog, Command, Proposal, command::UserChange};
 use uuid::Uuid;

@@ -118,7 +118,7 @@ impl AuditWriter {
     /// Waits until this broker leads the audit log. Meanwhile, refuses all requests.
     async fn lead(&mut self) -> (Arc<Partition>, LeaderEpoch) {
         let partitions = self.partitions.clone();
-        let mut led = pin!(partitions.wait_for(|| {
+        let mut led = pin!(partitions.wait_for_internal(|| {
             let partition = partitions.get(AUDIT_TOPIC, PartitionId(0))?;
             let (epoch, leads) = partition.leader_epoch()?;
             leads.then_some((partition, epoch))

@@ -15,4 +15,4 @@ pub use self::{
     collector::GroupCollector,
     requests::{GroupSurvey, Groups, PendingReply},
 };
-pub(crate) use self::{collector::encode_stages, machine::GroupMachine, requests::topics_of};
+pub(crate) use self::{collector::encode_stages, machine::GroupMachine};

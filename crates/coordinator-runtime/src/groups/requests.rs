@@ -2,11 +2,11 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use cluster_link::{broker_config::LiveConfig, image::SharedImage};
+use cluster_link::{broker_config::LiveConfig, changes::Changes, image::SharedImage};
 use commit_log::{RejectedBatch, TransactionGuard, TransactionMarker, TransactionVersion};
 use common::{PartitionId, pool::Requester};
 use coordinator::{
-    CoordinatorConfig, GroupError, TopicInfo, Topics, Transaction,
+    CoordinatorConfig, GroupError, Topics, Transaction,
     api::{
         Call, CollectGroupStats, ConsumerGroupHeartbeat, ConsumerGroupHeartbeatReply, GroupStats,
         TxnOffsetCommit, TxnOffsetCommitReply,
@@ -27,6 +27,7 @@ use crate::{
     host::{CoordinatorError, Host, Inputs, ReplyReceiver, Stage},
     memory::{self, CoordinatorMemory, MemoryUsage},
     topic::CoordinatorTopic,
+    topics::update_topics,
 };
 
 /// The number of users whose regular expressions are matched at the same time.
@@ -296,24 +297,9 @@ impl Inputs<GroupMachine> for GroupInputs {
         options::coordinator_settings(&self.config, &self.image)
     }
 
-    fn context(&self) -> Arc<Topics> {
-        topics_of(&self.image)
+    fn context(&self, before: &Arc<Topics>, state: &metadata_core::State, changes: &Changes) -> Arc<Topics> {
+        update_topics(before, state, changes)
     }
-}
-
-/// Returns the topics of the cluster, and the deleted ones that can be restored.
-pub(crate) fn topics_of(image: &SharedImage) -> Arc<Topics> {
-    let info = |topic: &Arc<common::Topic>| {
-        let partitions = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
-        (topic.topic_name.clone(), TopicInfo { id: topic.topic_id, partitions })
-    };
-    Arc::new(image.read(|state| {
-        let mut topics: Topics = state.topics().map(info).collect();
-        for deleted in state.deleted_topics().iter() {
-            topics.insert_restorable(deleted.topic.topic_name.clone(), deleted.topic.topic_id);
-        }
-        topics
-    }))
 }
 
 /// A request that has been queued for an owner.

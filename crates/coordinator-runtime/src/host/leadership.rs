@@ -3,8 +3,12 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use cluster_link::{changes::ChangeFeed, image::SharedImage};
-use common::{LeaderEpoch, PartitionId};
+use cluster_link::{
+    changes::{ChangeFeed, Changes},
+    image::SharedImage,
+};
+use common::{LeaderEpoch, MetadataVersion, PartitionId};
+use metadata_core::State;
 use replica_manager::partition::{Partition, Partitions};
 use runtime::{StopSignal, TaskKind, lock::abort_if_poisoned};
 use settings::topic_config::is_read_only;
@@ -25,8 +29,10 @@ pub(crate) trait Inputs<M: StateMachine>: Send + 'static {
     /// Returns the current settings.
     fn config(&self) -> M::Config;
 
-    /// Returns the current context.
-    fn context(&self) -> M::Context;
+    /// Returns the context for the metadata after the changes. By default, it does not change.
+    fn context(&self, before: &M::Context, _state: &State, _changes: &Changes) -> M::Context {
+        before.clone()
+    }
 }
 
 impl<M: StateMachine> Host<M> {
@@ -53,10 +59,13 @@ impl<M: StateMachine> Host<M> {
         inputs: impl Inputs<M>,
         stop: StopSignal,
     ) {
+        // The metadata version up to which the context has all changes.
+        let mut version = image.version();
+        self.refresh(&inputs, &image, Changes { full: true, ..Changes::default() }, version);
         loop {
             let epochs: BTreeMap<_, _> =
                 self.read(|owners| owners.iter().map(|(id, entry)| (*id, entry.epoch)).collect());
-            let changed = partitions.wait_for(|| {
+            let changed = partitions.wait_for_internal(|| {
                 let led = led_partitions(self.topic.name(), &image, &partitions);
                 let has_changed = led.len() != epochs.len()
                     || led.iter().any(|(id, (epoch, _))| epochs.get(id) != Some(epoch));
@@ -67,20 +76,32 @@ impl<M: StateMachine> Host<M> {
                 led = changed => {
                     // A new owner must see metadata at least as new as the version that made this
                     // broker the leader.
-                    self.refresh(&inputs);
+                    let changes;
+                    (changes, version) = feed.take().unwrap_or_else(|| (Changes::default(), version));
+                    self.refresh(&inputs, &image, changes, version);
                     self.lead(led);
                 }
-                (changes, _) = feed.next() => {
+                (changes, latest) = feed.next() => {
+                    version = latest;
                     if changes.full || changes.topology || changes.configs {
-                        self.refresh(&inputs);
+                        self.refresh(&inputs, &image, changes, version);
                     }
                 }
             }
         }
     }
 
-    fn refresh(&self, inputs: &impl Inputs<M>) {
-        send_if_changed(&self.context, inputs.context());
+    /// Applies the changes up to `version`, and those that the image has beyond it.
+    fn refresh(
+        &self,
+        inputs: &impl Inputs<M>,
+        image: &SharedImage,
+        mut changes: Changes,
+        version: MetadataVersion,
+    ) {
+        let state = image.read(State::clone);
+        changes.full |= state.version() > version;
+        send_if_changed(&self.context, inputs.context(&self.context(), &state, &changes));
         send_if_changed(&self.config, inputs.config());
     }
 

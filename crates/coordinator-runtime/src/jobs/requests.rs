@@ -173,6 +173,4 @@ impl Inputs<JobMachine> for JobInputs {
     fn config(&self) -> usize {
         memory::bytes_max(&self.config)
     }
-
-    fn context(&self) {}
 }

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use cluster_link::{broker_config::LiveConfig, image::SharedImage};
+use cluster_link::{broker_config::LiveConfig, changes::Changes, image::SharedImage};
 use common::{
     Offset, PartitionId,
     pool::{Pool, Requester},
@@ -15,10 +15,10 @@ use share::{InitializeState, ReadState, ShareState, StateError, StateKey, StateS
 
 use super::machine::{ShareStateMachine, StateReply, StateRequest};
 use crate::{
-    groups::topics_of,
     host::{CoordinatorError, Host, Inputs, ReplyReceiver},
     memory::secondary_bytes_max,
     topic::CoordinatorTopic,
+    topics::update_topics,
 };
 
 /// The share group states that this broker stores. Cheap to clone.
@@ -47,7 +47,7 @@ impl ShareGroupStates {
             memory.clone(),
             Arc::new(|_, _, _| {}),
         );
-        let inputs = ShareStateInputs { config: config.clone(), image: Arc::clone(image) };
+        let inputs = ShareStateInputs { config: config.clone() };
         host.follow_leadership(image, partitions, inputs);
         Self { host, config, memory }
     }
@@ -232,7 +232,6 @@ impl PendingStateWrite {
 /// Provides the memory limit and the topics of the cluster.
 struct ShareStateInputs {
     config: LiveConfig,
-    image: SharedImage,
 }
 
 impl Inputs<ShareStateMachine> for ShareStateInputs {
@@ -240,7 +239,7 @@ impl Inputs<ShareStateMachine> for ShareStateInputs {
         secondary_bytes_max(&self.config)
     }
 
-    fn context(&self) -> Arc<Topics> {
-        topics_of(&self.image)
+    fn context(&self, before: &Arc<Topics>, state: &metadata_core::State, changes: &Changes) -> Arc<Topics> {
+        update_topics(before, state, changes)
     }
 }

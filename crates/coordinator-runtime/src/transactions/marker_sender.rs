@@ -130,7 +130,7 @@ impl MarkerSender {
                     SenderEvent::AllocatedProducerIds => {}
                 },
                 (changes, _) = changes.next() => {
-                    if changes.full || !changes.topics.is_empty() {
+                    if changes.full || !changes.topics.is_empty() || !changes.partitions.is_empty() {
                         self.queue.reassign();
                     }
                 }

@@ -187,6 +187,4 @@ impl Inputs<TransactionMachine> for TransactionInputs {
             ..TransactionConfig::default()
         }
     }
-
-    fn context(&self) {}
 }

@@ -82,7 +82,7 @@ impl DiskCheck {
         let log_dirs = self.partitions.services().log_dirs().clone();
         let partitions = self.partitions.clone();
         let refused: BTreeSet<PathBuf> = blocking::run(move || {
-            partitions.all().iter().filter_map(|partition| partition.refused_data_dir()).collect()
+            partitions.active().iter().filter_map(|partition| partition.refused_data_dir()).collect()
         })
         .await;
         let check = move |path: &Path| {

@@ -2,10 +2,10 @@
 
 use std::{
     cell::LazyCell,
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     fs, io,
-    path::{Path, PathBuf},
-    sync::{Arc, Mutex, MutexGuard},
+    path::PathBuf,
+    sync::{Arc, Mutex, MutexGuard, atomic::Ordering},
     time::Duration,
 };
 
@@ -19,14 +19,14 @@ use metadata_client::{CallError, MetadataClient, api};
 use metadata_core::{DeletedTopic, State};
 use replica::PartitionMetadata;
 use runtime::{StopSignal, blocking, lock::abort_if_poisoned};
-use settings::broker_config;
+use settings::{TopicConfig, broker_config};
 use tokio::time::Instant;
 
 use super::{
     history::has_event,
     log_dirs::{LogDir, ReplicaId},
     names::RenameReason,
-    replica_dirs::{ReplicaDirs, is_in_any},
+    replica_dirs::{ReplicaDirs, is_in_any, is_moved},
     unused_logs::replay_unused,
 };
 use crate::{data_dir::DiskSpace, data_dirs::KnownDirs, partition::Partitions};
@@ -43,6 +43,13 @@ const MISSING_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The longest pause after a failed request for the history of a topic.
 const HISTORY_RETRY_PAUSE: Duration = Duration::from_secs(30);
+
+/// After this many new replicas, their logs are opened before further topics are created.
+const CREATED_TOGETHER: usize = 4_000;
+
+/// The maximum number of directories that are removed before new metadata is applied. Some disks
+/// need milliseconds for each file.
+const REMOVED_TOGETHER_MAX: usize = 32;
 
 /// Settings of a [`DirectoryReconciler`].
 #[derive(Debug, Clone, Copy)]
@@ -120,7 +127,7 @@ pub struct DirectoryReconciler {
     failures: u32,
     retry_at: Option<Instant>,
     /// The time at which each renamed directory is removed, in order.
-    removals: Vec<(Instant, PathBuf)>,
+    removals: VecDeque<(Instant, PathBuf)>,
     check_strays_at: Option<Instant>,
     /// When to check the free disk space next. Set only while deleted topics remain on disk.
     check_space_at: Option<Instant>,
@@ -164,7 +171,7 @@ impl DirectoryReconciler {
             applied_full_image: false,
             failures: 0,
             retry_at: None,
-            removals: Vec::new(),
+            removals: VecDeque::new(),
             check_strays_at: None,
             check_space_at: None,
             misnamed_topics: BTreeSet::new(),
@@ -209,7 +216,7 @@ impl DirectoryReconciler {
         if self.has_due_work {
             return self.feed.take().unwrap_or_default().0;
         }
-        let removal = self.removals.first().map(|(at, _)| *at);
+        let removal = self.removals.front().map(|(at, _)| *at);
         let due =
             [self.retry_at, removal, self.check_strays_at, self.check_space_at].into_iter().flatten().min();
         let next = async {
@@ -245,6 +252,7 @@ impl DirectoryReconciler {
         self.create(&changes, &mut error);
         self.finish_moves();
         self.replay_unused_logs(&changes);
+        self.partitions.services().has_all_partitions.store(self.applied_full_image, Ordering::Relaxed);
         self.remove_due(&mut error);
         self.schedule_removals(&changes);
         self.failures = if error.is_some() { self.failures.saturating_add(1) } else { 0 };
@@ -435,7 +443,7 @@ impl DirectoryReconciler {
     fn retire_former_names(&mut self, last_error: &mut Option<String>) {
         self.misnamed_topics.clear();
         for (topic, topic_id) in self.image.read(|state| self.dirs.renamed_topics(state)) {
-            self.partitions.remove_topic(&topic, topic_id);
+            self.partitions.remove_topic(topic_id);
             if let Err(error) = self.dirs.retire_topic(&topic, topic_id, RenameReason::Deleted) {
                 *last_error = Some(error.to_string());
                 self.pending.full = true;
@@ -447,7 +455,7 @@ impl DirectoryReconciler {
 
     fn retire(&mut self, changes: &Changes, last_error: &mut Option<String>) {
         for (topic, topic_id) in &changes.deleted {
-            self.partitions.remove_topic(topic, *topic_id);
+            self.partitions.remove_topic(*topic_id);
             if let Err(error) = self.dirs.retire_topic(topic, *topic_id, RenameReason::Deleted) {
                 *last_error = Some(error.to_string());
                 self.pending.deleted.insert((topic.clone(), *topic_id));
@@ -469,7 +477,7 @@ impl DirectoryReconciler {
             }
         }
         for (topic, topic_id) in std::mem::take(&mut self.conflicting_topics) {
-            self.partitions.remove_topic(&topic, topic_id);
+            self.partitions.remove_topic(topic_id);
             if let Err(error) = self.dirs.retire_topic(&topic, topic_id, RenameReason::Stray) {
                 *last_error = Some(error.to_string());
                 self.conflicting_topics.insert((topic, topic_id));
@@ -485,11 +493,10 @@ impl DirectoryReconciler {
         self.image.read(|state| {
             let removed = changes.removed.iter().filter(|(_, _, broker)| *broker == me);
             let mut gone: BTreeSet<_> = removed.map(|(id, partition, _)| (*id, *partition)).collect();
-            let moved = self.dirs.moved_replicas(state, me);
             if changes.full && self.is_registered(state) {
-                return moved;
+                return self.dirs.moved_replicas(state, me);
             }
-            gone.retain(|replica| moved.contains(replica));
+            gone.retain(|replica| is_moved(state, *replica, me));
             gone
         })
     }
@@ -517,7 +524,13 @@ impl DirectoryReconciler {
             topics.into_iter().filter(|topic| !self.misnamed_topics.contains(&topic.topic_id)).collect();
         let mut created = 0;
         self.has_conflicts = false;
+        let (mut unopened, mut opened) = (Vec::new(), 0);
         for topic in &topics {
+            if created - opened >= CREATED_TOGETHER {
+                self.sync_and_open(&std::mem::take(&mut unopened), last_error);
+                opened = created;
+            }
+            unopened.push(&**topic);
             let result = self.dirs.ensure(topic, self.options.broker_id, &self.missing);
             created += result.created;
             if result.created > 0 {
@@ -531,6 +544,13 @@ impl DirectoryReconciler {
                 *last_error = Some(error.to_string());
             }
         }
+        self.sync_and_open(&unopened, last_error);
+        if created > 0 {
+            tracing::info!(event = "replica.created", replicas = created, "created replica directories");
+        }
+    }
+
+    fn sync_and_open(&mut self, topics: &[&Topic], last_error: &mut Option<String>) {
         if !self.unsynced.is_empty() {
             match self.dirs.sync() {
                 Ok(()) => self.unsynced.clear(),
@@ -540,30 +560,28 @@ impl DirectoryReconciler {
                 }
             }
         }
-        for topic in &topics {
-            self.open_replicas(topic);
-        }
-        if created > 0 {
-            tracing::info!(event = "replica.created", replicas = created, "created replica directories");
+        let mut defaults = self.partitions.services().config().topic_defaults();
+        for topic in topics {
+            self.open_replicas(topic, &defaults.shared_config(topic));
         }
     }
 
     /// Adds the replicas of `topic` to the partitions of this broker, so that their logs are
     /// opened.
-    fn open_replicas(&self, topic: &Topic) {
+    fn open_replicas(&self, topic: &Topic, config: &Arc<TopicConfig>) {
         let held = topic.partitions.iter().filter(|it| it.replicas.contains(&self.options.broker_id));
         for partition in held {
             if self.missing.contains(&(topic.topic_id, partition.id)) {
-                self.partitions.add_missing(&self.image, topic, partition.id);
+                self.partitions.add_missing(&self.image, topic, config, partition.id);
             } else if let Some(dir) = self.dirs.durable_path(topic, partition.id) {
-                self.partitions.add(&self.image, topic, partition.id, dir);
+                self.partitions.add(&self.image, topic, config, partition.id, dir);
             }
         }
     }
 
     fn remove_due(&mut self, last_error: &mut Option<String>) {
         let now = Instant::now();
-        let due = self.removals.partition_point(|(at, _)| *at <= now);
+        let due = self.removals.partition_point(|(at, _)| *at <= now).min(REMOVED_TOGETHER_MAX);
         for (_, dir) in self.removals.drain(..due) {
             match self.dirs.remove(&dir) {
                 Ok(()) => {
@@ -582,13 +600,17 @@ impl DirectoryReconciler {
             return;
         }
         let at = Instant::now() + self.options.delete_delay;
-        let scheduled: BTreeSet<&Path> = self.removals.iter().map(|(_, dir)| dir.as_path()).collect();
         // Deletions that precede a full image may be those of a lost quorum.
         let confirmed: BTreeSet<TopicId> =
             changes.deleted.iter().filter(|_| !changes.full).map(|(_, id)| *id).collect();
-        let deleted = self.image.read(|state| self.dirs.to_delete(state, self.options.broker_id, &confirmed));
-        let new = deleted.into_iter().filter(|dir| !scheduled.contains(dir)).map(Path::to_owned);
-        let new: Vec<_> = new.collect();
+        let affects_all = changes.full || changes.topic_defaults;
+        let topics =
+            changes.deleted.iter().map(|(_, id)| *id).chain(changes.removed.iter().map(|(id, ..)| *id));
+        let new = self.image.read(|state| {
+            let named = changes.topics.iter().filter_map(|name| Some(state.topic(name.as_str())?.topic_id));
+            self.dirs.reconsider((!affects_all).then(|| topics.chain(named)));
+            self.dirs.take_deletable(state, self.options.broker_id, &confirmed)
+        });
         self.removals.extend(new.into_iter().map(|dir| (at, dir)));
         let now = Instant::now();
         let next_check = self.check_space_at.filter(|at| *at > now).unwrap_or(now + SPACE_CHECK_INTERVAL);

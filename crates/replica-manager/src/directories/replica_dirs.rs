@@ -30,6 +30,10 @@ pub struct ReplicaDirs {
     replicas: BTreeMap<(TopicName, PartitionId), ReplicaDir>,
     /// The directories that will be deleted, with the replicas that they contain, if known.
     deleted: BTreeMap<PathBuf, Option<ReplicaId>>,
+    /// Those of `deleted` for which it is not decided whether they stay.
+    undecided: Vec<PathBuf>,
+    /// Those that stay until the metadata of their topic changes.
+    kept: BTreeMap<TopicId, Vec<PathBuf>>,
     /// The most recently renamed directory of each replica. It is reused if the topic is restored.
     restorable: BTreeMap<ReplicaId, PathBuf>,
     /// Directories of replicas that are also in an earlier data directory.
@@ -77,6 +81,8 @@ impl ReplicaDirs {
             roots: Roots::new(roots),
             replicas: BTreeMap::new(),
             deleted: BTreeMap::new(),
+            undecided: Vec::new(),
+            kept: BTreeMap::new(),
             restorable: BTreeMap::new(),
             duplicates: Vec::new(),
             unsynced: BTreeSet::new(),
@@ -238,16 +244,25 @@ impl ReplicaDirs {
         self.strays
     }
 
-    /// Returns the directories to delete, excluding those whose topic can be or has been restored.
+    /// Decides again whether the renamed directories of these topics stay. `None` means all topics.
+    pub(super) fn reconsider(&mut self, topics: Option<impl Iterator<Item = TopicId>>) {
+        match topics {
+            Some(topics) => self.undecided.extend(topics.filter_map(|id| self.kept.remove(&id)).flatten()),
+            None => self.undecided.extend(std::mem::take(&mut self.kept).into_values().flatten()),
+        }
+    }
+
+    /// Returns each directory to delete once, unless its topic can be or has been restored.
     ///
     /// While the cleanup is paused, `state` may be a recovered copy that lacks restorable topics.
     /// A deleted topic then stays unless its deletion is in `confirmed`.
-    pub(super) fn to_delete(
-        &self,
+    pub(super) fn take_deletable(
+        &mut self,
         state: &State,
         broker: BrokerId,
         confirmed: &BTreeSet<TopicId>,
-    ) -> Vec<&Path> {
+    ) -> Vec<PathBuf> {
+        let (undecided, mut kept) = (std::mem::take(&mut self.undecided), std::mem::take(&mut self.kept));
         let is_paused: bool = state.broker_configs().cluster_value(LOG_CLEANUP_PAUSED);
         let is_kept = |(topic_id, partition): ReplicaId| {
             if is_paused && !confirmed.contains(&topic_id) {
@@ -261,8 +276,16 @@ impl ReplicaDirs {
             let metadata = index.and_then(|index| topic.partitions.get(index));
             metadata.is_some_and(|it| it.replicas.contains(&broker)) && self.find(topic, partition).is_none()
         };
-        let deleted = self.deleted.iter().filter(|(_, replica)| !replica.is_some_and(is_kept));
-        deleted.map(|(dir, _)| dir.as_path()).collect()
+        let mut deletable = Vec::new();
+        for dir in undecided {
+            match self.deleted.get(&dir) {
+                Some(Some(replica)) if is_kept(*replica) => kept.entry(replica.0).or_default().push(dir),
+                Some(_) => deletable.push(dir),
+                None => {}
+            }
+        }
+        self.kept = kept;
+        deletable
     }
 
     /// Returns the topics whose replica directories still use a former name, because the topic was
@@ -302,6 +325,7 @@ impl ReplicaDirs {
         if let Some(replica) = replica {
             self.restorable.insert(replica, dir.clone());
         }
+        self.undecided.push(dir.clone());
         self.deleted.insert(dir, replica);
     }
 
@@ -518,7 +542,7 @@ impl ReplicaDirs {
             return (if is_back { dir.to_owned() } else { retired }, Err(error));
         }
         prevent_restore(&retired);
-        self.deleted.insert(retired, None);
+        self.add_deleted(retired, None);
         let root = self.root_of(&new);
         if let (Some(root), Some(dir)) = (root, self.replicas.get_mut(replica)) {
             self.roots.remove_replica(&dir.root);
@@ -536,19 +560,17 @@ impl ReplicaDirs {
 
     /// Returns the replicas on disk that belong to other brokers according to the metadata.
     pub(super) fn moved_replicas(&self, state: &State, broker: BrokerId) -> BTreeSet<ReplicaId> {
-        let held_by_others = |topic_id: TopicId, partition: PartitionId| {
-            let topic = state.topic_by_id(topic_id)?;
-            let partition = topic.partitions.get(usize::try_from(partition.0).ok()?)?;
-            Some(!partition.replicas.contains(&broker))
-        };
         let replicas = self.replicas.iter().map(|((_, partition), dir)| (dir.topic_id, *partition));
-        replicas.filter(|(id, partition)| held_by_others(*id, *partition) == Some(true)).collect()
+        replicas.filter(|replica| is_moved(state, *replica, broker)).collect()
     }
 
     /// Deletes a directory that was renamed.
     pub fn remove(&mut self, dir: &Path) -> io::Result<()> {
         match fs::remove_dir_all(dir) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(with_path(error, dir)),
+            Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                self.undecided.push(dir.to_owned());
+                Err(with_path(error, dir))
+            }
             _ => {
                 if let Some(Some(replica)) = self.deleted.remove(dir)
                     && self.restorable.get(&replica).is_some_and(|last| last == dir)
@@ -634,6 +656,12 @@ impl ReplicaDirs {
         }
         Ok(())
     }
+}
+
+/// Whether a partition exists, and only other brokers hold it.
+pub(super) fn is_moved(state: &State, (topic_id, partition): ReplicaId, broker: BrokerId) -> bool {
+    let find = || state.topic_by_id(topic_id)?.partitions.get(usize::try_from(partition.0).ok()?);
+    find().is_some_and(|partition| !partition.replicas.contains(&broker))
 }
 
 fn partitions_of(topic: &TopicName) -> RangeInclusive<(TopicName, PartitionId)> {

@@ -60,8 +60,8 @@ struct StageCounts {
 
 impl Partition {
     fn collect(&self, counts: &mut StageCounts) -> Option<PartitionMetrics> {
-        let now_ms = self.services().now().monotonic_ms;
-        let mut state = self.lock();
+        let now_ms = self.services().monotonic_ms();
+        let mut state = self.peek();
         counts.offline += i64::from(state.storage_error().is_some());
         match &state.stage {
             Stage::Opening => counts.opening += 1,
@@ -282,12 +282,13 @@ type Metric = fn(&PartitionMetrics) -> Option<i64>;
 impl Collector for PartitionCollector {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let mut counts = StageCounts::default();
-        let mut partitions: Vec<PartitionMetrics> =
+        let partitions: Vec<PartitionMetrics> =
             self.0.all().iter().filter_map(|it| it.collect(&mut counts)).collect();
         encode_sums(&partitions, &counts, &mut encoder)?;
-        partitions.sort_by(|a, b| a.name.cmp(&b.name));
         encode_tiers(&partitions, &mut encoder)?;
-        let (partitions, omitted) = worst_cases::select(partitions, SERIES_MAX, PartitionMetrics::severities);
+        let (mut partitions, omitted) =
+            worst_cases::select(partitions, SERIES_MAX, PartitionMetrics::severities);
+        partitions.sort_by(|a, b| a.name.cmp(&b.name));
         let help = "Replicas that have no series for their log because of the limit";
         encode_gauge(&mut encoder, "dmq_omitted_replicas", help, omitted)?;
         let partitions: Vec<_> = partitions.into_iter().map(|it| (it.labels(), it)).collect();

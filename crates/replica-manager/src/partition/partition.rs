@@ -44,6 +44,12 @@ pub struct PartitionName {
     pub partition: PartitionId,
 }
 
+impl PartitionName {
+    pub(super) fn id(&self) -> (TopicId, PartitionId) {
+        (self.topic_id, self.partition)
+    }
+}
+
 impl fmt::Display for PartitionName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}-{}", self.topic, self.partition)
@@ -94,6 +100,7 @@ impl Partition {
             acks: AckQueue::default(),
             flush_queued: false,
             checkpoint_queued: false,
+            is_active: false,
             retry: ReopenSchedule::default(),
             closed_by_panic: false,
             data_dir_failure: None,
@@ -172,7 +179,7 @@ impl Partition {
         }
         drop(state);
         drop(opening);
-        self.services.role_changed.notify_waiters();
+        self.notify_role_change();
         self.wake_readers();
     }
 
@@ -287,7 +294,7 @@ impl Partition {
     pub(super) fn announce_role(self: &Arc<Self>, change: RoleChange) {
         if change != RoleChange::None {
             self.services.role_changes.add(self);
-            self.services.role_changed.notify_waiters();
+            self.notify_role_change();
             self.wake_readers();
         } else {
             // The next fetch of a follower also depends on the ISR, see `next_fetch`.
@@ -309,7 +316,7 @@ impl Partition {
         state.acks.fail(&PartitionError::Unknown);
         drop(state);
         self.services.role_changes.add(self);
-        self.services.role_changed.notify_waiters();
+        self.notify_role_change();
         self.wake_readers();
     }
 
@@ -339,7 +346,7 @@ impl Partition {
 
     /// Returns the high watermark that this replica knows. `None` if the log is not open.
     pub fn high_watermark(&self) -> Option<Offset> {
-        Some(self.lock().running().ok()?.replica.high_watermark())
+        Some(self.peek().running().ok()?.replica.high_watermark())
     }
 
     /// Returns the ISR change that this replica proposes and that the controllers have not answered
@@ -434,6 +441,13 @@ impl Partition {
         self.appended.wake();
     }
 
+    pub(super) fn notify_role_change(&self) {
+        self.services.role_changed.notify_waiters();
+        if self.name.topic.is_internal() {
+            self.services.internal_role_changed.notify_waiters();
+        }
+    }
+
     pub(super) fn opening(&self) -> MutexGuard<'_, ()> {
         self.opening.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -457,9 +471,19 @@ impl Partition {
     /// Locks the state. If a thread panicked while it changed the state, the partition is closed
     /// first, see [`after_panic`](super::maintenance::after_panic).
     pub(super) fn lock(&self) -> MutexGuard<'_, PartitionState> {
+        let mut state = self.peek();
+        self.activate(&mut state);
+        state
+    }
+
+    /// Locks the state without [activating](super::maintenance::activity) the partition. For code
+    /// that reads many partitions.
+    pub(super) fn peek(&self) -> MutexGuard<'_, PartitionState> {
         self.state.lock().unwrap_or_else(|poisoned| {
             self.state.clear_poison();
-            self.close_after_panic(poisoned.into_inner())
+            let mut state = self.close_after_panic(poisoned.into_inner());
+            self.activate(&mut state);
+            state
         })
     }
 

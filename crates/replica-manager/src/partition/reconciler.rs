@@ -2,7 +2,7 @@
 //! roles and closes them.
 
 use std::{
-    collections::BTreeSet,
+    collections::VecDeque,
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -11,7 +11,7 @@ use cluster_link::{
     changes::{ChangeFeed, Changes},
     image::SharedImage,
 };
-use common::{BrokerStatus, Partition as Metadata, PartitionId, Topic, TopicId};
+use common::{BrokerStatus, Partition as Metadata, PartitionId, Topic};
 use futures_util::{StreamExt, stream::FuturesUnordered};
 use replica::PartitionMetadata;
 use runtime::{
@@ -28,6 +28,12 @@ use super::{
     table::LogsToOpen,
 };
 
+/// Up to this many partitions are handled one by one, and get their roles in the task itself.
+const FEW_PARTITIONS: usize = 256;
+
+/// The maximum number of logs that one job opens.
+const OPENED_TOGETHER_MAX: usize = 32;
+
 /// Reconciles the replicas of a broker with the cluster metadata.
 #[derive(Debug)]
 pub struct PartitionReconciler {
@@ -36,7 +42,7 @@ pub struct PartitionReconciler {
     image: SharedImage,
     feed: ChangeFeed,
     /// Logs that are waiting to be opened.
-    to_open: Vec<(Arc<Partition>, PathBuf)>,
+    to_open: VecDeque<(Arc<Partition>, PathBuf)>,
     /// The high watermarks that the previous process stored.
     stored: HighWatermarks,
     /// The maintenance task. It stores high watermarks, too.
@@ -60,7 +66,7 @@ impl PartitionReconciler {
             partitions: partitions.clone(),
             image: Arc::clone(image),
             feed: image.subscribe(),
-            to_open: Vec::new(),
+            to_open: VecDeque::new(),
             stored,
             maintenance,
             services,
@@ -71,17 +77,14 @@ impl PartitionReconciler {
     async fn run(mut self, stop: StopSignal) {
         let mut running: FuturesUnordered<BlockingWork<()>> = FuturesUnordered::new();
         loop {
-            while running.len() < self.services.settings.recovery_threads.max(1)
-                && let Some((partition, dir)) = self.to_open.pop()
-            {
-                let name = partition.name();
-                let high_watermark = self.stored.get(name.topic_id, name.partition);
-                running.push(blocking::run(move || partition.open(&dir, high_watermark)));
+            let threads = self.services.settings.recovery_threads.max(1);
+            while running.len() < threads && !self.to_open.is_empty() {
+                running.push(self.open_next());
             }
             tokio::select! {
-                to_open = self.partitions.next_logs_to_open() => self.schedule(to_open),
+                to_open = self.partitions.next_logs_to_open() => self.schedule(to_open).await,
                 (changes, version) = self.feed.next() => {
-                    self.apply(&changes);
+                    self.assign(self.affected(&changes)).await;
                     self.services.set_metadata_version(version);
                 }
                 Some(()) = running.next(), if !running.is_empty() => {}
@@ -91,57 +94,77 @@ impl PartitionReconciler {
         while let Some(()) = running.next().await {}
         // The maintenance task writes the same file, so it must stop first.
         self.maintenance.ended().await;
-        let high_watermarks = self.stored.current(&self.partitions);
+        let high_watermarks = self.partitions.all().into_iter();
+        let high_watermarks: Vec<_> =
+            high_watermarks.filter_map(|it| Some((it.name().id(), it.high_watermark()?))).collect();
         self.close_all().await;
         self.services.journals.close().await;
-        let mut stored = self.stored;
-        blocking::run(move || stored.write(high_watermarks)).await;
+        let stored = self.stored;
+        blocking::run(move || stored.write_last(high_watermarks)).await;
     }
 
-    fn schedule(&mut self, to_open: LogsToOpen) {
+    /// Opens the next log, or several if many wait. Most of them then take less time than the
+    /// switch to another thread.
+    fn open_next(&mut self) -> BlockingWork<()> {
+        let count = self.to_open.len().div_ceil(FEW_PARTITIONS).min(OPENED_TOGETHER_MAX);
+        let logs = self.to_open.drain(..count).map(|(partition, dir)| {
+            let name = partition.name();
+            (self.stored.get(name.topic_id, name.partition), partition, dir)
+        });
+        let logs: Vec<_> = logs.collect();
+        blocking::run(move || {
+            for (high_watermark, partition, dir) in logs {
+                partition.open(&dir, high_watermark);
+            }
+        })
+    }
+
+    async fn schedule(&mut self, to_open: LogsToOpen) {
         // The metadata may have changed since the partitions were added.
-        let topics = to_open.iter().map(|(partition, _)| partition.name().topic.clone()).collect();
-        self.to_open.extend(to_open.into_iter().filter_map(|(partition, dir)| Some((partition, dir?))));
-        self.apply(&Changes { topics, ..Changes::default() });
-    }
-
-    fn apply(&self, changes: &Changes) {
-        for (partition, desired) in self.affected(changes) {
-            partition.assign(desired);
-        }
-    }
-
-    /// Returns the partitions that `changes` affects, with their new desired states.
-    fn affected(&self, changes: &Changes) -> Vec<(Arc<Partition>, DesiredState)> {
-        let everything = changes.full || changes.configs || !changes.brokers.is_empty();
-        let is_affected = |topic: &Topic, desired: &DesiredState| {
-            let replicas = &desired.metadata.partition.replicas;
-            changes.full
-                || changes.configs
-                || changes.topics.contains(&topic.topic_name)
-                || replicas.iter().any(|replica| changes.brokers.contains(replica))
-        };
-        let ids: BTreeSet<TopicId> = if everything {
-            self.partitions.topic_ids()
-        } else {
-            let id_of = |name: &common::TopicName| {
-                self.image.read(|state| state.topic(name.as_str()).map(|topic| topic.topic_id))
-            };
-            changes.topics.iter().filter_map(id_of).collect()
-        };
-        let defaults = self.services.config.topic_defaults();
-        let mut affected = Vec::new();
-        for id in ids {
-            let Some(topic) = self.image.read(|state| state.topic_by_id(id).cloned()) else { continue };
-            let config = Arc::new(defaults.apply_to(&topic));
-            for partition in self.partitions.of_topic(id) {
-                let desired = desired_state(&self.image, &topic, &config, partition.name().partition);
-                if let Some(desired) = desired.filter(|desired| is_affected(&topic, desired)) {
-                    affected.push((partition, desired));
+        self.assign(to_open.iter().map(|(partition, _)| Arc::clone(partition)).collect()).await;
+        for (partition, dir) in to_open {
+            match dir {
+                // The clients of all topics depend on the coordinators.
+                Some(dir) if partition.name().topic.is_internal() => {
+                    self.to_open.push_front((partition, dir))
                 }
+                Some(dir) => self.to_open.push_back((partition, dir)),
+                None => {}
             }
         }
-        affected
+    }
+
+    /// Gives partitions their current desired states.
+    async fn assign(&self, partitions: Vec<Arc<Partition>>) {
+        let (image, mut defaults) = (Arc::clone(&self.image), self.services.config.topic_defaults());
+        let is_short = partitions.len() <= FEW_PARTITIONS;
+        let mut assign = move || {
+            for of_topic in partitions.chunk_by(|a, b| a.name().topic_id == b.name().topic_id) {
+                let topic = image.read(|state| state.topic_by_id(of_topic.first()?.name().topic_id).cloned());
+                let Some(topic) = topic else { continue };
+                let config = defaults.shared_config(&topic);
+                for partition in of_topic {
+                    if let Some(desired) = desired_state(&image, &topic, &config, partition.name().partition)
+                    {
+                        partition.assign(desired);
+                    }
+                }
+            }
+        };
+        if is_short { assign() } else { blocking::run(assign).await }
+    }
+
+    /// Returns the partitions whose desired state may have changed.
+    fn affected(&self, changes: &Changes) -> Vec<Arc<Partition>> {
+        if changes.full || changes.topic_defaults || !changes.brokers.is_empty() {
+            return self.partitions.all();
+        }
+        let id_of =
+            |name: &common::TopicName| self.image.read(|state| Some(state.topic(name.as_str())?.topic_id));
+        let of_topics = changes.topics.iter().filter_map(id_of).flat_map(|id| self.partitions.of_topic(id));
+        let single =
+            changes.partitions.iter().filter_map(|(topic, id)| self.partitions.get_by_id(*topic, *id));
+        of_topics.chain(single).collect()
     }
 
     /// Closes all logs, so that the next start need not scan them.

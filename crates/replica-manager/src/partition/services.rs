@@ -4,7 +4,7 @@ use std::{
     collections::BTreeMap,
     sync::{
         Arc, Mutex, MutexGuard, OnceLock,
-        atomic::{AtomicI64, AtomicU64, Ordering},
+        atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering},
     },
     time::Duration,
 };
@@ -34,7 +34,7 @@ use super::{
     CleanupHolds, CompactionPauses, Decompression, IntegrityMetrics, Partition, Peers, ProducerPools,
     Throttles,
     durability::{journals::Journals, sync_threads::SyncThreads},
-    maintenance::{segment_limit::SegmentPool, unsure::UnsureReplicas},
+    maintenance::{activity::ActivePartitions, segment_limit::SegmentPool, unsure::UnsureReplicas},
     serve::confirmations::Confirmations,
 };
 
@@ -97,6 +97,9 @@ pub struct Services {
     /// Followers that still have records which their leader has deleted.
     pub(crate) follower_deletions: PartitionQueue,
     pub(super) age_checks: PartitionQueue,
+    /// Whether the replicas that were on disk at the start have been added to the table.
+    pub(crate) has_all_partitions: AtomicBool,
+    pub(super) active: ActivePartitions,
     pub(super) segments: SegmentPool,
     pub(super) unsure: UnsureReplicas,
     /// Partitions whose records in object storage have to be deleted.
@@ -114,6 +117,8 @@ pub struct Services {
     log_dirs: LogDirs,
     /// Notified when a partition changes its role.
     pub(super) role_changed: Notify,
+    /// The same for partitions of internal topics only.
+    pub(super) internal_role_changed: Notify,
     /// When the session with the controllers expires, on the monotonic clock.
     session_ends_ms: AtomicI64,
     /// When the applied settings count as outdated, on the monotonic clock.
@@ -158,6 +163,8 @@ impl Services {
             repairs: PartitionQueue::default(),
             follower_deletions: PartitionQueue::default(),
             age_checks: PartitionQueue::default(),
+            has_all_partitions: AtomicBool::new(false),
+            active: ActivePartitions::default(),
             segments: SegmentPool::default(),
             unsure: UnsureReplicas::default(),
             tier_requests: PartitionQueue::default(),
@@ -170,6 +177,7 @@ impl Services {
             cleanup_holds: CleanupHolds::default(),
             log_dirs: LogDirs::default(),
             role_changed: Notify::new(),
+            internal_role_changed: Notify::new(),
             session_ends_ms: AtomicI64::new(i64::MAX),
             settings_expire_ms: AtomicI64::new(i64::MAX),
             peers: OnceLock::new(),

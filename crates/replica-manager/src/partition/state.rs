@@ -40,6 +40,8 @@ pub(super) struct PartitionState {
     pub(super) flush_queued: bool,
     /// Like `flush_queued`, for the checkpoint threads.
     pub(super) checkpoint_queued: bool,
+    /// Whether the next round of [maintenance](super::maintenance::activity) visits the partition.
+    pub(super) is_active: bool,
     /// The schedule for reopening the log after a disk failure.
     pub(super) retry: ReopenSchedule,
     /// Whether the partition was just closed after a panic. Its fetcher must be notified that it

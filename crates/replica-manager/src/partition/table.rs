@@ -1,7 +1,7 @@
 //! All replicas of this broker, by name and id.
 
 use std::{
-    collections::{BTreeMap, BTreeSet, HashMap},
+    collections::{BTreeMap, HashMap},
     path::PathBuf,
     pin::pin,
     sync::{Arc, Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuard},
@@ -11,9 +11,11 @@ use cluster_link::{broker_config::LiveConfig, image::SharedImage};
 use commit_log::disk::Disk;
 use common::{PartitionId, Topic, TopicId, TopicName};
 use runtime::{budget::memory_headroom, lock::abort_if_poisoned};
+use settings::TopicConfig;
 use tokio::sync::Notify;
 
 use super::{Partition, PartitionName, PartitionSettings, Services, reconciler};
+use crate::directories::ReplicaId;
 
 /// The replicas of this broker. Clones share them.
 #[derive(Debug, Clone)]
@@ -33,8 +35,15 @@ struct Shared {
 /// The lookup maps. A topic that is deleted and recreated gets a new id and takes over the name.
 #[derive(Debug, Default)]
 struct Table {
-    by_id: HashMap<TopicId, BTreeMap<PartitionId, Arc<Partition>>>,
+    by_id: BTreeMap<ReplicaId, Arc<Partition>>,
     ids: HashMap<TopicName, TopicId>,
+}
+
+impl Table {
+    fn of_topic(&self, topic: TopicId) -> impl Iterator<Item = &Arc<Partition>> {
+        let ids = (topic, PartitionId(i32::MIN))..=(topic, PartitionId(i32::MAX));
+        self.by_id.range(ids).map(|(_, partition)| partition)
+    }
 }
 
 /// Partitions whose logs have to be opened, with their directories. `None` means that the directory
@@ -60,29 +69,51 @@ impl Partitions {
     pub fn get(&self, topic: &str, partition: PartitionId) -> Option<Arc<Partition>> {
         let table = self.read();
         let id = table.ids.get(topic)?;
-        table.by_id.get(id)?.get(&partition).cloned()
+        table.by_id.get(&(*id, partition)).cloned()
     }
 
     /// Finds a partition by topic id.
     pub fn get_by_id(&self, topic: TopicId, partition: PartitionId) -> Option<Arc<Partition>> {
-        self.read().by_id.get(&topic)?.get(&partition).cloned()
+        self.read().by_id.get(&(topic, partition)).cloned()
     }
 
     /// Returns the partitions of one topic.
     pub fn of_topic(&self, topic: TopicId) -> Vec<Arc<Partition>> {
-        self.read().by_id.get(&topic).into_iter().flat_map(BTreeMap::values).cloned().collect()
+        self.read().of_topic(topic).cloned().collect()
     }
 
-    /// Returns all partitions, in no particular order.
+    /// Returns all partitions, ordered by their ids.
     pub fn all(&self) -> Vec<Arc<Partition>> {
-        self.read().by_id.values().flat_map(BTreeMap::values).cloned().collect()
+        self.read().by_id.values().cloned().collect()
+    }
+
+    /// Returns the partitions that are in use. They include all with a failed or damaged log, or
+    /// with an open transaction.
+    pub fn active(&self) -> Vec<Arc<Partition>> {
+        let ids = self.services().active.lock().clone();
+        let table = self.read();
+        ids.iter().filter_map(|id| table.by_id.get(id)).cloned().collect()
+    }
+
+    /// Returns the number of partitions.
+    pub(super) fn count(&self) -> usize {
+        self.read().by_id.len()
     }
 
     /// Waits until `find` returns a result. Calls it now, and again whenever a partition changes
     /// its role.
-    pub async fn wait_for<R>(&self, mut find: impl FnMut() -> Option<R>) -> R {
+    pub async fn wait_for<R>(&self, find: impl FnMut() -> Option<R>) -> R {
+        Self::wait(&self.shared.services.role_changed, find).await
+    }
+
+    /// Like [`wait_for`](Self::wait_for), but only internal topics cause another call.
+    pub async fn wait_for_internal<R>(&self, find: impl FnMut() -> Option<R>) -> R {
+        Self::wait(&self.shared.services.internal_role_changed, find).await
+    }
+
+    async fn wait<R>(changes: &Notify, mut find: impl FnMut() -> Option<R>) -> R {
         loop {
-            let mut changed = pin!(self.shared.services.role_changed.notified());
+            let mut changed = pin!(changes.notified());
             // No change is missed from here on.
             changed.as_mut().enable();
             if let Some(found) = find() {
@@ -92,23 +123,36 @@ impl Partitions {
         }
     }
 
-    /// Returns the topics that have partitions here.
-    pub(super) fn topic_ids(&self) -> BTreeSet<TopicId> {
+    /// Returns the ids of all partitions, in order.
+    pub(super) fn ids(&self) -> Vec<ReplicaId> {
         self.read().by_id.keys().copied().collect()
     }
 
     /// Adds a replica whose directory exists. The reconciler opens its log. Does nothing if the
     /// replica is already in the table.
-    pub fn add(&self, image: &SharedImage, topic: &Topic, partition: PartitionId, dir: PathBuf) {
-        if let Some(partition) = self.insert(image, topic, partition) {
+    pub(crate) fn add(
+        &self,
+        image: &SharedImage,
+        topic: &Topic,
+        config: &Arc<TopicConfig>,
+        partition: PartitionId,
+        dir: PathBuf,
+    ) {
+        if let Some(partition) = self.insert(image, topic, config, partition) {
             self.schedule_open(&partition, dir);
         }
     }
 
     /// Adds a replica whose data directory is missing. It leaves the ISR if other replicas are in
     /// sync. Does nothing if the replica is already in the table.
-    pub(crate) fn add_missing(&self, image: &SharedImage, topic: &Topic, partition: PartitionId) {
-        if let Some(partition) = self.insert(image, topic, partition) {
+    pub(crate) fn add_missing(
+        &self,
+        image: &SharedImage,
+        topic: &Topic,
+        config: &Arc<TopicConfig>,
+        partition: PartitionId,
+    ) {
+        if let Some(partition) = self.insert(image, topic, config, partition) {
             partition.record_missing();
             self.lock_to_open().push((partition, None));
             self.shared.wake.notify_one();
@@ -116,18 +160,25 @@ impl Partitions {
     }
 
     /// Returns the new partition, or `None` if it is already in the table.
-    fn insert(&self, image: &SharedImage, topic: &Topic, partition: PartitionId) -> Option<Arc<Partition>> {
-        let config = Arc::new(self.shared.services.config.of_topic(topic));
-        let desired = reconciler::desired_state(image, topic, &config, partition)?;
+    fn insert(
+        &self,
+        image: &SharedImage,
+        topic: &Topic,
+        config: &Arc<TopicConfig>,
+        partition: PartitionId,
+    ) -> Option<Arc<Partition>> {
+        if self.get_by_id(topic.topic_id, partition).is_some() {
+            return None;
+        }
+        let desired = reconciler::desired_state(image, topic, config, partition)?;
         let name = PartitionName { topic: topic.topic_name.clone(), topic_id: topic.topic_id, partition };
         let mut table = self.write();
-        let partitions = table.by_id.entry(name.topic_id).or_default();
-        if partitions.contains_key(&name.partition) {
+        if table.by_id.contains_key(&name.id()) {
             return None;
         }
         let partition = Arc::new(Partition::new(name, desired, Arc::clone(&self.shared.services)));
         let name = partition.name();
-        partitions.insert(name.partition, Arc::clone(&partition));
+        table.by_id.insert(name.id(), Arc::clone(&partition));
         table.ids.insert(name.topic.clone(), name.topic_id);
         drop(table);
         Some(partition)
@@ -140,30 +191,22 @@ impl Partitions {
     }
 
     /// Removes the replicas of a topic. Nothing uses their files afterwards.
-    pub fn remove_topic(&self, topic: &TopicName, topic_id: TopicId) {
-        let mut table = self.write();
-        let partitions = table.by_id.remove(&topic_id).unwrap_or_default();
-        if table.ids.get(topic) == Some(&topic_id) {
-            table.ids.remove(topic);
-        }
-        drop(table);
-        for partition in partitions.values() {
-            partition.close_removed();
+    pub fn remove_topic(&self, topic_id: TopicId) {
+        for partition in self.of_topic(topic_id) {
+            self.remove(topic_id, partition.name().partition);
         }
     }
 
     /// Removes one replica. Nothing uses its files afterwards.
     pub fn remove(&self, topic_id: TopicId, partition: PartitionId) {
         let mut table = self.write();
-        let removed = table.by_id.get_mut(&topic_id).and_then(|partitions| partitions.remove(&partition));
-        if table.by_id.get(&topic_id).is_some_and(BTreeMap::is_empty) {
-            table.by_id.remove(&topic_id);
-            table.ids.retain(|_, id| *id != topic_id);
+        let Some(removed) = table.by_id.remove(&(topic_id, partition)) else { return };
+        let name = &removed.name().topic;
+        if table.of_topic(topic_id).next().is_none() && table.ids.get(name) == Some(&topic_id) {
+            table.ids.remove(name);
         }
         drop(table);
-        if let Some(partition) = removed {
-            partition.close_removed();
-        }
+        removed.close_removed();
     }
 
     /// Waits until logs have to be opened, and returns them.

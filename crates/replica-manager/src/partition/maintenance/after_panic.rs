@@ -33,7 +33,7 @@ impl Partition {
         state.closed_by_panic = true;
         let mut acks = std::mem::take(&mut state.acks);
         acks.fail(&PartitionError::Storage(REASON.to_owned()));
-        self.services.role_changed.notify_waiters();
+        self.notify_role_change();
         self.wake_readers();
         state
     }

@@ -39,6 +39,7 @@ pub(in crate::partition) fn start(tasks: &Tasks, partitions: &Partitions) {
 async fn compact_all(mut partitions: Vec<Arc<Partition>>, stop: &StopSignal) {
     // These plans are discarded, because the settings can change before a partition has its turn.
     let due = blocking::run(move || {
+        partitions.retain(|partition| partition.peek().desired.config.cleanup_policy.compact);
         partitions.retain(|partition| partition.plan_compaction().is_some());
         partitions
     });
@@ -88,7 +89,7 @@ impl Partition {
     /// Plans a compaction if the topic requires one and there is enough to remove. Blocks.
     fn plan_compaction(self: &Arc<Self>) -> Option<(CompactionJob, CompactionOptions)> {
         let now = self.services.now();
-        let mut state = self.lock();
+        let mut state = self.peek();
         let settings = self.allowed_compaction(&state.desired.config)?;
         // Without its tombstone, a key's older value in object storage would be the latest one.
         if TierRange::of(&state.desired).copied().is_some() {

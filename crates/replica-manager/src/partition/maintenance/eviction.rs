@@ -72,7 +72,7 @@ fn rank_requests(replicas: &[Arc<Partition>], now_ms: i64) -> Vec<RankedRequest>
     let mut requests = Vec::new();
     for (replica, partition) in replicas.iter().enumerate() {
         let topic = partition.name().topic_id;
-        let mut state = partition.lock();
+        let mut state = partition.peek();
         // The producers of an import never retry here.
         let is_imported = state.desired.config.read_only;
         let Ok(running) = state.running() else { continue };
@@ -148,7 +148,7 @@ fn evict_others(replicas: &[Arc<Partition>], scope: EvictionScope, excess: usize
 impl Partition {
     /// Returns the number of producers in a scope, and the offset below which their batches are.
     fn evictable_producers(&self, scope: EvictionScope, now_ms: i64) -> Option<(usize, Offset)> {
-        let mut state = self.lock();
+        let mut state = self.peek();
         let is_imported = state.desired.config.read_only;
         let running = state.running().ok()?;
         let end = match scope {

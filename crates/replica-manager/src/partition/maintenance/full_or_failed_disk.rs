@@ -222,7 +222,7 @@ impl Partition {
     /// Returns the disk error after which the replica stopped accepting records. `None` if the disk
     /// works, or if the next attempt to reopen the log may still succeed.
     pub fn storage_error(&self) -> Option<String> {
-        self.lock().storage_error().map(str::to_owned)
+        self.peek().storage_error().map(str::to_owned)
     }
 
     /// Proposes to leave the ISR if the disk failed or the log has to be rebuilt.

@@ -1,6 +1,7 @@
 //! Periodic work on logs, and the handling of damaged logs and failed disks.
 //!
-//! - [`task`] visits every partition each second. It starts most of the work below.
+//! - [`task`] starts most of the work below. Each second, it visits the partitions that
+//!   [`activity`] selects.
 //! - [`retention`] deletes old records. [`segment_age`] finds the age of segments whose header
 //!   timestamps are wrong.
 //! - [`eviction`] frees the memory of producers, and [`segment_limit`] bounds that of segments.
@@ -17,6 +18,7 @@
 //! - [`after_panic`] closes a partition after a panic.
 //! - [`metrics`] counts damage and repairs.
 
+pub(super) mod activity;
 mod after_panic;
 pub(super) mod compaction;
 pub(super) mod compaction_pauses;

@@ -35,7 +35,7 @@ impl Partition {
     /// Only the leader reports it.
     pub fn late_transaction(&self) -> Option<Offset> {
         let now_ms = self.services().now().monotonic_ms;
-        let mut state = self.lock();
+        let mut state = self.peek();
         let running = state.running().ok()?;
         let oldest = running.oldest_transaction.filter(|_| matches!(running.replica, Replica::Leader(_)))?;
         oldest.is_late(now_ms).then_some(oldest.first)

@@ -59,7 +59,7 @@ impl Partition {
 
     /// Describes the damage to the log, or returns `None` if it is intact.
     pub fn describe_damage(&self) -> Option<String> {
-        let mut state = self.lock();
+        let mut state = self.peek();
         let is_compacted = state.is_compacted();
         let Running { log, rebuilding, .. } = state.running().ok()?;
         let first = log.missing().first()?;

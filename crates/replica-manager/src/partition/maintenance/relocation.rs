@@ -11,7 +11,7 @@ use crate::partition::{Partition, PartitionError, state::Stage};
 impl Partition {
     /// Returns the directory of the log. `None` if it is not open.
     pub fn log_dir(&self) -> Option<PathBuf> {
-        Some(self.lock().running().ok()?.log.dir().to_owned())
+        Some(self.peek().running().ok()?.log.dir().to_owned())
     }
 
     /// Closes the log, calls `move_files` with its directory, and opens the log in the directory

@@ -15,6 +15,7 @@ use runtime::{StopSignal, TaskKind, Tasks, blocking};
 use settings::broker_config;
 use tokio::time::Instant;
 
+use crate::directories::FEW_LOGS;
 use crate::partition::{Partition, Partitions, Quota, state::Stage};
 
 /// The number of bytes that are read and checked at a time.
@@ -36,6 +37,9 @@ const INTERVAL_MIN: Duration = Duration::from_millis(100);
 /// The number of attempts to read a piece. A segment may be deleted or replaced during the first
 /// one.
 const ATTEMPTS: usize = 2;
+
+/// The pause for each log beyond [`FEW_LOGS`]. The bandwidth limit does not slow down small ones.
+const LOG_PAUSE: Duration = Duration::from_millis(100);
 
 /// A checked piece of a log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -93,7 +97,12 @@ impl Scrubber {
         let first = now_ms.checked_rem(all.len()).unwrap_or(0);
         all.rotate_left(first);
         let mut remaining = VecDeque::from(all);
+        let mut visits = 0_usize;
         while let Some(partition) = remaining.pop_front() {
+            visits += 1;
+            if visits > FEW_LOGS {
+                stop.or(tokio::time::sleep(LOG_PAUSE)).await?;
+            }
             if partition.is_opening() {
                 stop.or(tokio::time::sleep(OPENING_PAUSE)).await?;
                 remaining.push_back(partition);
@@ -124,7 +133,7 @@ impl Scrubber {
 impl Partition {
     /// Whether the log is being opened.
     fn is_opening(&self) -> bool {
-        matches!(self.lock().stage, Stage::Opening)
+        matches!(self.peek().stage, Stage::Opening)
     }
 
     /// Checks at most `max_bytes` starting at `from`. `None` if the log ends there or cannot be

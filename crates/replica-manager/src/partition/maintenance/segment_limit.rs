@@ -3,16 +3,19 @@
 //! Each segment takes memory and inodes. With a low `segment.ms` or `segment.bytes`, or with chosen
 //! timestamps, a client can start one for each batch.
 
-use std::sync::{Arc, Mutex};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex},
+};
 
-use commit_log::LogOptions;
+use commit_log::{Log, LogOptions};
 use common::pool::PoolUsage;
 use runtime::{
     budget::{PoolCollector, memory_headroom},
     lock::abort_if_poisoned,
 };
 
-use crate::partition::Partition;
+use crate::directories::ReplicaId;
 
 /// The memory of a segment that is not being written, in bytes.
 const SEGMENT_BYTES: usize = 640;
@@ -43,27 +46,49 @@ impl SegmentPool {
         pools.add("segments", move || *abort_if_poisoned(usage.lock()));
     }
 
-    /// Counts the segments. If the previous count has exceeded the pool, each log is limited to an
-    /// equal share.
-    pub(super) fn update(&self, partitions: &[Arc<Partition>]) {
-        let before = *abort_if_poisoned(self.0.lock());
-        let is_full = before.bytes > before.max_bytes;
-        let share = (before.max_bytes / SEGMENT_BYTES / partitions.len().max(1)).max(SHARE_MIN);
-        let small_segments_max = if is_full { share } else { usize::MAX };
-        let refusals = before.refusals + u64::from(is_full);
-        let mut usage = PoolUsage { bytes: 0, largest_share_bytes: 0, refusals, ..before };
-        for partition in partitions {
-            let mut state = partition.lock();
-            let Ok(running) = state.running() else { continue };
-            let log = &mut running.log;
-            if log.options().small_segments_max != small_segments_max {
-                log.set_options(LogOptions { small_segments_max, ..log.options().clone() });
-            }
-            let bytes = log.stored_segment_count() * SEGMENT_BYTES;
-            usage.bytes += bytes;
-            usage.largest_share_bytes = usage.largest_share_bytes.max(bytes);
+    /// Updates the usage. If the pool is exceeded, each of the logs is limited to an equal share.
+    pub(super) fn update(&self, counts: &mut SegmentCounts, logs: usize) {
+        let mut usage = abort_if_poisoned(self.0.lock());
+        let further: usize = counts.logs_by_count.iter().map(|(count, logs)| (count - 1) * logs).sum();
+        let largest = counts.logs_by_count.last_key_value().map_or_else(|| logs.min(1), |(count, _)| *count);
+        usage.bytes = (logs + further) * SEGMENT_BYTES;
+        usage.largest_share_bytes = largest * SEGMENT_BYTES;
+        let is_full = usage.bytes > usage.max_bytes;
+        usage.refusals += u64::from(is_full);
+        counts.limit = is_full.then(|| (usage.max_bytes / SEGMENT_BYTES / logs.max(1)).max(SHARE_MIN));
+    }
+}
+
+/// The segments of the logs that had more than one at their last visit.
+#[derive(Debug, Default)]
+pub(super) struct SegmentCounts {
+    by_log: BTreeMap<ReplicaId, usize>,
+    logs_by_count: BTreeMap<usize, usize>,
+    /// The maximum for each log while the pool is full.
+    limit: Option<usize>,
+}
+
+impl SegmentCounts {
+    /// Counts the segments of a log, and gives it the current limit.
+    pub(super) fn visit(&mut self, id: ReplicaId, log: &mut Log) {
+        let small_segments_max = self.limit.unwrap_or(usize::MAX);
+        if log.options().small_segments_max != small_segments_max {
+            log.set_options(LogOptions { small_segments_max, ..log.options().clone() });
         }
-        *abort_if_poisoned(self.0.lock()) = usage;
+        self.remove(id);
+        let count = log.stored_segment_count();
+        if count > 1 {
+            self.by_log.insert(id, count);
+            *self.logs_by_count.entry(count).or_default() += 1;
+        }
+    }
+
+    pub(super) fn remove(&mut self, id: ReplicaId) {
+        if let Some(count) = self.by_log.remove(&id)
+            && let Some(logs @ 2..) = self.logs_by_count.remove(&count)
+        {
+            self.logs_by_count.insert(count, logs - 1);
+        }
     }
 }
 
@@ -75,18 +100,23 @@ mod tests {
     use replica::Acks;
 
     use super::*;
-    use crate::partition::testing::leader;
+    use crate::partition::{Partition, testing::leader};
 
     #[test]
     fn a_full_pool_stops_only_the_small_segments_of_logs_above_their_share() {
         for setting in [("segment.ms", "1"), ("segment.bytes", "14"), ("segment.index.bytes", "4")] {
             let pool = SegmentPool::new(20 * SEGMENT_BYTES);
             let partitions = [(); 2].map(|()| leader(&SimDisk::new(), &[setting]));
-            let segments_after = |partition: &Arc<Partition>, batches: i64| {
+            let mut counts = SegmentCounts::default();
+            let mut segments_after = |partition: &Arc<Partition>, batches: i64| {
                 for number in 1..=batches {
                     let batch = BatchBuilder::default().record(10 * number, None, None).build(Offset(0));
                     partition.produce(batch.unwrap().into(), Acks::Leader).unwrap();
-                    pool.update(&partitions);
+                    for (index, it) in (0..).zip(&partitions) {
+                        let id = (it.name().topic_id, common::PartitionId(index));
+                        counts.visit(id, &mut it.lock().running().unwrap().log);
+                    }
+                    pool.update(&mut counts, partitions.len());
                     let desired = partition.lock().desired.clone();
                     partition.assign(desired);
                 }

@@ -1,17 +1,23 @@
 //! The task that runs periodic work for all partitions. It is separate from the reconciler, so that
 //! a disk that is slow to delete files or to open logs does not delay role changes.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use commit_log::LogOptions;
+use common::Offset;
 use replica::Replica;
 use runtime::{StopSignal, TaskHandle, TaskKind, Tasks, blocking};
 use tokio::time::{Instant, MissedTickBehavior};
 
+use crate::directories::ReplicaId;
 use crate::partition::{
     Partition, PartitionError, Partitions, Services,
     durability::high_watermarks::HighWatermarks,
-    maintenance::eviction::evict_producers,
+    maintenance::{activity::Sweep, eviction::evict_producers, segment_limit::SegmentCounts},
     state::{LogView, PartitionState, Running},
 };
 
@@ -21,13 +27,18 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// The pause after an eviction of producers, which visits all of them.
 const EVICTION_PAUSE: Duration = Duration::from_millis(20);
 
-/// High watermarks are stored every few rounds, or in each round if there are few partitions. After
+/// High watermarks are stored every few rounds, or in each round if few have changed. After
 /// a power failure they show whether a leader has all committed records, so they should be recent.
 const ROUNDS_PER_WRITE: u32 = 5;
+
+/// With more partitions than this, half of the cache is reserved for those that receive records.
 const FEW_PARTITIONS: usize = 1_000;
 
 /// The maximum memory for caching a partition's most recent batches, in bytes. More would not help.
 const TAIL_BYTES_MAX: usize = 1 << 20;
+
+/// A partition keeps its larger share of the cache for this many rounds after a commit.
+const WRITING_ROUNDS: u32 = 3;
 
 /// How many small segments all logs together may end in one round soon after their predecessors.
 const RAPID_SEGMENTS_PER_ROUND: usize = 128;
@@ -52,6 +63,10 @@ pub(in crate::partition) struct MaintenanceTask {
     clock_was_unconfirmed: bool,
     retention_at: Instant,
     rounds: u32,
+    sweep: Sweep,
+    segments: SegmentCounts,
+    /// The partitions with recent commits, and the last round that found one.
+    writing: BTreeMap<ReplicaId, u32>,
 }
 
 impl MaintenanceTask {
@@ -61,16 +76,23 @@ impl MaintenanceTask {
         partitions: &Partitions,
         high_watermarks: HighWatermarks,
     ) -> TaskHandle {
+        let task = Self::new(partitions, high_watermarks);
+        tasks.spawn(TaskKind::LogFlush, "partition.maintenance", move |stop| task.run(stop))
+    }
+
+    fn new(partitions: &Partitions, high_watermarks: HighWatermarks) -> Self {
         let services = Arc::clone(partitions.services());
-        let task = Self {
+        Self {
             partitions: partitions.clone(),
             high_watermarks,
             clock_was_unconfirmed: true,
             retention_at: Instant::now() + services.settings.retention_check_interval,
             services,
             rounds: 0,
-        };
-        tasks.spawn(TaskKind::LogFlush, "partition.maintenance", move |stop| task.run(stop))
+            sweep: Sweep::default(),
+            segments: SegmentCounts::default(),
+            writing: BTreeMap::new(),
+        }
     }
 
     async fn run(mut self, stop: StopSignal) {
@@ -99,17 +121,74 @@ impl MaintenanceTask {
         }
     }
 
+    /// Returns the partitions that the next round visits, including removed ones.
+    fn select(&mut self, needs_all: bool) -> BTreeSet<ReplicaId> {
+        let mut ids = self.services.active.lock().clone();
+        ids.extend(self.writing.keys());
+        ids.extend(self.sweep.advance(|| {
+            let mut all = self.partitions.ids();
+            // A broker that is still starting has logs that are not in the table yet.
+            if self.services.has_all_partitions.load(Ordering::Relaxed) {
+                let removed: Vec<_> =
+                    self.high_watermarks.ids().filter(|id| all.binary_search(id).is_err()).collect();
+                all.extend(removed);
+            }
+            all
+        }));
+        if needs_all {
+            ids.extend(self.partitions.ids());
+        }
+        ids
+    }
+
+    /// Returns a partition, or forgets it if it was removed.
+    fn find(&mut self, id: ReplicaId) -> Option<Arc<Partition>> {
+        // Under this lock, a replica that is created again cannot lose its activation.
+        let mut active = self.services.active.lock();
+        let found = self.partitions.get_by_id(id.0, id.1);
+        if found.is_none() {
+            active.remove(&id);
+            self.segments.remove(id);
+            self.high_watermarks.set(id, Offset(0));
+        }
+        found
+    }
+
+    /// Returns a partition's share of the cache for recent batches.
+    fn tail_bytes(&self, id: ReplicaId, partitions: usize, writers: usize) -> usize {
+        // Powers of two, so that the share rarely changes.
+        let shares = match partitions {
+            0..=FEW_PARTITIONS => partitions.max(1),
+            _ if self.writing.contains_key(&id) => 2 * writers.next_power_of_two(),
+            _ => 2 * partitions.next_power_of_two(),
+        };
+        (self.services.settings.cache_bytes / shares).min(TAIL_BYTES_MAX)
+    }
+
+    /// Records the state of a partition. Each later change activates it again.
+    fn end_visit(&mut self, partition: &Partition) {
+        let (id, mut state) = (partition.name().id(), partition.peek());
+        if let Ok(Running { log, replica, .. }) = state.running() {
+            if replica.high_watermark() > self.high_watermarks.get(id.0, id.1) {
+                self.writing.insert(id, self.rounds);
+            }
+            self.high_watermarks.set(id, replica.high_watermark());
+            self.segments.visit(id, log);
+        }
+        partition.deactivate_if_idle(&mut state);
+    }
+
     fn run_round(mut self, retain: bool) -> Self {
-        let partitions = self.partitions.all();
         let now_ms = self.services.now().wall.confirmed_ms();
         let clock_corrected_ms = now_ms.filter(|_| self.clock_was_unconfirmed);
         self.clock_was_unconfirmed = now_ms.is_none();
-        let few = partitions.len() <= FEW_PARTITIONS;
-        let tail_bytes = (self.services.settings.cache_bytes / partitions.len().max(1)).min(TAIL_BYTES_MAX);
-        self.services.segments.update(&partitions);
+        let ids = self.select(retain || clock_corrected_ms.is_some());
+        self.writing.retain(|_, round| self.rounds.wrapping_sub(*round) <= WRITING_ROUNDS);
+        let (count, writers) = (self.partitions.count(), self.writing.len());
         self.services.files.allow_rapid_segments(RAPID_SEGMENTS_PER_ROUND);
-        for partition in partitions {
-            partition.run_periodic(tail_bytes);
+        for id in ids {
+            let Some(partition) = self.find(id) else { continue };
+            partition.run_periodic(self.tail_bytes(id, count, writers));
             if let Some(now_ms) = clock_corrected_ms {
                 partition.correct_clock(now_ms);
             }
@@ -122,13 +201,14 @@ impl MaintenanceTask {
             if retain || partition.has_deleted_records() {
                 partition.run_retention_passes();
             }
+            self.end_visit(&partition);
         }
+        self.services.segments.update(&mut self.segments, count);
         // Slow rounds leave no time between them.
         evict_producers(&self.partitions);
         self.rounds = self.rounds.wrapping_add(1);
-        if few || self.rounds.is_multiple_of(ROUNDS_PER_WRITE) {
-            let current = self.high_watermarks.current(&self.partitions);
-            self.high_watermarks.write(current);
+        if self.high_watermarks.has_few_changes() || self.rounds.is_multiple_of(ROUNDS_PER_WRITE) {
+            self.high_watermarks.write();
         }
         self
     }
@@ -187,3 +267,6 @@ impl Partition {
         self.wake_readers();
     }
 }
+
+#[cfg(test)]
+mod tests;

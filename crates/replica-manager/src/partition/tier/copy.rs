@@ -129,6 +129,12 @@ impl TieredStorage {
     }
 
     async fn check_partition(&self, partition: Arc<Partition>, rounds_max: usize) {
+        // Most partitions never need the memory for their progress.
+        if partition.tier_progress.get().is_none()
+            && partition.plan_tiering(&TierProgress::default()).is_none()
+        {
+            return;
+        }
         // If the lock is taken, the other task is already working on this partition.
         let Ok(mut progress) = partition.tier_progress.get_or_init(Box::default).try_lock() else { return };
         for _ in 0..rounds_max {

@@ -67,7 +67,7 @@ impl Partition {
     /// Whether a confirmation has failed, or this replica has not read the current manifest. The
     /// latter reveals a wrong store long before local records expire.
     pub(super) fn needs_confirmation(&self) -> bool {
-        let mut state = self.lock();
+        let mut state = self.peek();
         let copied = TierRange::of(&state.desired).copied();
         let Ok(running) = state.running() else { return false };
         let guard = &running.deletion_guard;

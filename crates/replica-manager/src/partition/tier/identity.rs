@@ -115,7 +115,7 @@ impl Partitions {
 
 impl Partition {
     pub(super) fn tier_problem(&self) -> Option<String> {
-        let mut state = self.lock();
+        let mut state = self.peek();
         let tier = Some(TierRange::of(&state.desired)).filter(TierRange::is_used)?;
         let name = self.name();
         if tier.copied().is_some() && self.services.tier_reader().is_none() {

@@ -93,7 +93,7 @@ impl Partition {
     pub(in crate::partition) fn plan_tiering(&self, progress: &TierProgress) -> Option<TierPlan> {
         let now = self.services.now();
         let confirmed_ms = now.wall.confirmed_ms();
-        let mut state = self.lock();
+        let mut state = self.peek();
         let mut tier = TierRange::of(&state.desired);
         if !(tier.is_used() || self.may_have_unlisted_copies(&mut state)) || self.name().topic.is_internal() {
             return None;

@@ -1,0 +1,92 @@
+//! Counts the partitions that rounds of maintenance visit.
+
+use std::path::{Path, PathBuf};
+
+use cluster_link::image::MetadataImage;
+use commit_log::disk::{
+    Disk as _,
+    sim::{Fault, SimDisk},
+};
+use common::{ClusterId, PartitionId, Topic};
+use prometheus_client::{encoding::text::encode, registry::Registry};
+use record_batch::BatchBuilder;
+use replica::Acks;
+
+use super::*;
+use crate::partition::{
+    PartitionCollector,
+    testing::{flush, leader},
+};
+
+const PARTITIONS: i32 = 1_200;
+
+/// Returns the task of a broker whose partitions are idle.
+fn idle_broker(disk: &SimDisk) -> MaintenanceTask {
+    let model = leader(&SimDisk::new(), &[]);
+    let (desired, services) = (model.lock().desired.clone(), model.services());
+    let partitions = Partitions::new(services.settings, services.config.clone(), Arc::new(disk.clone()));
+    let metadata = |id| common::Partition { id: PartitionId(id), ..desired.metadata.partition.clone() };
+    let topic = Topic {
+        topic_name: model.name().topic.clone(),
+        topic_id: model.name().topic_id,
+        replication_factor: 1,
+        configs: BTreeMap::new(),
+        partitions: (0..PARTITIONS).map(metadata).collect(),
+    };
+    let image = Arc::new(MetadataImage::new(ClusterId("test".into())));
+    for id in (0..PARTITIONS).map(PartitionId) {
+        let dir = PathBuf::from(id.to_string());
+        disk.create_dir(&dir).unwrap();
+        partitions.add(&image, &topic, &desired.config, id, dir.clone());
+        partitions.get_by_id(topic.topic_id, id).unwrap().open(&dir, Offset(0));
+    }
+    let stored = HighWatermarks::read(Path::new(""), partitions.services().log_dirs());
+    MaintenanceTask::new(&partitions, stored).run_round(false)
+}
+
+/// Appends to the partition that a sweep visits last.
+fn append(task: &MaintenanceTask) -> Arc<Partition> {
+    let partition = task.partitions.all().remove(0);
+    let batch = BatchBuilder::default().record(1, None, None).build(Offset(0)).unwrap();
+    drop(partition.produce(batch.into(), Acks::Leader).unwrap());
+    partition
+}
+
+#[test]
+fn only_the_sweep_visits_idle_partitions() {
+    let mut task = idle_broker(&SimDisk::new());
+    let mut registry = Registry::default();
+    registry.register_collector(Box::new(PartitionCollector(task.partitions.clone())));
+    encode(&mut String::new(), &registry).unwrap();
+    assert_eq!(task.partitions.tier_problem(), None);
+    let rounds = [(); 6].map(|()| task.select(false));
+    assert!(rounds.iter().all(|ids| ids.len() == 200));
+    assert_eq!(rounds.iter().flatten().collect::<BTreeSet<_>>().len(), task.partitions.count());
+}
+
+#[test]
+fn a_partition_is_active_until_its_records_are_committed() {
+    let mut task = idle_broker(&SimDisk::new());
+    let partition = append(&task);
+    let (topic, id) = partition.name().id();
+    task = task.run_round(false);
+    assert_eq!(task.partitions.active().len(), 1);
+    flush(&partition);
+    task = task.run_round(false).run_round(false);
+    assert_eq!((task.partitions.active().len(), task.high_watermarks.get(topic, id)), (0, Offset(1)));
+    assert_eq!(partition.peek().running().unwrap().log.options().tail_bytes, TAIL_BYTES_MAX);
+    task.partitions.remove(topic, id);
+    task = task.run_round(false);
+    assert!(task.services.active.lock().is_empty() && task.high_watermarks.ids().next().is_none());
+}
+
+#[test]
+fn a_partition_with_a_failed_disk_stays_active() {
+    let disk = SimDisk::new();
+    let task = idle_broker(&disk);
+    let partition = append(&task);
+    disk.fail_after(0, Fault::PowerCut);
+    flush(&partition);
+    let active = task.run_round(false).run_round(false).partitions.active();
+    assert!(matches!(&active[..], [only] if only.storage_error().is_some()));
+}
