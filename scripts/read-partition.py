@@ -92,7 +92,8 @@ def open_checked(path, magic):
 
 
 def checkpoint(path):
-    reader = open_checked(path, b"dmqlog\0\1")
+    # In a new log, the file is empty, and all numbers are 0.
+    reader = open_checked(path, b"dmqlog\0\1") if path.stat().st_size else Reader(bytes(41))
     state, log_start, recovery_point = reader.numbers("bqq")
     missing = reader.list_of(lambda: reader.numbers("qq"))
     return {"state": ["OPEN", "CLEAN", "EMPTYING"][state], "logStart": log_start, "recoveryPoint": recovery_point,

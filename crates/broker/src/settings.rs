@@ -41,7 +41,7 @@ use crate::{
 /// The memory of a replica with one segment, including its replication, in bytes.
 const REPLICA_BYTES: usize = 12 << 10;
 
-/// Returns the memory that partitions can take by default. Buffers and the page cache need the rest.
+/// Returns the memory for partitions by default. Buffers and the page cache need the rest.
 fn partition_bytes_max() -> usize {
     (memory_headroom() / 8).min(machine_memory() / 4)
 }

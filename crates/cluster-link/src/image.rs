@@ -309,7 +309,9 @@ fn build(image: ClusterImage) -> State {
     // Sets the version, too.
     state.evolve(image.version, &Event::FeatureLevelChanged { level: state.feature_level() });
     for topic in image.topics {
-        state.evolve(image.version, &Event::TopicCreated { topic: Arc::new(topic.into()) });
+        let mut topic: common::Topic = topic.into();
+        topic.partitions.shrink_to_fit();
+        state.evolve(image.version, &Event::TopicCreated { topic: Arc::new(topic) });
     }
     state
 }

@@ -40,10 +40,10 @@ pub use error::{Damage, DiskError, Fence, LogError};
 pub use log::{
     AgeCheck, AgeCheckResult, AppendedBatch, CheckpointJob, CheckpointResult, CleanMarkRemoval,
     CleanMarkRemoved, CompactionJob, CompactionOptions, CompactionStep, DurableOffset, FileRange, FillError,
-    FillJob, FilledRange, FlushJob, FlushResult, IndexRebuildJob, JournalFlush, Log, LogStartJob, Origin,
-    ProducerSnapshot, ReadPlan, ReadResult, RebuiltIndex, RecoveryReport, RejectedBatch, ReplicaError,
-    RetentionOptions, ScrubJob, ScrubResult, SwapJob, TimestampMatch, TimestampQuery, TimestampSpec,
-    TransactionGuard, TransactionMarker, detach_batch,
+    FillJob, FilledRange, FlushJob, FlushResult, IndexRebuildJob, JournalFlush, Log, LogStartJob,
+    NEW_LOG_FILES, Origin, ProducerSnapshot, ReadPlan, ReadResult, RebuiltIndex, RecoveryReport,
+    RejectedBatch, ReplicaError, RetentionOptions, ScrubJob, ScrubResult, SwapJob, TimestampMatch,
+    TimestampQuery, TimestampSpec, TransactionGuard, TransactionMarker, detach_batch,
 };
 pub use open_files::{OPEN_FILES_DEFAULT, OpenFiles};
 pub use options::{FlushPolicy, LogOptions};

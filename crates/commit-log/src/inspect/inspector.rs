@@ -45,6 +45,8 @@ pub(super) struct Listing {
     pub(super) segments: BTreeMap<Offset, Sizes>,
     pub(super) others: Vec<OtherFile>,
     pub(super) has_checkpoint: bool,
+    /// An empty file is the checkpoint of a new log.
+    has_empty_checkpoint: bool,
 }
 
 impl Inspector {
@@ -110,6 +112,7 @@ impl Inspector {
             match parse_file_name(&name) {
                 Some((base, "log")) => listing.segments.entry(base).or_default().log = Some(size),
                 Some((base, "frames")) => listing.segments.entry(base).or_default().frames = size,
+                _ if name == CHECKPOINT_NAME && size == 0 => listing.has_empty_checkpoint = true,
                 _ if name == CHECKPOINT_NAME => listing.has_checkpoint = true,
                 _ => {
                     let purpose = purpose(&name);
@@ -122,8 +125,13 @@ impl Inspector {
 
     pub(super) fn checkpoint(&self, listing: &Listing) -> Result<CheckpointReport, LogError> {
         let Some(checkpoint) = CheckpointFile::read(&self.files, &self.dir)? else {
-            let state =
-                if listing.has_checkpoint { CheckpointState::Damaged } else { CheckpointState::Missing };
+            let state = if listing.has_checkpoint {
+                CheckpointState::Damaged
+            } else if listing.has_empty_checkpoint && listing.segments.contains_key(&Offset(0)) {
+                CheckpointState::Open
+            } else {
+                CheckpointState::Missing
+            };
             return Ok(CheckpointReport { state, ..CheckpointReport::default() });
         };
         let state = match checkpoint.state {

@@ -231,7 +231,7 @@ impl Log {
     pub fn close(mut self) -> Result<(), LogError> {
         self.finish_swap()?;
         self.flush()?;
-        if self.clean {
+        if self.clean || self.is_new && self.log_end() == Offset(0) {
             return Ok(());
         }
         self.fence_on_error(|| self.context.checkpoint.write(|next| next.state = State::Clean))

@@ -13,6 +13,8 @@
 //! before the first one, belonged to a lost file and are missing. A batch that extends into the
 //! next segment is damaged.
 
+pub(super) mod intact;
+
 use std::{
     collections::BTreeMap,
     ops::Range,
@@ -44,8 +46,8 @@ use super::{
 };
 use crate::{
     checkpoint::{
-        Checkpoint, CheckpointFile, State, encode_derived, encode_derived_with_idle_times, read_snapshot,
-        write_snapshot,
+        CHECKPOINT_NAME, Checkpoint, CheckpointFile, State, encode_derived, encode_derived_with_idle_times,
+        read_snapshot, write_snapshot,
     },
     derived::{BatchSummary, DerivedState},
     error::{Damage, DiskError, IndexError, LogError},
@@ -61,6 +63,8 @@ use crate::{
 pub struct RecoveryReport {
     /// The log was cleanly shut down, so no batches were read.
     pub clean: bool,
+    /// The log was not closed, but needed no change. See [`Log::open_synced`].
+    pub intact: bool,
     /// Size of the batches that were read and validated.
     pub scanned_bytes: u64,
     /// Size of the torn tail that was truncated. Nothing shows that it was durable.
@@ -78,6 +82,7 @@ pub struct RecoveryReport {
 struct Sizes {
     log: Option<u64>,
     frames: u64,
+    has_frames: bool,
 }
 
 /// The part of a segment that a scan reads.
@@ -108,6 +113,9 @@ pub(super) struct LogRecovery {
     cleaned: Option<Offset>,
     /// The checkpoint is missing. The state of the log at the start of the scan may be unknown too.
     checkpoint_lost: bool,
+    has_empty_checkpoint: bool,
+    /// All files are durable, and no segment has been changed so far.
+    is_synced: bool,
     unapplied: Option<UnappliedLoss>,
     replay: Replay,
     /// The changes are temporary, so batches do not have to be copied.
@@ -122,7 +130,7 @@ impl Log {
         options: LogOptions,
     ) -> Result<(Self, RecoveryReport), LogError> {
         files.disk().create_dir(dir).map_err(DiskError::during("create", dir))?;
-        Self::recover(dir, &files, options, None)
+        LogRecovery::new(dir, files, None)?.run(options)
     }
 
     /// Like [`open`](Self::open), but returns an error if the directory does not exist. A missing
@@ -136,7 +144,7 @@ impl Log {
         journal: Option<JournalLink>,
     ) -> Result<(Self, RecoveryReport), LogError> {
         files.disk().list(dir).map_err(DiskError::during("list", dir))?;
-        Self::recover(dir, &files, options, journal)
+        LogRecovery::new(dir, files, journal)?.run(options)
     }
 
     /// Opens a log on a temporary layer over its disk. The journal keeps the log's entries.
@@ -147,24 +155,19 @@ impl Log {
     ) -> Result<(Self, RecoveryReport), LogError> {
         LogRecovery::new(dir, files, journal)?.recover_all(LogOptions::default())
     }
-
-    fn recover(
-        dir: &Path,
-        files: &Arc<OpenFiles>,
-        options: LogOptions,
-        journal: Option<JournalLink>,
-    ) -> Result<(Self, RecoveryReport), LogError> {
-        let recovery = LogRecovery::new(dir, Arc::clone(files), journal)?;
-        let release = |(log, _): &(Self, _)| log.journal_link().into_iter().for_each(JournalLink::release);
-        recovery.recover_all(options).inspect(release).inspect_err(|error| {
-            if let LogError::Disk(error) = error {
-                mark_fenced(files, dir, error);
-            }
-        })
-    }
 }
 
 impl LogRecovery {
+    fn run(self, options: LogOptions) -> Result<(Log, RecoveryReport), LogError> {
+        let (files, dir) = (Arc::clone(&self.files), Arc::clone(&self.dir));
+        let release = |(log, _): &(Log, _)| log.journal_link().into_iter().for_each(JournalLink::release);
+        self.recover_all(options).inspect(release).inspect_err(|error| {
+            if let LogError::Disk(error) = error {
+                mark_fenced(&files, &dir, error);
+            }
+        })
+    }
+
     pub(super) fn new(
         dir: &Path,
         files: Arc<OpenFiles>,
@@ -182,6 +185,8 @@ impl LogRecovery {
             is_unsure: false,
             cleaned: None,
             checkpoint_lost: false,
+            has_empty_checkpoint: false,
+            is_synced: false,
             unapplied: None,
             replay: Replay::new(journal),
             is_temporary: false,
@@ -224,9 +229,13 @@ impl LogRecovery {
             files.forget(&dir.join(&entry.name));
             match parse_file_name(&entry.name) {
                 Some((base, "log")) => segment_files.entry(base).or_default().log = Some(entry.size),
-                Some((base, "frames")) => segment_files.entry(base).or_default().frames = entry.size,
+                Some((base, "frames")) => {
+                    let sizes = segment_files.entry(base).or_default();
+                    (sizes.frames, sizes.has_frames) = (entry.size, true);
+                }
                 Some((base, "snapshot")) => self.snapshots.push(base),
                 Some((Offset(number), INCARNATION_SUFFIX)) => self.replay.incarnation = number,
+                _ if entry.name == CHECKPOINT_NAME => self.has_empty_checkpoint = entry.size == 0,
                 _ if entry.name == FENCED_NAME => was_fenced = true,
                 _ if entry.name == UNSURE_NAME => self.is_unsure = true,
                 _ if entry.name == CLEANED_NAME => cleaned = Some(read_cleaned(files, dir)?),
@@ -254,6 +263,7 @@ impl LogRecovery {
     /// Finds the offset at which the scan must start, and the derived state at that offset.
     fn find_recovery_point(&mut self, first: Option<Offset>) -> Result<(), LogError> {
         self.report.clean = self.checkpoint.state == State::Clean;
+        self.adopt_empty_checkpoint(first);
         if let Some(derived) = self.checkpoint.derived() {
             self.derived = derived;
             let missing = &self.checkpoint.missing;
@@ -331,7 +341,9 @@ impl LogRecovery {
             // Without a checkpoint, it is unknown what was durable, but any segment other than the
             // last probably was.
             let was_durable = ends_before
-                || next.is_some_and(|next| self.checkpoint_lost || next <= self.replay.durable_end())
+                || next.is_some_and(|next| {
+                    self.was_checkpointed_before(next) || next <= self.replay.durable_end()
+                })
                 || self.any_synced(bases.clone())?;
             if !self.recover(segment, *sizes, next, was_durable)? {
                 return self.remove_segments(bases.map(|(base, sizes)| (*base, *sizes)));
@@ -409,13 +421,7 @@ impl LogRecovery {
         } else {
             Segment::empty(Arc::clone(&self.dir), indexed.base)
         };
-        if segment.base >= recovery_point && segment.base > Offset(0) {
-            // A crash before the next checkpoint may have prevented this snapshot from being
-            // written.
-            let path = self.dir.join(file_name(segment.base, "snapshot"));
-            write_snapshot(&self.files, &path, &encode_derived(&self.derived))?;
-            self.snapshots.push(segment.base);
-        }
+        self.restore_snapshot(segment.base)?;
         if segment.end < recovery_point.min(next.unwrap_or(recovery_point)) {
             self.report.indexes_rebuilt.push(segment.base);
         }
@@ -439,9 +445,15 @@ impl LogRecovery {
             unsure::mark(&self.files, &self.dir)?;
             self.is_unsure = true;
         }
+        self.is_synced &= !torn && rot.is_none() && next.is_none();
         match rot {
             Some(reason) => segment = self.salvage(&segment, &indexed, log_bytes, next, reason)?,
             None => segment.adopt_stored_frames(&indexed),
+        }
+        if self.is_intact(&segment, sizes) {
+            (segment.synced, self.report.intact) = (segment.size, true);
+            self.segments.push(segment);
+            return Ok(true);
         }
         if torn {
             self.truncate_tail(&segment, log_bytes)?;
@@ -461,6 +473,18 @@ impl LogRecovery {
             self.begin_segment(lost_end)?;
         }
         Ok(!torn)
+    }
+
+    /// Writes the snapshot of a segment that a crash before the next checkpoint may have prevented.
+    fn restore_snapshot(&mut self, base: Offset) -> Result<(), DiskError> {
+        let recovery_point = self.checkpoint.recovery_point;
+        let is_stored = self.is_synced && base == recovery_point && self.snapshots.contains(&base);
+        if base >= recovery_point && base > Offset(0) && !is_stored {
+            let path = self.dir.join(file_name(base, "snapshot"));
+            write_snapshot(&self.files, &path, &encode_derived(&self.derived))?;
+            self.snapshots.push(base);
+        }
+        Ok(())
     }
 
     /// Returns the segment with only the batches that end below `offset`. Returns an empty segment
@@ -511,6 +535,9 @@ impl LogRecovery {
         next: Option<Offset>,
     ) -> Result<ScanEnd, LogError> {
         let from = segment.size;
+        if self.is_synced && range.bytes == u64::from(from) {
+            return Ok(ScanEnd::Done);
+        }
         let recovery_point = self.checkpoint.recovery_point;
         let strict = !self.checkpoint_lost;
         let (files, derived, missing) = (&self.files, &mut self.derived, &self.checkpoint.missing);
@@ -667,7 +694,7 @@ impl LogRecovery {
         }
         let checkpoint =
             CheckpointFile::new(Arc::clone(&self.files), &self.dir, std::mem::take(&mut self.checkpoint));
-        if !self.report.clean {
+        if !self.report.clean && !self.report.intact {
             make_durable(&self.files, &self.dir, &mut self.segments)?;
             if self.was_fenced {
                 self.remove(FENCED_NAME)?;
@@ -679,6 +706,19 @@ impl LogRecovery {
             })?;
         }
         self.replay.finish(&self.files, &self.dir, end)?;
+        Ok(self.into_log(options, checkpoint, start..end, since))
+    }
+
+    fn into_log(
+        mut self,
+        options: LogOptions,
+        checkpoint: CheckpointFile,
+        offsets: Range<Offset>,
+        since: Option<i64>,
+    ) -> (Log, RecoveryReport) {
+        let Range { start, end } = offsets;
+        let missing = checkpoint.current().missing.clone();
+        self.segments.shrink_to_fit();
         let context = Arc::new(JobContext {
             files: Arc::clone(&self.files),
             dir: Arc::clone(&self.dir),
@@ -705,7 +745,11 @@ impl LogRecovery {
             is_unsure: self.is_unsure,
             flush: FlushState::default(),
             journal: self.replay.into_use(&context),
-            recovery: RecoveryState::default(),
+            recovery: RecoveryState::behind_by(if self.report.intact {
+                self.report.scanned_bytes
+            } else {
+                0
+            }),
             snapshots: Snapshots::stored(self.snapshots),
             compaction: CompactionState::new(self.cleaned, end),
             swap: None,
@@ -714,10 +758,11 @@ impl LogRecovery {
             producers_expired_ms: None,
             deleted: DeletedFiles::default(),
             clean: self.report.clean,
+            is_new: self.has_empty_checkpoint && self.report.intact,
             files: self.files,
             context,
         };
-        Ok((log, self.report))
+        (log, self.report)
     }
 }
 

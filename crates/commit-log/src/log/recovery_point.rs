@@ -40,6 +40,15 @@ pub(super) struct RecoveryState {
 }
 
 impl RecoveryState {
+    /// Creates the state of a log that has this many bytes after its recovery point.
+    pub(super) fn behind_by(appended_bytes: u64) -> Self {
+        Self { appended_bytes, ..Self::default() }
+    }
+
+    pub(super) fn bytes_behind(&self) -> u64 {
+        self.appended_bytes - self.checkpointed_bytes
+    }
+
     pub(super) fn appended(&mut self, bytes: usize) {
         self.appended_bytes = self.appended_bytes.saturating_add(bytes as u64);
     }
@@ -251,7 +260,7 @@ impl Log {
     }
 
     fn needs_checkpoint(&self) -> bool {
-        let bytes = self.recovery.appended_bytes - self.recovery.checkpointed_bytes;
+        let bytes = self.recovery.bytes_behind();
         bytes >= self.options.checkpoint_bytes || !self.snapshots.pending.is_empty()
     }
 

@@ -10,6 +10,7 @@ mod crash;
 mod damage;
 mod golden;
 mod inspect;
+mod intact;
 mod journal;
 mod model;
 mod producer_snapshot;

@@ -98,6 +98,11 @@ impl Segment {
         self.stored + u32::try_from(self.tail.len()).unwrap_or(u32::MAX)
     }
 
+    /// Returns the size that the `.frames` file must have, or `None` if it must not exist.
+    pub(crate) fn frames_file_bytes(&self) -> Option<u64> {
+        (self.stored > 0).then(|| u64::from(self.stored) * FRAME_BYTES as u64)
+    }
+
     /// Whether a batch fits into the segment. Otherwise, it begins the next one.
     pub(crate) fn has_room(&self, header: &BatchHeader, max_bytes: u32, max_index_bytes: u32) -> bool {
         let size = u64::from(self.size) + header.size_bytes() as u64;

@@ -66,6 +66,7 @@ pub use log_dirs::{LogDir, LogDirs, ReplicaId, ReplicaMove};
 pub use mover::ReplicaMover;
 pub(crate) use names::PARTITION_METADATA;
 pub use reconciler::{DirectoryMonitor, DirectoryOptions, DirectoryReconciler, DirectoryStatus};
+pub(crate) use replica_dirs::FEW_LOGS;
 pub use replica_dirs::ReplicaDirs;
 pub use stored_logs::{StoredLogs, stored_logs};
 pub(crate) use unused_logs::read_log_id;

@@ -249,7 +249,8 @@ impl DirectoryReconciler {
         }
         changes.topics.extend(self.update_missing(is_first_image));
         self.retire(&changes, &mut error);
-        self.create(&changes, &mut error);
+        let is_synced = is_first_image && self.dirs.sync_if_many();
+        self.create(&changes, is_synced, &mut error);
         self.finish_moves();
         self.replay_unused_logs(&changes);
         self.partitions.services().has_all_partitions.store(self.applied_full_image, Ordering::Relaxed);
@@ -512,7 +513,8 @@ impl DirectoryReconciler {
         self.partitions.services().config().get(broker_config::LOG_CLEANUP_PAUSED)
     }
 
-    fn create(&mut self, changes: &Changes, last_error: &mut Option<String>) {
+    /// `is_synced` means that the files of all existing logs are durable.
+    fn create(&mut self, changes: &Changes, is_synced: bool, last_error: &mut Option<String>) {
         let topics: Vec<_> = self.image.read(|state| {
             if changes.full {
                 state.topics().cloned().collect()
@@ -527,7 +529,7 @@ impl DirectoryReconciler {
         let (mut unopened, mut opened) = (Vec::new(), 0);
         for topic in &topics {
             if created - opened >= CREATED_TOGETHER {
-                self.sync_and_open(&std::mem::take(&mut unopened), last_error);
+                self.sync_and_open(&std::mem::take(&mut unopened), is_synced, last_error);
                 opened = created;
             }
             unopened.push(&**topic);
@@ -544,13 +546,14 @@ impl DirectoryReconciler {
                 *last_error = Some(error.to_string());
             }
         }
-        self.sync_and_open(&unopened, last_error);
+        self.sync_and_open(&unopened, is_synced, last_error);
         if created > 0 {
             tracing::info!(event = "replica.created", replicas = created, "created replica directories");
         }
     }
 
-    fn sync_and_open(&mut self, topics: &[&Topic], last_error: &mut Option<String>) {
+    fn sync_and_open(&mut self, topics: &[&Topic], is_synced: bool, last_error: &mut Option<String>) {
+        let new = self.dirs.new_replicas();
         if !self.unsynced.is_empty() {
             match self.dirs.sync() {
                 Ok(()) => self.unsynced.clear(),
@@ -562,19 +565,25 @@ impl DirectoryReconciler {
         }
         let mut defaults = self.partitions.services().config().topic_defaults();
         for topic in topics {
-            self.open_replicas(topic, &defaults.shared_config(topic));
+            let is_synced = |id| is_synced || new.contains(&(topic.topic_name.clone(), id));
+            self.open_replicas(topic, &defaults.shared_config(topic), is_synced);
         }
     }
 
     /// Adds the replicas of `topic` to the partitions of this broker, so that their logs are
     /// opened.
-    fn open_replicas(&self, topic: &Topic, config: &Arc<TopicConfig>) {
+    fn open_replicas(
+        &self,
+        topic: &Topic,
+        config: &Arc<TopicConfig>,
+        is_synced: impl Fn(PartitionId) -> bool,
+    ) {
         let held = topic.partitions.iter().filter(|it| it.replicas.contains(&self.options.broker_id));
         for partition in held {
             if self.missing.contains(&(topic.topic_id, partition.id)) {
                 self.partitions.add_missing(&self.image, topic, config, partition.id);
             } else if let Some(dir) = self.dirs.durable_path(topic, partition.id) {
-                self.partitions.add(&self.image, topic, config, partition.id, dir);
+                self.partitions.add(&self.image, topic, config, partition.id, dir, is_synced(partition.id));
             }
         }
     }

@@ -8,6 +8,7 @@ use std::{
     sync::Arc,
 };
 
+use commit_log::NEW_LOG_FILES;
 use common::{BrokerId, PartitionId, Topic, TopicId, TopicName};
 use metadata_core::State;
 use settings::broker_config::LOG_CLEANUP_PAUSED;
@@ -21,6 +22,9 @@ use super::{
     },
     roots::Roots,
 };
+
+/// Up to this many logs are recovered and closed with syncs of their own.
+pub(crate) const FEW_LOGS: usize = 1_000;
 
 /// The replica directories in all data directories. Only this process changes them.
 #[derive(Debug)]
@@ -428,10 +432,7 @@ impl ReplicaDirs {
     /// Returns an error if a disk fails. Its new replicas are forgotten, so that the next call of
     /// `ensure` creates them on another disk.
     pub fn sync(&mut self) -> io::Result<()> {
-        let failed = self.roots.sync(|root| {
-            let file = fs::File::open(root).map_err(|error| with_path(error, root))?;
-            nix::unistd::syncfs(file).map_err(|error| with_path(error.into(), root))
-        });
+        let failed = self.roots.sync(sync_file_system);
         let has_failed = |dir: &ReplicaDir| failed.iter().any(|(root, _)| *root == dir.root);
         let replicas = &self.replicas;
         self.unsynced.retain(|replica| replicas.get(replica).is_some_and(has_failed));
@@ -441,6 +442,17 @@ impl ReplicaDirs {
             }
         }
         failed.into_iter().next().map_or(Ok(()), |(_, error)| Err(error))
+    }
+
+    /// Returns the replicas that the next [`sync`](Self::sync) makes durable.
+    pub(super) fn new_replicas(&self) -> BTreeSet<(TopicName, PartitionId)> {
+        self.unsynced.clone()
+    }
+
+    /// Makes the files of the previous process durable if there are many logs. Returns whether they
+    /// are. Otherwise, each log syncs its own files and reports errors.
+    pub(super) fn sync_if_many(&self) -> bool {
+        self.replicas.len() > FEW_LOGS && self.roots().all(|root| sync_file_system(root).is_ok())
     }
 
     /// Forgets new replicas on a disk that failed before they were durable. They have no records.
@@ -607,11 +619,16 @@ impl ReplicaDirs {
         Err(last_error)
     }
 
-    /// Creates a directory and writes the topic id to it.
+    /// Creates a directory with an empty log and the topic id.
     fn create_in(&mut self, root: &Path, name: &str, topic_id: TopicId) -> io::Result<()> {
         let dir = root.join(name);
-        self.vacate(&dir)?;
-        fs::create_dir(&dir).map_err(|error| with_path(error, &dir))?;
+        if fs::create_dir(&dir).is_err() {
+            self.vacate(&dir)?;
+            fs::create_dir(&dir).map_err(|error| with_path(error, &dir))?;
+        }
+        for file in NEW_LOG_FILES.map(|name| dir.join(name)) {
+            fs::File::create_new(&file).map_err(|error| with_path(error, &file))?;
+        }
         let file = dir.join(PARTITION_METADATA);
         fs::write(&file, partition_metadata(topic_id)).map_err(|error| with_path(error, &file))
     }
@@ -689,10 +706,13 @@ fn prevent_restore(dir: &Path) {
     let _ = fs::remove_file(dir.join(PARTITION_METADATA)).and_then(|()| sync_dir(dir));
 }
 
-/// Whether `dir` contains any file other than the one that stores the topic id.
+/// Whether `dir` contains more than a new replica.
 fn holds_data(dir: &Path) -> io::Result<bool> {
     for entry in fs::read_dir(dir).map_err(|error| with_path(error, dir))? {
-        if entry?.file_name() != PARTITION_METADATA {
+        let entry = entry?;
+        let name = entry.file_name();
+        let is_new = NEW_LOG_FILES.iter().any(|new| name == *new) && entry.metadata()?.len() == 0;
+        if name != PARTITION_METADATA && !is_new {
             return Ok(true);
         }
     }
@@ -704,6 +724,13 @@ fn rename_durably(from: &Path, to: &Path) -> io::Result<()> {
     fs::rename(from, to).map_err(|error| with_path(error, from))?;
     let parent = to.parent().unwrap_or(to);
     sync_dir(parent).map_err(|error| with_path(error, parent))
+}
+
+fn sync_file_system(root: &Path) -> io::Result<()> {
+    let file = fs::File::open(root).map_err(|error| with_path(error, root))?;
+    nix::unistd::syncfs(&file).map_err(|error| with_path(error.into(), root))?;
+    // Without a journal, ext4 writes its last blocks after it has flushed the device.
+    file.sync_all().map_err(|error| with_path(error, root))
 }
 
 fn sync_dir(dir: &Path) -> io::Result<()> {

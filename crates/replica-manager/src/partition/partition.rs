@@ -101,6 +101,7 @@ impl Partition {
             flush_queued: false,
             checkpoint_queued: false,
             is_active: false,
+            is_synced: false,
             retry: ReopenSchedule::default(),
             closed_by_panic: false,
             data_dir_failure: None,
@@ -161,13 +162,15 @@ impl Partition {
             return;
         }
         let options = log_options(&self.lock().desired.config, TAIL_BYTES);
-        let opened = self.services.journals.link(dir).map_err(LogError::from).and_then(|journal| {
-            match Log::open_existing(dir, Arc::clone(&self.services.files), options.clone(), journal.clone())
-            {
-                Ok((log, recovered)) => Ok((log, recovered, None)),
-                Err(error) => self.open_read_only(dir, options, journal, error),
-            }
-        });
+        let open =
+            if std::mem::take(&mut self.lock().is_synced) { Log::open_synced } else { Log::open_existing };
+        let opened =
+            self.services.journals.link(dir).map_err(LogError::from).and_then(|journal| {
+                match open(dir, Arc::clone(&self.services.files), options.clone(), journal.clone()) {
+                    Ok((log, recovered)) => Ok((log, recovered, None)),
+                    Err(error) => self.open_read_only(dir, options, journal, error),
+                }
+            });
         let mut state = self.lock();
         match opened {
             Ok((log, recovered, read_only_reason)) => {
@@ -322,7 +325,13 @@ impl Partition {
 
     /// Syncs the log and marks it as cleanly closed, so that the next start need not scan it.
     /// Blocks.
+    #[cfg(test)]
     pub(super) fn close(self: &Arc<Self>) -> Result<(), LogError> {
+        self.take_log().map_or(Ok(()), Log::close)
+    }
+
+    /// Stops serving requests, and returns the log if it is open.
+    pub(super) fn take_log(self: &Arc<Self>) -> Option<Log> {
         let mut state = self.lock();
         let stage = std::mem::replace(&mut state.stage, Stage::Opening);
         state.acks.fail(&PartitionError::NotLeader);
@@ -330,8 +339,8 @@ impl Partition {
         self.services.role_changes.add(self);
         self.wake_readers();
         match stage {
-            Stage::Running(running) => running.log.close(),
-            _ => Ok(()),
+            Stage::Running(running) => Some(running.log),
+            _ => None,
         }
     }
 
@@ -495,7 +504,7 @@ impl Partition {
 
     fn log_recovery(&self, log: &Log, recovered: &commit_log::RecoveryReport) {
         let partition = &self.name;
-        if recovered.clean && recovered.damage.is_empty() {
+        if (recovered.clean || recovered.intact) && recovered.damage.is_empty() {
             return;
         }
         let (scanned_bytes, cut_bytes) = (recovered.scanned_bytes, recovered.cut_bytes);

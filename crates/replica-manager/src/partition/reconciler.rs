@@ -12,7 +12,7 @@ use cluster_link::{
     image::SharedImage,
 };
 use common::{BrokerStatus, Partition as Metadata, PartitionId, Topic};
-use futures_util::{StreamExt, stream::FuturesUnordered};
+use futures_util::{StreamExt, future::join_all, stream::FuturesUnordered};
 use replica::PartitionMetadata;
 use runtime::{
     StopSignal, TaskHandle, TaskKind, Tasks,
@@ -27,6 +27,7 @@ use super::{
     state::DesiredState,
     table::LogsToOpen,
 };
+use crate::directories::FEW_LOGS;
 
 /// Up to this many partitions are handled one by one, and get their roles in the task itself.
 const FEW_PARTITIONS: usize = 256;
@@ -167,27 +168,26 @@ impl PartitionReconciler {
         of_topics.chain(single).collect()
     }
 
-    /// Closes all logs, so that the next start need not scan them.
+    /// Closes all logs, so that the next start need not scan them. If there are too many, those
+    /// that can do without it are left as after a crash.
     async fn close_all(&self) {
-        let mut closing = FuturesUnordered::new();
-        let mut partitions = self.partitions.all().into_iter();
-        loop {
-            while closing.len() < CLOSING_MAX
-                && let Some(partition) = partitions.next()
-            {
-                closing.push(blocking::run(move || {
-                    if let Err(error) = partition.close() {
-                        let name = partition.name();
-                        tracing::warn!(event = "partition.not_closed", partition = %name, "{error}");
-                    }
-                }));
+        let partitions = self.partitions.all();
+        let deadline_ms = (partitions.len() > FEW_LOGS).then(|| self.services.monotonic_ms() + CLOSING_MS);
+        let parts = partitions.chunks(partitions.len().div_ceil(CLOSING_MAX).max(1)).map(<[_]>::to_vec);
+        let close = move |partition: Arc<Partition>| {
+            let Some(mut log) = partition.take_log() else { return };
+            if deadline_ms.is_some_and(|ms| partition.services.monotonic_ms() > ms) && log.can_skip_close() {
+                log.cancel_jobs();
+            } else if let Err(error) = log.close() {
+                tracing::warn!(event = "partition.not_closed", partition = %partition.name(), "{error}");
             }
-            if closing.next().await.is_none() {
-                return;
-            }
-        }
+        };
+        join_all(parts.map(|part| blocking::run(move || part.into_iter().for_each(close)))).await;
     }
 }
+
+/// The time after which a broker with more than [`FEW_LOGS`] closes only the logs that need it.
+const CLOSING_MS: i64 = 3_000;
 
 /// The number of logs that are closed in parallel. Closing a log takes a few syncs, and a disk can
 /// do several at a time.

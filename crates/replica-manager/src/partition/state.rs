@@ -42,6 +42,8 @@ pub(super) struct PartitionState {
     pub(super) checkpoint_queued: bool,
     /// Whether the next round of [maintenance](super::maintenance::activity) visits the partition.
     pub(super) is_active: bool,
+    /// Whether all files of the log are durable, and it has not been opened since.
+    pub(super) is_synced: bool,
     /// The schedule for reopening the log after a disk failure.
     pub(super) retry: ReopenSchedule,
     /// Whether the partition was just closed after a panic. Its fetcher must be notified that it

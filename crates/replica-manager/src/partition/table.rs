@@ -129,7 +129,7 @@ impl Partitions {
     }
 
     /// Adds a replica whose directory exists. The reconciler opens its log. Does nothing if the
-    /// replica is already in the table.
+    /// replica is already in the table. `is_synced` means that all of its files are durable.
     pub(crate) fn add(
         &self,
         image: &SharedImage,
@@ -137,8 +137,10 @@ impl Partitions {
         config: &Arc<TopicConfig>,
         partition: PartitionId,
         dir: PathBuf,
+        is_synced: bool,
     ) {
         if let Some(partition) = self.insert(image, topic, config, partition) {
+            partition.peek().is_synced = is_synced;
             self.schedule_open(&partition, dir);
         }
     }

@@ -104,7 +104,7 @@ impl UnsureReplicaTask {
             return;
         }
         let unconfirmed = self.unconfirmed.get_or_insert_with(|| self.partitions.all());
-        unconfirmed.retain(|partition| match &partition.lock().stage {
+        unconfirmed.retain(|partition| match &partition.peek().stage {
             Stage::Running(running) => running.unsure.is_some(),
             Stage::Opening | Stage::Failed(_) => true,
             Stage::Removed => false,

@@ -1,0 +1,88 @@
+//! Opens logs whose files are known to be durable.
+
+use std::{path::Path, sync::Arc};
+
+use common::{LeaderEpoch, Offset};
+
+use super::support::{DIR, Model, append, batch, check_recovered, open, options};
+use crate::{
+    Log, LogError, NEW_LOG_FILES, OpenFiles, RecoveryReport,
+    disk::{
+        Disk as _,
+        sim::{Fault, SimDisk},
+    },
+};
+
+fn new_log() -> SimDisk {
+    let (disk, dir) = (SimDisk::new(), Path::new(DIR));
+    disk.create_dir(dir).unwrap();
+    for name in NEW_LOG_FILES {
+        disk.create(&dir.join(name)).unwrap();
+    }
+    disk.sync_dir(dir).unwrap();
+    disk
+}
+
+fn open_synced(disk: &SimDisk) -> Result<(Log, RecoveryReport), LogError> {
+    Log::open_synced(Path::new(DIR), Arc::new(OpenFiles::new(Arc::new(disk.clone()), 16)), options(), None)
+}
+
+/// Appends and flushes a batch. Every fifth one begins an epoch.
+fn write(log: &mut Log, model: &mut Model, seed: u8) -> Result<Offset, LogError> {
+    let (batch, epoch) = (batch(seed.into()), LeaderEpoch(i32::from(seed / 5)));
+    model.append(&batch, epoch);
+    append(log, &[batch], epoch)?;
+    let job = log.start_flush()?.unwrap();
+    Ok(log.complete_flush(job.run())?.offset())
+}
+
+#[test]
+fn a_new_log_is_opened_and_closed_without_a_write() {
+    let disk = new_log();
+    disk.set_full(true);
+    let (log, report) = open_synced(&disk).unwrap();
+    let calls = disk.calls();
+    log.close().unwrap();
+    assert!(report.intact && disk.calls() == calls);
+}
+
+#[test]
+fn an_intact_log_is_recovered_without_a_write() {
+    let (disk, mut model) = (new_log(), Model::default());
+    let mut log = open_synced(&disk).unwrap().0;
+    write(&mut log, &mut model, 0).unwrap();
+    let durable = write(&mut log, &mut model, 1).unwrap();
+    assert!(log.can_skip_close());
+    disk.reboot(1);
+    disk.set_full(true);
+    let (mut log, report) = open_synced(&disk).unwrap();
+    assert!(report.intact);
+    check_recovered(&log, &report, &mut model, durable);
+    disk.set_full(false);
+    append(&mut log, &[batch(2)], LeaderEpoch(0)).unwrap();
+    assert!(!log.can_skip_close());
+}
+
+#[test]
+fn power_cuts_before_the_first_checkpoint_lose_no_durable_records() {
+    let mut intact = 0;
+    for seed in 0..800 {
+        let (disk, mut model, mut durable) = (new_log(), Model::default(), Offset(0));
+        let mut log = open_synced(&disk).unwrap().0;
+        for (calls, mut batches) in [(seed % 80, 0..25), (seed % 13, 25..30)] {
+            disk.fail_after(calls, Fault::PowerCut);
+            let _ = batches.try_for_each(|it| write(&mut log, &mut model, it).map(|end| durable = end));
+            disk.reboot(seed);
+            disk.clear_fault();
+            let report;
+            (log, report) = open_synced(&disk).unwrap();
+            check_recovered(&log, &report, &mut model, durable);
+            durable = log.log_end();
+            intact += usize::from(report.intact);
+        }
+        log.close().unwrap();
+        let (log, report) = open(&disk, options()).unwrap();
+        check_recovered(&log, &report, &mut model, durable);
+    }
+    assert!((100..1_500).contains(&intact), "{intact}");
+}
