@@ -4,7 +4,9 @@
 //! their wait after `unsure.replica.wait.ms`, and removes their [marks](commit_log::unsure).
 
 use std::{
-    path::PathBuf,
+    collections::BTreeSet,
+    fs, io,
+    path::{Path, PathBuf},
     sync::{Arc, Mutex, MutexGuard, OnceLock},
     time::Duration,
 };
@@ -16,7 +18,7 @@ use runtime::{StopSignal, TaskKind, Tasks, blocking, clock, lock::abort_if_poiso
 use settings::broker_config::UNSURE_REPLICA_WAIT_MS;
 
 use crate::{
-    directories::DirectoryMonitor,
+    directories::{DirectoryMonitor, PARTITION_METADATA},
     partition::{
         Partition, PartitionQueue, Partitions, Services,
         state::{LogView, PartitionState, Stage},
@@ -104,11 +106,18 @@ impl UnsureReplicaTask {
             return;
         }
         let unconfirmed = self.unconfirmed.get_or_insert_with(|| self.partitions.all());
-        unconfirmed.retain(|partition| match &partition.peek().stage {
-            Stage::Running(running) => running.unsure.is_some(),
-            Stage::Opening | Stage::Failed(_) => true,
-            Stage::Removed => false,
-        });
+        unconfirmed.retain(|partition| partition.may_be_unsure());
+        if !unconfirmed.is_empty() {
+            return;
+        }
+        let dirs = services.log_dirs().available();
+        let open_dir = |it: &Arc<Partition>| Some(it.peek().running().ok()?.log.dir().to_owned());
+        let open = self.partitions.all().iter().filter_map(open_dir).collect();
+        if let Err(error) = dirs.iter().try_for_each(|dir| mark_closed_logs(services, dir, &open)) {
+            return tracing::warn!(event = "partition.not_removed", "the file `unsure` must stay: {error}");
+        }
+        // A topic may have been restored in the meantime.
+        unconfirmed.extend(self.partitions.all().into_iter().filter(|it| it.may_be_unsure()));
         if unconfirmed.is_empty() {
             let dirs = std::mem::take(&mut *services.marked_dirs());
             for error in dirs.iter().filter_map(|dir| unsure::unmark(&services.files, dir).err()) {
@@ -116,6 +125,13 @@ impl UnsureReplicaTask {
             }
         }
     }
+}
+
+/// Gives each log that is not `open` its own mark. Its topic may be restored later.
+fn mark_closed_logs(services: &Services, data_dir: &Path, open: &BTreeSet<PathBuf>) -> io::Result<()> {
+    let all = fs::read_dir(data_dir)?.map(|entry| Ok(entry?.path())).collect::<io::Result<BTreeSet<_>>>()?;
+    let mut logs = all.difference(open).filter(|dir| dir.join(PARTITION_METADATA).exists());
+    logs.try_for_each(|dir| unsure::mark(&services.files, dir)).map_err(io::Error::other)
 }
 
 /// Updates the state of an unsure replica, and returns the metadata that determines its role.
@@ -161,6 +177,14 @@ impl Partition {
             "another replica has kept more records in a crash, so this one does not lead",
         );
         self.services.isr_proposals.add(self);
+    }
+
+    fn may_be_unsure(&self) -> bool {
+        match &self.peek().stage {
+            Stage::Running(running) => running.unsure.is_some(),
+            Stage::Opening | Stage::Failed(_) => true,
+            Stage::Removed => false,
+        }
     }
 
     fn lead(self: &Arc<Self>, state: &mut PartitionState) {
@@ -216,5 +240,27 @@ impl Partition {
         if let Err(error) = unsure::unmark(&self.services.files, &dir) {
             tracing::warn!(event = "partition.not_removed", partition = %self.name(), "{error}");
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use commit_log::disk::{Disk as _, sim::SimDisk};
+
+    use super::*;
+    use crate::partition::testing::leader;
+
+    #[test]
+    fn logs_of_deleted_topics_inherit_the_mark_of_their_data_directory() {
+        let (disk, root) = (SimDisk::new(), tempfile::tempdir().unwrap());
+        let services = Arc::clone(&leader(&disk, &[]).services);
+        let dirs = ["open-0", "old-0-delete"].map(|name| root.path().join(name));
+        for dir in &dirs {
+            disk.create_dir(dir).unwrap();
+            fs::create_dir(dir).unwrap();
+            fs::write(dir.join(PARTITION_METADATA), "").unwrap();
+        }
+        mark_closed_logs(&services, root.path(), &[dirs[0].clone()].into()).unwrap();
+        assert_eq!(dirs.map(|dir| unsure::is_marked(&services.files, &dir)), [false, true]);
     }
 }
