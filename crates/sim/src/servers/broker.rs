@@ -203,18 +203,26 @@ impl BrokerServer {
     pub(super) fn damage_newest_records(&mut self) {
         for partition in (0..PARTITIONS).map(|index| PartitionId(index.into())) {
             let Some(end) = self.observer.replicated_end(partition) else { continue };
-            self.damage_batch(partition, &(Offset(end.0 - 1)..end));
+            let Some(segment) = self.damage_batch(partition, &(Offset(end.0 - 1)..end)) else { continue };
+            // Otherwise, the journal would restore the batch.
+            if let Some((file, position)) = self.observer.journal.choose_byte(&segment, &mut self.random) {
+                self.flip_bit(&file, position);
+            }
         }
     }
 
-    fn damage_batch(&mut self, partition: PartitionId, offsets: &Range<Offset>) {
-        let Some((path, position)) = self.observer.choose_byte(partition, offsets, &mut self.random) else {
-            return;
-        };
+    /// Returns the damaged segment.
+    fn damage_batch(&mut self, partition: PartitionId, offsets: &Range<Offset>) -> Option<PathBuf> {
+        let (path, position) = self.observer.choose_byte(partition, offsets, &mut self.random)?;
+        self.flip_bit(&path, position);
+        Some(path)
+    }
+
+    fn flip_bit(&mut self, path: &Path, position: usize) {
         let bit = 1 << self.random.u8(0..8);
         let flip = |bytes: &mut Vec<u8>| bytes.get_mut(position).into_iter().for_each(|byte| *byte ^= bit);
         // The broker may have removed the segment.
-        if self.disk.damage(&path, flip).is_ok() {
+        if self.disk.damage(path, flip).is_ok() {
             self.observer.expect_losses();
         }
     }

@@ -11,7 +11,8 @@ use commit_log::{
     disk::DiskFile,
     journal::{LogId, entries_of_group},
 };
-use record_batch::{Batch, BatchHeader};
+use fastrand::Rng;
+use record_batch::{Batch, BatchHeader, HEADER_BYTES};
 
 use super::observed_disk::DiskObserver;
 
@@ -25,6 +26,9 @@ struct UnsyncedWrites {
     dirs: BTreeMap<LogId, PathBuf>,
     /// The batches in each journal file, with the paths of their segments.
     by_file: BTreeMap<PathBuf, Vec<(PathBuf, BatchHeader)>>,
+    /// The journal file with the latest entry of each segment, and the positions of the group and
+    /// of the entry's last byte.
+    latest: BTreeMap<PathBuf, (PathBuf, usize, usize)>,
 }
 
 impl JournalWrites {
@@ -39,6 +43,13 @@ impl JournalWrites {
                 batches.retain(|(segment, _)| segment.parent() != created.parent());
             }
         }
+    }
+
+    /// Returns a byte of the latest entry of a segment, or of the header of its group.
+    pub(super) fn choose_byte(&self, segment: &Path, random: &mut Rng) -> Option<(PathBuf, usize)> {
+        let (file, group, last) = self.lock().latest.get(segment)?.clone();
+        let distance = random.usize(..HEADER_BYTES);
+        Some((file, if random.bool() { group + distance } else { last - distance }))
     }
 
     fn lock(&self) -> MutexGuard<'_, UnsyncedWrites> {
@@ -73,6 +84,9 @@ impl DiskFile for ObservedJournal {
         for (entry, batches) in entries_of_group(bytes) {
             let Some(dir) = writes.dirs.get(&entry.log) else { continue };
             let segment = dir.join(format!("{:020}.log", entry.segment.0));
+            let group = usize::try_from(position).map_err(io::Error::other)?;
+            let last = group + (batches.as_ptr_range().end.addr() - bytes.as_ptr().addr()) - 1;
+            writes.latest.insert(segment.clone(), (self.path.clone(), group, last));
             let batches = Batch::all(batches).flatten().map(|batch| (segment.clone(), *batch.header()));
             writes.by_file.entry(self.path.clone()).or_default().extend(batches);
         }
