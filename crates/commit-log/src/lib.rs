@@ -24,6 +24,7 @@ mod error;
 mod log;
 mod open_files;
 mod options;
+mod removed_files;
 mod segment;
 
 pub mod disk;
@@ -47,3 +48,4 @@ pub use log::{
 };
 pub use open_files::{OPEN_FILES_DEFAULT, OpenFiles};
 pub use options::{FlushPolicy, LogOptions};
+pub use removed_files::RemovedFiles;

@@ -16,6 +16,7 @@ use std::{
 use crate::{
     disk::{Disk, DiskFile, RealDisk, ScratchMemory},
     error::is_out_of_files,
+    removed_files::{RemovedFiles, STEP_BYTES},
 };
 
 /// Default maximum number of open files.
@@ -38,6 +39,7 @@ pub struct OpenFiles {
     rapid_segments: AtomicUsize,
     /// The number of calls of that method.
     round: AtomicUsize,
+    removed: RemovedFiles,
 }
 
 /// A file that a log holds open for appends.
@@ -84,6 +86,34 @@ impl OpenFiles {
         Self { held_max, ..Self::with_generations(disk, ((open_max - held_max) / 2).max(1)) }
     }
 
+    /// Reserves an eighth of the open files for [`removed`](Self::removed) ones. The owner must
+    /// then free them.
+    #[must_use]
+    pub fn with_gradual_removal(self) -> Self {
+        let capacity = self.held_max / 4;
+        Self { held_max: self.held_max - capacity, removed: RemovedFiles::new(capacity), ..self }
+    }
+
+    /// Returns the removed files whose space is not free yet.
+    pub fn removed(&self) -> &RemovedFiles {
+        &self.removed
+    }
+
+    /// Removes the large files of a directory that the caller deletes next, and reports no errors.
+    pub fn remove_large_files(&self, dir: &Path) {
+        // The target of a symbolic link is not ours.
+        if self.removed.has_room() && !dir.is_symlink() {
+            for entry in self.disk.list(dir).into_iter().flatten().filter(|entry| entry.size > STEP_BYTES) {
+                let _ = self.remove(&dir.join(entry.name));
+            }
+        }
+    }
+
+    /// Opens a file that is about to lose its name, if it can be freed later.
+    fn open_to_free(&self, path: &Path) -> Option<Arc<dyn DiskFile>> {
+        self.removed.has_room().then(|| self.disk.open(path).ok()).flatten()
+    }
+
     /// Creates an instance that closes every file after use.
     pub(crate) fn closing(disk: Arc<dyn Disk>) -> Self {
         Self::with_generations(disk, 0)
@@ -99,6 +129,7 @@ impl OpenFiles {
             scratch: Arc::default(),
             rapid_segments: AtomicUsize::new(usize::MAX),
             round: AtomicUsize::new(0),
+            removed: RemovedFiles::default(),
         }
     }
 
@@ -189,8 +220,10 @@ impl OpenFiles {
 
     /// Removes a file if it exists.
     pub(crate) fn remove(&self, path: &Path) -> io::Result<()> {
+        let file = self.open_to_free(path);
         let result = self.disk.remove(path);
         self.forget(path);
+        self.removed.add(file);
         match result {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
             result => result,
@@ -199,9 +232,12 @@ impl OpenFiles {
 
     /// Renames a file, replacing any existing file at the destination.
     pub(crate) fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        let is_segment = to.extension().is_some_and(|it| it == "log" || it == "frames");
+        let replaced = is_segment.then(|| self.open_to_free(to)).flatten();
         let result = self.disk.rename(from, to);
         self.forget(from);
         self.forget(to);
+        self.removed.add(replaced);
         result
     }
 

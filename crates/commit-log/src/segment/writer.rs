@@ -58,6 +58,8 @@ impl SegmentWriter {
         self.segment.push(head, batch.header());
         if self.buffer.len() >= CHUNK_BYTES {
             self.write_batches()?;
+            // One sync of the whole segment would block the disk for all other logs.
+            self.log.sync().map_err(DiskError::during("sync", &self.log_path))?;
         }
         if self.segment.tail.len() >= FRAMES_MAX { self.write_frames() } else { Ok(()) }
     }

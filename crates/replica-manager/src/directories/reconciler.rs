@@ -592,6 +592,7 @@ impl DirectoryReconciler {
         let now = Instant::now();
         let due = self.removals.partition_point(|(at, _)| *at <= now).min(REMOVED_TOGETHER_MAX);
         for (_, dir) in self.removals.drain(..due) {
+            self.partitions.services().files.remove_large_files(&dir);
             match self.dirs.remove(&dir) {
                 Ok(()) => {
                     let dir = dir.display();

@@ -17,6 +17,7 @@ use commit_log::{OpenFiles, disk::Disk};
 use common::{BrokerId, MetadataVersion, PartitionId, TopicId};
 use replica::PartitionMetadata;
 use runtime::{
+    blocking,
     budget::PoolCollector,
     clock::{self, MonotonicClock},
     lock::abort_if_poisoned,
@@ -142,7 +143,9 @@ pub(super) struct Now {
 impl Services {
     /// Creates the services. The logs are on `disk`.
     pub fn new(settings: PartitionSettings, config: LiveConfig, disk: Arc<dyn Disk>) -> Self {
-        Self::on(settings, config, OpenFiles::new(disk, settings.open_files_max))
+        let files = OpenFiles::new(disk, settings.open_files_max);
+        // A simulated disk has no blocks to free.
+        Self::on(settings, config, if blocking::has_threads() { files.with_gradual_removal() } else { files })
     }
 
     /// Creates the services with these files. Tests use a simulated disk.

@@ -118,7 +118,7 @@ impl Partition {
         job.keep_for_replicas(on_others);
         let (mut read_bytes, mut kept_bytes) = (0, 0);
         while !stop.is_requested()
-            && let Some(step) = job.next_step()
+            && let Some(step) = blocking::at_low_priority(|| job.next_step())
         {
             let mut step = match step {
                 Ok(step) => step,

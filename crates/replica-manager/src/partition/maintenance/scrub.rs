@@ -146,7 +146,7 @@ impl Partition {
         let mut scrubbed = None;
         for _ in 0..ATTEMPTS {
             let plan = self.lock().running().ok()?.log.plan_scrub(from, max_bytes)?;
-            scrubbed = Some(plan.run());
+            scrubbed = Some(blocking::at_low_priority(|| plan.run()));
             if scrubbed.as_ref().is_some_and(Result::is_ok) {
                 break;
             }
