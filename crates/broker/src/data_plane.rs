@@ -67,9 +67,9 @@ impl DataPlane {
         let config = LiveConfig::new(settings.broker_id, settings.config.clone(), Arc::clone(image));
         let partitions = Partitions::new(settings.partitions(), config, Arc::clone(&settings.log_disk));
         start_wall_clock(settings, tasks, http, image, data_dirs, &partitions);
+        publish(data_dirs, partitions.services().log_dirs());
         start_tier(settings, tasks, image, &partitions, link, &metadata)?;
         let directories = DirectoryMonitor::default();
-        publish(data_dirs, partitions.services().log_dirs());
         PartitionReconciler::start(tasks, &partitions, image, data_dirs.first().path());
         let paths = data_dirs.available();
         let dirs = blocking::run(move || ReplicaDirs::open(&paths))

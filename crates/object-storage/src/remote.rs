@@ -1,6 +1,11 @@
 //! Real object stores, accessed through the `object_store` crate.
 
-use std::{ops::Range, path::Path as FilePath, sync::Arc};
+use std::{
+    ops::Range,
+    os::unix::fs::MetadataExt as _,
+    path::{Path as FilePath, PathBuf},
+    sync::Arc,
+};
 
 use bytes::Bytes;
 use futures_util::TryStreamExt as _;
@@ -45,6 +50,9 @@ macro_rules! build {
 pub(crate) struct RemoteStorage {
     store: Arc<dyn ObjectStore>,
     prefix: Path,
+    /// Set if the store is a directory.
+    directory: Option<Arc<FilePath>>,
+    shares_disk: bool,
 }
 
 impl RemoteStorage {
@@ -58,9 +66,14 @@ impl RemoteStorage {
             StorageAddress::Service(url) => url,
             StorageAddress::Directory(directory) => {
                 std::fs::create_dir_all(&directory).map_err(|error| invalid(error.to_string()))?;
-                let store = LocalFileSystem::new_with_prefix(directory)
+                let store = LocalFileSystem::new_with_prefix(&directory)
                     .map_err(|error| invalid(error.to_string()))?;
-                return Ok(Self { store: Arc::new(store.with_fsync(true)), prefix: Path::default() });
+                return Ok(Self {
+                    store: Arc::new(store.with_fsync(true)),
+                    prefix: Path::default(),
+                    directory: Some(directory.into()),
+                    shares_disk: false,
+                });
             }
         };
         let (scheme, prefix) = ObjectStoreScheme::parse(&url).map_err(|error| invalid(error.to_string()))?;
@@ -84,7 +97,18 @@ impl RemoteStorage {
             _ => return Err(invalid("use a directory, s3://, gs:// or az://".to_owned())),
         };
         let store = store.map_err(|error| invalid(error.to_string()))?;
-        Ok(Self { store, prefix })
+        Ok(Self { store, prefix, directory: None, shares_disk: false })
+    }
+
+    pub(crate) fn detect_shared_disk(&mut self, dirs: &[PathBuf]) {
+        let device = |dir: &FilePath| dir.metadata().ok().map(|metadata| metadata.dev());
+        let own = self.directory.as_deref().and_then(device);
+        self.shares_disk = own.is_some() && dirs.iter().any(|dir| device(dir) == own);
+    }
+
+    /// Returns the file in which `object_store` collects the parts of an object on a shared disk.
+    pub(crate) fn staged_file(&self, name: &str) -> Option<PathBuf> {
+        self.directory.as_ref().filter(|_| self.shares_disk).map(|dir| dir.join(format!("{name}#1")))
     }
 
     fn path(&self, name: &str) -> Path {

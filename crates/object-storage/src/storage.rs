@@ -49,6 +49,16 @@ impl ObjectStorage {
         Ok(Self { backend: Backend::Remote(RemoteStorage::open(address, options)?) })
     }
 
+    /// Uses small parts if the store is a directory on the file system of one of these directories,
+    /// see [`ObjectWriter::staged_file`].
+    #[must_use]
+    pub fn next_to(mut self, dirs: &[std::path::PathBuf]) -> Self {
+        if let Backend::Remote(remote) = &mut self.backend {
+            remote.detect_shared_disk(dirs);
+        }
+        self
+    }
+
     /// Writes an object. Use an [`ObjectWriter`] for more than a few MiB.
     ///
     /// # Errors

@@ -4,6 +4,7 @@
 //! part of 16 MiB in one step. A worker thread would serve no requests in the meantime.
 
 use std::{
+    fs::File,
     sync::Arc,
     task::{Context, Poll, Wake, Waker},
 };
@@ -13,9 +14,15 @@ use commit_log::tier::LogObjectBuilder;
 use object_storage::ObjectWriter;
 use record_batch::Batch;
 use runtime::blocking;
-use tokio::sync::Notify;
+use tokio::{
+    sync::Notify,
+    time::{Instant, sleep},
+};
 
 use crate::TierError;
+
+/// On the disk of the logs, an upload pauses this many times as long as it writes.
+const PAUSE_FACTOR: u32 = 4;
 
 /// A log object that is being written.
 #[derive(Debug)]
@@ -38,7 +45,7 @@ impl ObjectUpload {
 
     async fn push(&mut self, pieces: Vec<Bytes>) -> Result<(), TierError> {
         // Recent batches are in many small pieces. Each one would need its own system call.
-        let batches = match <[Bytes; 1]>::try_from(pieces) {
+        let mut batches = match <[Bytes; 1]>::try_from(pieces) {
             Ok([piece]) => piece,
             Err(pieces) => Bytes::from(pieces.concat()),
         };
@@ -46,7 +53,17 @@ impl ObjectUpload {
             let batch = batch.map_err(|error| TierError::Log(error.to_string()))?;
             self.builder.push(&batch).map_err(|error| TierError::Log(error.to_string()))?;
         }
-        Ok(self.writer.write_shared(batches).await?)
+        while !batches.is_empty() {
+            let started = Instant::now();
+            let part = batches.split_to(batches.len().min(self.writer.part_bytes_max()));
+            self.writer.write_shared(part).await?;
+            if let Some(path) = self.writer.staged_file() {
+                // The final sync reports any error, because its descriptor is older.
+                let _ = File::open(path).and_then(|file| file.sync_data());
+                sleep(started.elapsed() * PAUSE_FACTOR).await;
+            }
+        }
+        Ok(())
     }
 }
 

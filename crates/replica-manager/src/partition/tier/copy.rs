@@ -81,7 +81,8 @@ impl TieredStorage {
             .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
         let storage = match self.simulated_store.clone() {
             Some(simulated) => simulated.into(),
-            None => ObjectStorage::open(url, variables)?,
+            None => ObjectStorage::open(url, variables)?
+                .next_to(&self.partitions.services().log_dirs().available()),
         };
         let reader = TierReader::new(storage, tasks, cache_bytes);
         if self.partitions.services().tier_reader.set(reader).is_err() {

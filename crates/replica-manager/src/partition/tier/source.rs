@@ -187,7 +187,7 @@ impl LeaderLog {
         limit: Offset,
     ) -> Result<Vec<Bytes>, PartitionError> {
         let plan = partition.lock().running()?.log.plan_read(from, limit, READ_BYTES)?;
-        let read = plan.read().inspect_err(|error| {
+        let read = blocking::at_low_priority(|| plan.read()).inspect_err(|error| {
             if let LogError::Damaged(damage) = error {
                 partition.report_damage(damage);
             }
