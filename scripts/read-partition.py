@@ -162,12 +162,12 @@ def journal_entries(path):
 def journaled(directory, recovery_point):
     """Returns the batches that the journal has for a log, by segment and by the end before them."""
     metadata = directory / "partition.metadata"
-    lines = metadata.read_text().splitlines() if metadata.exists() else []
+    text = metadata.read_text(errors="replace") if metadata.exists() else ""
     current = max((int(path.stem) for path in directory.glob("*.incarnation")), default=0)
     found = {}
     for path in sorted((directory.resolve().parent / "journal").glob("*.journal")):
         for log_id, incarnation, base, start, end, batches in journal_entries(path):
-            if f"log_id: {log_id.hex()}" in lines and incarnation == current and end > recovery_point:
+            if log_id.hex() in text and incarnation == current and end > recovery_point:
                 found.setdefault(base, {})[start] = batches
     return found
 

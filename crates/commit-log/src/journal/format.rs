@@ -24,10 +24,20 @@ const CHECKSUM: Range<usize> = 8..12;
 pub struct LogId(pub u128);
 
 impl LogId {
-    /// Finds the id in the text of a `partition.metadata` file.
-    pub fn find_in(metadata: &str) -> Option<Self> {
-        let digits = metadata.lines().find_map(|line| line.strip_prefix("log_id: "))?;
-        u128::from_str_radix(digits, 16).ok().filter(|_| digits.len() == 32).map(Self)
+    /// Returns the line for a `partition.metadata` file. A damaged id would hide the log's entries,
+    /// so the line has two copies with a checksum each.
+    pub fn to_line(self) -> String {
+        let crc = crc32c::crc32c(self.to_string().as_bytes());
+        format!("log_id: {self}{crc:08x} {self}{crc:08x}\n")
+    }
+
+    /// Finds an intact copy of the id in the content of such a file.
+    pub fn find_in(metadata: &[u8]) -> Option<Self> {
+        let number = |digits| u128::from_str_radix(str::from_utf8(digits).ok()?, 16).ok();
+        metadata.windows(40).find_map(|copy| {
+            let (id, crc) = copy.split_at(32);
+            number(id).filter(|_| number(crc) == Some(crc32c::crc32c(id).into())).map(Self)
+        })
     }
 }
 

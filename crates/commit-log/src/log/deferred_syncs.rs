@@ -4,10 +4,11 @@
 //! truncation, and a checkpoint of the journal.
 
 use std::{
-    collections::BTreeMap,
     io,
+    ops::Range,
+    path::Path,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc, Mutex, MutexGuard, PoisonError, Weak,
         atomic::{AtomicBool, Ordering},
     },
 };
@@ -15,7 +16,11 @@ use std::{
 use common::Offset;
 
 use super::state::JobContext;
-use crate::{error::DiskError, segment::file_name};
+use crate::{
+    disk::DiskFile,
+    error::DiskError,
+    segment::{ScanEnd, Scanner, Segment, file_name},
+};
 
 /// See the [module](self).
 #[derive(Debug, Default)]
@@ -31,9 +36,35 @@ pub(super) struct DeferredSyncs {
 
 #[derive(Debug, Default)]
 pub(super) struct UnsyncedFiles {
-    /// Base offsets of segments, and whether their frames need a sync too.
-    pub(super) segments: BTreeMap<Offset, bool>,
+    segments: Vec<UnsyncedSegment>,
     pub(super) dir: bool,
+}
+
+#[derive(Debug)]
+struct UnsyncedSegment {
+    base: Offset,
+    bytes: Range<u32>,
+    with_frames: bool,
+    /// The file through which the first of these bytes were written, if the log held it open.
+    file: Option<Weak<dyn DiskFile>>,
+}
+
+impl UnsyncedFiles {
+    /// Adds the batches of `segment` that are not durable yet.
+    pub(super) fn add(&mut self, segment: &Segment, with_frames: bool, file: Option<&Arc<dyn DiskFile>>) {
+        if let Some(known) = self.segments.iter_mut().rfind(|known| known.base == segment.base) {
+            known.bytes.end = segment.size;
+            known.with_frames |= with_frames;
+            return;
+        }
+        let (bytes, file) = (segment.synced..segment.size, file.map(Arc::downgrade));
+        self.segments.reserve_exact(1);
+        self.segments.push(UnsyncedSegment { base: segment.base, bytes, with_frames, file });
+    }
+
+    pub(super) fn contains(&self, base: Offset) -> bool {
+        self.segments.iter().any(|segment| segment.base == base)
+    }
 }
 
 /// Marks the context of a log when the log is dropped.
@@ -89,11 +120,19 @@ impl JobContext {
     }
 
     fn sync_files(&self, files: &UnsyncedFiles) -> Result<(), DiskError> {
-        for (base, with_frames) in &files.segments {
-            for suffix in [Some("log"), with_frames.then_some("frames")].into_iter().flatten() {
-                let path = self.dir.join(file_name(*base, suffix));
-                let file = self.files.open(&path).map_err(DiskError::during("open", &path))?;
-                file.sync().map_err(DiskError::during("sync", &path))?;
+        let sync = |path: &Path| {
+            let file = self.files.open(path).map_err(DiskError::during("open", path))?;
+            file.sync().map(|()| file).map_err(DiskError::during("sync", path))
+        };
+        for segment in &files.segments {
+            let path = self.dir.join(file_name(segment.base, "log"));
+            let still_open = segment.file.as_ref().and_then(Weak::upgrade);
+            let file = sync(&path)?;
+            if still_open.is_none() {
+                read_back(file, &path, &segment.bytes)?;
+            }
+            if segment.with_frames {
+                sync(&self.dir.join(file_name(segment.base, "frames")))?;
             }
         }
         if files.dir {
@@ -125,5 +164,20 @@ impl JobContext {
 
     pub(crate) fn set_in_doubt(&self) {
         self.deferred.is_in_doubt.store(true, Ordering::SeqCst);
+    }
+}
+
+/// Validates synced batches in a file that was closed meanwhile. Linux forgets a write error when
+/// it evicts such a file. It then also drops the cached pages, so a read shows the loss.
+fn read_back(file: Arc<dyn DiskFile>, path: &Path, bytes: &Range<u32>) -> Result<(), DiskError> {
+    let mut scanner = Scanner::new(file, path.to_owned(), bytes.start.into(), bytes.end.into());
+    loop {
+        match scanner.next_batch()? {
+            Ok(_) => {}
+            Err(ScanEnd::Done) => return Ok(()),
+            Err(ScanEnd::Invalid(reason)) => {
+                return Err(DiskError::during("sync", path)(io::Error::other(reason)));
+            }
+        }
     }
 }

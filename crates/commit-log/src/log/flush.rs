@@ -15,6 +15,7 @@ use super::{DurableOffset, Log, state::JobContext};
 use crate::{
     checkpoint::State,
     error::{DiskError, Fence, LogError},
+    open_files::HeldFile,
     options::FlushPolicy,
     segment::Segment,
 };
@@ -106,7 +107,7 @@ impl FlushJob {
     fn sync(&self) -> Result<(), DiskError> {
         let files = &self.context.files;
         let synced = self.context.sync_deferred()?;
-        for segment in self.unsynced_segments().filter(|it| !synced.segments.contains_key(&it.base)) {
+        for segment in self.unsynced_segments().filter(|it| !synced.contains(it.base)) {
             segment.sync_log(files)?;
         }
         if self.sync_frames {
@@ -129,12 +130,14 @@ impl FlushJob {
         FlushResult { ticket: self.ticket, result }
     }
 
-    /// Leaves the syncs of this job to [`JobContext::sync_deferred`].
-    pub(super) fn defer_syncs(&self) {
+    /// Leaves the syncs of this job to [`JobContext::sync_deferred`]. `active` is the file of the
+    /// last segment.
+    pub(super) fn defer_syncs(&self, active: Option<&HeldFile>) {
         let mut files = self.context.deferred.files();
         files.dir |= self.sync_dir;
         for segment in self.unsynced_segments() {
-            *files.segments.entry(segment.base).or_default() |= self.sync_frames;
+            let is_last = self.segments.last().is_some_and(|last| last.base == segment.base);
+            files.add(segment, self.sync_frames, active.filter(|_| is_last).map(HeldFile::file));
         }
     }
 

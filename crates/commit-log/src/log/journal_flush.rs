@@ -82,7 +82,7 @@ impl Log {
             return Ok(None);
         };
         let Some(job) = self.start_flush()? else { return Ok(None) };
-        job.defer_syncs();
+        job.defer_syncs(self.active.as_ref());
         let parts = job.unsynced_segments().map(|segment| {
             let offsets = self.durable().offset().max(segment.base)..segment.end;
             let bytes = (segment.size - segment.synced) as usize;

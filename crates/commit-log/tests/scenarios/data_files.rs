@@ -148,7 +148,7 @@ fn documented_reader_replays_the_journal_with_python() {
     let root = tempfile::tempdir().unwrap();
     let (dir, id) = (root.path().join("orders-0"), LogId(77));
     std::fs::create_dir(&dir).unwrap();
-    std::fs::write(dir.join("partition.metadata"), format!("log_id: {id}\n")).unwrap();
+    std::fs::write(dir.join("partition.metadata"), id.to_line()).unwrap();
     let journal = Arc::new(Journal::new(root.path(), Arc::new(RealDisk), JournalOptions::within(1 << 20), 1));
     journal.grow().unwrap();
     let mut group = Group::new(Arc::clone(&journal));

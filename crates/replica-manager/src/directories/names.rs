@@ -113,8 +113,8 @@ pub(super) fn dir_kind(name: &str) -> DirKind {
 
 /// Returns the text of a [`PARTITION_METADATA`] file, with a new log id for each call.
 pub(super) fn partition_metadata(topic_id: TopicId) -> String {
-    let log_id = LogId(Uuid::new_v4().as_u128());
-    format!("{FORMAT_LINE}\nlog_id: {log_id}\ntopic_id: {topic_id}\n")
+    let log_id = LogId(Uuid::new_v4().as_u128()).to_line();
+    format!("{FORMAT_LINE}\n{log_id}topic_id: {topic_id}\n")
 }
 
 /// Returns the topic id in the text of a [`PARTITION_METADATA`] file. `None` if the file is
@@ -125,9 +125,6 @@ pub(super) fn parse_partition_metadata(text: &str) -> Option<TopicId> {
     if format != FORMAT_LINE {
         return None;
     }
-    let topic_id = match rest.split_once('\n') {
-        Some((log_id, topic_id)) => LogId::find_in(log_id).map(|_| topic_id)?,
-        None => rest,
-    };
-    topic_id.strip_prefix("topic_id: ")?.parse().ok()
+    let topic_id = rest.rsplit_once("topic_id: ")?.1;
+    topic_id.parse().ok()
 }

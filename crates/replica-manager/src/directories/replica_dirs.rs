@@ -689,11 +689,9 @@ fn partitions_of(topic: &TopicName) -> RangeInclusive<(TopicName, PartitionId)> 
 /// and can be reused.
 fn read_topic_id(dir: &Path) -> io::Result<Option<TopicId>> {
     let path = dir.join(PARTITION_METADATA);
-    match fs::read_to_string(&path) {
-        Ok(text) => Ok(parse_partition_metadata(&text)),
-        Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::InvalidData) => {
-            Ok(None)
-        }
+    match fs::read(&path) {
+        Ok(bytes) => Ok(parse_partition_metadata(&String::from_utf8_lossy(&bytes))),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(error) => Err(with_path(error, &path)),
     }
 }

@@ -14,7 +14,14 @@ use super::names::{DirKind, PARTITION_METADATA, dir_kind};
 
 /// Reads the id of the log in `dir`. A log without one does not use the journal.
 pub(crate) fn read_log_id(dir: &Path) -> io::Result<Option<LogId>> {
-    Ok(LogId::find_in(&String::from_utf8_lossy(&fs::read(dir.join(PARTITION_METADATA))?)))
+    let metadata = fs::read(dir.join(PARTITION_METADATA))?;
+    let log = LogId::find_in(&metadata);
+    // Without a log id, the file has the format and the topic id.
+    if log.is_none() && metadata.iter().filter(|byte| **byte == b'\n').count() > 2 {
+        let problem = format!("the log id in {PARTITION_METADATA} is damaged");
+        return Err(io::Error::new(io::ErrorKind::InvalidData, problem));
+    }
+    Ok(log)
 }
 
 /// Opens and closes the logs that `journal` waits for, unless their directory `is_used`. No
@@ -72,6 +79,21 @@ mod tests {
 
     use super::*;
     use crate::directories::names::{RenameReason, partition_metadata, renamed_dir_name};
+
+    #[test]
+    fn a_log_id_survives_any_flipped_bit_and_more_damage_is_an_error() {
+        let text = partition_metadata(TopicId(uuid::Uuid::nil())).into_bytes();
+        let id = LogId::find_in(&text).unwrap();
+        let flipped = |bits: &[usize]| {
+            let mut text = text.clone();
+            bits.iter().for_each(|bit| text[bit / 8] ^= 1 << (bit % 8));
+            text
+        };
+        assert!((0..text.len() * 8).all(|bit| LogId::find_in(&flipped(&[bit])) == Some(id)));
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join(PARTITION_METADATA), flipped(&[30 * 8, 70 * 8])).unwrap();
+        assert_eq!(read_log_id(dir.path()).unwrap_err().kind(), io::ErrorKind::InvalidData);
+    }
 
     #[test]
     fn a_renamed_log_gets_its_records_and_a_removed_one_is_forgotten() {

@@ -159,7 +159,7 @@ impl ObservedDisk {
         let linked = format!("{:016x}/{name}", fastrand::u64(..));
         self.disk.create_dir(Path::new(&linked))?;
         fs::write(dir.join(LINK), &linked)?;
-        let metadata = fs::read_to_string(dir.join("partition.metadata")).unwrap_or_default();
+        let metadata = fs::read(dir.join("partition.metadata")).unwrap_or_default();
         if let Some(log) = LogId::find_in(&metadata) {
             self.observer.journal.add_log(log, Path::new(&linked));
         }

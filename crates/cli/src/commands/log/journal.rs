@@ -36,7 +36,7 @@ impl StoredJournal {
 
     /// Returns an inspector for a log that includes its entries in the journal.
     pub(super) fn inspector(&self, dir: &Path) -> Inspector {
-        let log = LogId::find_in(&fs::read_to_string(dir.join(PARTITION_METADATA)).unwrap_or_default());
+        let log = LogId::find_in(&fs::read(dir.join(PARTITION_METADATA)).unwrap_or_default());
         Inspector::new(dir)
             .with_journal(log.map(|log| JournalLink { journal: Arc::clone(&self.journal), log }))
     }

@@ -190,7 +190,7 @@ mod tests {
         let open = |id| {
             let dir = root.path().join(format!("orders-{id}"));
             fs::create_dir(&dir).and_then(|()| disk.create_dir(&dir)).unwrap();
-            fs::write(dir.join("partition.metadata"), format!("log_id: {}\n", LogId(id))).unwrap();
+            fs::write(dir.join("partition.metadata"), LogId(id).to_line()).unwrap();
             let (name, desired) = (model.name().clone(), model.lock().desired.clone());
             let partition = Arc::new(Partition::new(name, desired, Arc::clone(&model.services)));
             partition.open(&dir, Offset(0));
