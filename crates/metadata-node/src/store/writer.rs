@@ -17,14 +17,15 @@ use std::{
 };
 
 use common::BackOff;
-use runtime::clock;
+use metadata_core::{Change, Event};
+use runtime::{blocking, clock};
 use tokio::{
     sync::{mpsc, watch},
     time::{Instant, sleep, timeout, timeout_at},
 };
 
 use super::{
-    LogPosition, ProjectionImage, StoreConfig, StoreError, StoreGauges, StoreObserver,
+    AppliedEntry, LogPosition, ProjectionImage, StoreConfig, StoreError, StoreGauges, StoreObserver,
     batch::{Completion, LogEdit, WriteOp},
     database::{Database, DatabaseError, DurableState, Step},
     projection::{PendingProjection, snapshot_event},
@@ -34,10 +35,16 @@ use super::{
 const BATCH_BYTES_MAX: usize = 4 << 20;
 /// The maximum number of log rows in one transaction.
 const BATCH_ROWS_MAX: usize = 4096;
+/// More changed rows than this are prepared on a blocking thread.
+const INLINE_ROWS_MAX: usize = 1_000;
+
 /// After this much idle time, the writer runs database maintenance.
 const IDLE: Duration = Duration::from_millis(50);
 /// A transaction that installs a snapshot may take this many times longer than others.
 const INSTALL_TIMEOUT_FACTOR: u32 = 30;
+/// The same applies above this many partitions, which a failover can change at once.
+const LARGE_ROWS: usize = 10_000;
+
 /// The pause between two checks for space while the disk is full.
 const SPACE_PAUSE: Duration = Duration::from_millis(500);
 /// The pauses between attempts to reconnect.
@@ -156,7 +163,7 @@ impl<D: Database> Writer<D> {
             match op {
                 Ok(Some(op)) => {
                     *idle = false;
-                    self.add_to_batch(op, &mut batch)?;
+                    self.add_to_batch(op, &mut batch).await?;
                     break;
                 }
                 Ok(None) if self.pending.entries() == 0 => return Ok(None),
@@ -177,12 +184,26 @@ impl<D: Database> Writer<D> {
         while !batch.is_full()
             && let Ok(op) = self.parts.queue.try_recv()
         {
-            self.add_to_batch(op, &mut batch)?;
+            self.add_to_batch(op, &mut batch).await?;
         }
         Ok(Some(batch))
     }
 
-    fn add_to_batch(&mut self, op: WriteOp, batch: &mut Batch) -> Result<(), StoreError> {
+    /// Converts changes into rows. Many take long enough to delay Raft's timers.
+    async fn add_to_projection(&mut self, entries: Vec<AppliedEntry>) -> Result<(), StoreError> {
+        let rows = |change: &Change| match &*change.event {
+            Event::PartitionsChanged { partitions, .. } => partitions.len(),
+            _ => 1,
+        };
+        let is_large =
+            entries.iter().flat_map(|entry| &entry.changes).map(rows).sum::<usize>() > INLINE_ROWS_MAX;
+        let mut pending = std::mem::take(&mut self.pending);
+        let convert = move || entries.iter().try_for_each(|entry| pending.push(entry)).map(|()| pending);
+        self.pending = if is_large { blocking::run(convert).await } else { convert() }?;
+        Ok(())
+    }
+
+    async fn add_to_batch(&mut self, op: WriteOp, batch: &mut Batch) -> Result<(), StoreError> {
         self.parts.gauges.queued.fetch_sub(1, Ordering::Relaxed);
         match op {
             WriteOp::Vote(vote, done) => {
@@ -205,9 +226,7 @@ impl<D: Database> Writer<D> {
                 batch.dones.push(done);
             }
             WriteOp::Project(entries) => {
-                for entry in &entries {
-                    self.pending.push(entry)?;
-                }
+                self.add_to_projection(entries).await?;
                 if self.pending.entries() > 0 && self.due.is_none() {
                     self.due = Some(Instant::now() + self.parts.config.projection_delay);
                 }
@@ -289,7 +308,9 @@ impl<D: Database> Writer<D> {
             return Ok(());
         }
         // Writing an image of the whole metadata can take a long time.
-        let factor = if installs_snapshot { INSTALL_TIMEOUT_FACTOR } else { 1 };
+        let is_large =
+            steps.iter().any(|step| matches!(step, Step::PutPartitions(rows) if rows.len() > LARGE_ROWS));
+        let factor = if installs_snapshot || is_large { INSTALL_TIMEOUT_FACTOR } else { 1 };
         self.commit(&steps, after, self.parts.config.commit_timeout.saturating_mul(factor)).await?;
         self.parts.durable = after;
         self.parts.snapshot_last = snapshot_last;

@@ -16,9 +16,10 @@ use openraft::{
     OptionalSend,
     storage::{EntryResponder, RaftStateMachine},
 };
+use runtime::blocking;
 
 use super::{
-    applied::{AppliedState, StateHandle, new_change_log},
+    applied::{AppliedState, RecentHistory, StateHandle, new_change_log},
     codec,
     log_size::is_snapshot_worthwhile,
     snapshot::{SnapshotBuilder, SnapshotData, decode_off_thread},
@@ -35,6 +36,12 @@ use crate::{
 /// The maximum number of entries that are applied under one write lock. Readers wait for at most
 /// one batch.
 const BATCH_MAX: usize = 256;
+
+/// With more partitions than this, expensive commands are applied to a copy on another thread.
+const FEW_PARTITIONS: usize = 1_000;
+
+/// The size above which a command counts as expensive, in bytes.
+const INLINE_BYTES_MAX: u64 = 64 << 10;
 
 /// openraft's interface to the state. Only this type changes the state; readers use
 /// [`StateHandle`].
@@ -88,21 +95,23 @@ impl StateMachine {
     async fn apply_batch(&self, batch: Vec<EntryResponder<TypeConfig>>) -> io::Result<()> {
         let mut answers = Vec::with_capacity(batch.len());
         let mut projected = Vec::with_capacity(batch.len());
-        self.applied.update(|applied, history| {
-            for (entry, responder) in batch {
-                self.log_bytes.fetch_add(payload_bytes(&entry.payload), Ordering::Relaxed);
-                let revision = applied.kv.revision_at(entry.log_id.index);
-                let EntryEffect { decided, changes, key_changes, unclean_elections } =
-                    apply_entry(applied, entry.log_id, entry.payload)?;
+        let (entries, responders): (Vec<_>, Vec<_>) =
+            batch.into_iter().map(|(entry, responder)| ((entry.log_id, entry.payload), responder)).unzip();
+        self.log_bytes
+            .fetch_add(entries.iter().map(|(_, payload)| payload_bytes(payload)).sum(), Ordering::Relaxed);
+        let record = |applied: &AppliedState, history: &mut RecentHistory, effects: Vec<_>| {
+            for ((log_id, effect), responder) in effects.into_iter().zip(responders) {
+                let EntryEffect { decided, changes, key_changes, unclean_elections, raised_revision } =
+                    effect;
                 history.metadata.fit_to(applied.state.total_partitions());
                 history.metadata.push(&changes);
                 history.keys.push(key_changes);
-                if applied.kv.revision() > revision {
+                if let Some(revision) = raised_revision {
                     // The revision was raised. The skipped revisions belong to another cluster, so
                     // the history starts over.
-                    history.keys.reset(applied.kv.revision());
+                    history.keys.reset(revision);
                 }
-                projected.push(AppliedEntry { position: position(entry.log_id), changes });
+                projected.push(AppliedEntry { position: position(log_id), changes });
                 // A responder exists only on the node that proposed the entry, so each election is
                 // counted once.
                 if let Some(responder) = responder {
@@ -110,8 +119,24 @@ impl StateMachine {
                     self.raft_metrics.add_unclean_elections(unclean_elections);
                 }
             }
-            io::Result::Ok(())
-        })?;
+        };
+        if self.applied.read(|applied| applied.state.total_partitions()) > FEW_PARTITIONS
+            && entries.iter().any(|(_, payload)| may_change_many_partitions(payload))
+        {
+            // Readers that wait for the lock would occupy the threads that Raft needs.
+            let mut next = self.applied.read(AppliedState::clone);
+            let (effects, next) = blocking::run(move || (apply_entries(&mut next, entries), next)).await;
+            let effects = effects?;
+            let previous = self.applied.update(|applied, history| {
+                record(&next, history, effects);
+                std::mem::replace(applied, next)
+            });
+            blocking::run(move || drop(previous)).await;
+        } else {
+            self.applied.update(|applied, history| {
+                apply_entries(applied, entries).map(|effects| record(applied, history, effects))
+            })?;
+        }
         // The changes are queued before the responses are sent, so a client finds its own change in
         // the history.
         self.store.project(projected).await?;
@@ -129,6 +154,28 @@ struct EntryEffect {
     changes: Vec<Change>,
     key_changes: Vec<KeyChange>,
     unclean_elections: u64,
+    /// The new revision of the key-value store, if the entry has skipped some.
+    raised_revision: Option<Revision>,
+}
+
+/// Whether a command is large, or may concern a broker. This only selects a thread, so it does not
+/// parse the command.
+fn may_change_many_partitions(payload: &EntryPayload) -> bool {
+    matches!(payload, EntryPayload::Normal(command)
+        if payload_bytes(payload) > INLINE_BYTES_MAX || command.json().get().contains("Broker"))
+}
+
+fn apply_entries(
+    applied: &mut AppliedState,
+    entries: Vec<(LogId, EntryPayload)>,
+) -> io::Result<Vec<(LogId, EntryEffect)>> {
+    let apply = |(log_id, payload): (LogId, _)| {
+        let expected = applied.kv.revision_at(log_id.index);
+        let effect = apply_entry(applied, log_id, payload)?;
+        let raised_revision = Some(applied.kv.revision()).filter(|revision| *revision > expected);
+        Ok((log_id, EntryEffect { raised_revision, ..effect }))
+    };
+    entries.into_iter().map(apply).collect()
 }
 
 /// Applies one entry. An unreadable command stops the node: skipping it would make this node's

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use common::{ClusterId, NodeId};
+use common::{ClusterId, NodeId, TopicId, TopicName};
+use metadata_core::{Command, Proposal, State};
 use testkit::{Fault, FaultProxy};
 use testkit::{LinkFault, with_network};
 use tokio::time::{Instant, timeout};
@@ -231,4 +232,27 @@ async fn broken_watch_does_not_cause_an_election() {
     for node in quorum.nodes.values() {
         assert_eq!(node.consensus.raft_metrics().early_elections(), 0);
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_failover_of_many_partitions_reaches_the_state_and_the_deltas() {
+    let quorum = Quorum::started(1).await;
+    quorum.write(Uuid::new_v4()).await.result.unwrap();
+    let node = quorum.node(1);
+    let propose = |command| node.propose(Proposal { command, ..proposal(Uuid::new_v4()) });
+    let create = Command::CreateTopic {
+        topic_name: TopicName::new("wide").unwrap(),
+        topic_id: TopicId(Uuid::new_v4()),
+        num_partitions: 2_000,
+        replication_factor: 1,
+        configs: [].into(),
+        assignments: None,
+        placement_seed: 0,
+        internal: false,
+    };
+    let created = propose(create).await.unwrap().version;
+    let brokers = node.read(|state| state.brokers().map(|it| (it.broker_id, it.broker_epoch)).collect());
+    propose(Command::FenceBrokers { brokers }).await.unwrap().result.unwrap();
+    assert_eq!(node.read(State::offline_partitions), 2_000);
+    assert_eq!(node.deltas_since(created).unwrap().len(), 2);
 }
