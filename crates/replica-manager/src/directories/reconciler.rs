@@ -51,6 +51,11 @@ const CREATED_TOGETHER: usize = 4_000;
 /// need milliseconds for each file.
 const REMOVED_TOGETHER_MAX: usize = 32;
 
+/// This many changed topics at once indicate that more will follow. They accumulate during a pause,
+/// so that they share a sync.
+const BULK_TOPICS: usize = 32;
+const BULK_PAUSE: Duration = Duration::from_millis(300);
+
 /// Settings of a [`DirectoryReconciler`].
 #[derive(Debug, Clone, Copy)]
 pub struct DirectoryOptions {
@@ -201,7 +206,11 @@ impl DirectoryReconciler {
             }
             let check_space = self.check_space_at.is_some_and(|at| at <= Instant::now());
             let check_strays = changes.full || self.check_strays_at.is_some_and(|at| at <= Instant::now());
+            let is_bulk = changes.topics.len() >= BULK_TOPICS;
             self = blocking::run(move || self.apply(changes)).await;
+            if is_bulk && stop.or(tokio::time::sleep(BULK_PAUSE)).await.is_none() {
+                return;
+            }
             if (check_strays || self.has_conflicts) && stop.or(self.check_strays()).await.is_none() {
                 return;
             }

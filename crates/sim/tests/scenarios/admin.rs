@@ -890,3 +890,20 @@ fn topics_beyond_the_memory_of_a_broker_are_refused() {
         }
     });
 }
+
+#[test]
+fn the_topics_of_a_request_do_not_wait_for_each_others_metadata() {
+    scenario(async |cluster| {
+        let broker = BrokerFixture::start(cluster, &[]).await;
+        let topic_names: Vec<_> = (0..400).map(|number| format!("small-{number}")).collect();
+        let topic =
+            |name| CreatableTopic { name, num_partitions: 1, replication_factor: 1, ..Default::default() };
+        let topics = topic_names.iter().cloned().map(topic).collect();
+        let timeout_ms = 600;
+        let created = broker.call(7, &CreateTopicsRequest { topics, timeout_ms, validate_only: false }).await;
+        assert_eq!(created.topics.iter().filter(|it| it.error_code == ErrorCode::NONE).count(), 400);
+        let deleted =
+            broker.call(5, &DeleteTopicsRequest { topic_names, timeout_ms, ..Default::default() }).await;
+        assert_eq!(deleted.responses.iter().filter(|it| it.error_code == ErrorCode::NONE).count(), 400);
+    });
+}
