@@ -19,7 +19,7 @@
 use std::{
     io,
     ops::Range,
-    path::{Path, PathBuf},
+    path::Path,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
@@ -65,7 +65,7 @@ pub(crate) struct Checkpoint {
 #[derive(Debug)]
 pub(crate) struct CheckpointFile {
     files: Arc<OpenFiles>,
-    path: PathBuf,
+    dir: Arc<Path>,
     /// Locked only briefly.
     known: Mutex<Known>,
     /// Locked while files are written.
@@ -87,9 +87,9 @@ impl CheckpointFile {
         Ok(bytes.and_then(|bytes| Checkpoint::decode(&bytes)))
     }
 
-    pub(crate) fn new(files: Arc<OpenFiles>, dir: &Path, current: Checkpoint) -> Self {
+    pub(crate) fn new(files: Arc<OpenFiles>, dir: &Arc<Path>, current: Checkpoint) -> Self {
         let known = Mutex::new(Known { current: Arc::new(current), generation: 0 });
-        Self { files, path: dir.join(CHECKPOINT_NAME), known, writing: Mutex::default() }
+        Self { files, dir: Arc::clone(dir), known, writing: Mutex::default() }
     }
 
     pub(crate) fn current(&self) -> Arc<Checkpoint> {
@@ -138,7 +138,8 @@ impl CheckpointFile {
     fn replace(&self, change: impl FnOnce(&mut Checkpoint)) -> Result<(), DiskError> {
         let mut next = Checkpoint::clone(&self.current());
         change(&mut next);
-        self.files.replace(&self.path, &next.encode()).map_err(DiskError::during("replace", &self.path))?;
+        let path = self.dir.join(CHECKPOINT_NAME);
+        self.files.replace(&path, &next.encode()).map_err(DiskError::during("replace", &path))?;
         lock(&self.known).current = Arc::new(next);
         Ok(())
     }

@@ -10,7 +10,7 @@ use crate::{
 #[derive(Debug, Clone)]
 pub enum Replica {
     /// Leads the partition.
-    Leader(Leader),
+    Leader(Box<Leader>),
     /// Follows the leader, or waits for one.
     Follower(Follower),
 }
@@ -41,7 +41,7 @@ impl Replica {
     ) -> (Self, Effects) {
         if metadata.partition.leader == Some(me) {
             let (leader, effects) = Leader::new(me, settings, metadata, log, high_watermark, now_ms);
-            (Self::Leader(leader), effects)
+            (Self::Leader(Box::new(leader)), effects)
         } else {
             let follower = Follower::new(settings, &metadata, log, high_watermark);
             (Self::Follower(follower), Effects::default())

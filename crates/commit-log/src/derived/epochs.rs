@@ -29,6 +29,7 @@ impl Epochs {
         }
         // Remove epochs without records.
         self.entries.retain(|(_, first)| *first < start);
+        self.entries.reserve_exact(usize::from(self.entries.is_empty()));
         self.entries.push((epoch, start));
     }
 

@@ -206,7 +206,8 @@ pub(crate) enum MarkerAdmission {
 /// All producers of a partition.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Producers {
-    entries: BTreeMap<ProducerId, Entry>,
+    /// Boxed, because most logs have few producers, and a map allocates room for 11.
+    entries: BTreeMap<ProducerId, Box<Entry>>,
     /// Single-request producers, keyed by their source and the offset of their last batch.
     requests: BTreeMap<i16, BTreeMap<Offset, ProducerId>>,
 }
@@ -334,7 +335,7 @@ impl Producers {
     pub(super) fn append(&mut self, header: &BatchHeader, stamp: ProducerStamp) -> bool {
         // A client can write any number of batches with such an id.
         if stamp.id.is_of_request()
-            && let Some(known) = self.entries.get(&stamp.id).and_then(Entry::as_request)
+            && let Some(known) = self.entries.get(&stamp.id).and_then(|entry| entry.as_request())
         {
             self.unlist_request(known);
         }
@@ -457,7 +458,7 @@ impl Producers {
 
     /// Returns a producer's entry. If the epoch has changed, the remembered batches are discarded.
     fn entry(&mut self, stamp: ProducerStamp) -> &mut Entry {
-        let entry = self.entries.entry(stamp.id).or_insert_with(|| Entry::new(stamp.epoch));
+        let entry = self.entries.entry(stamp.id).or_insert_with(|| Box::new(Entry::new(stamp.epoch)));
         if entry.epoch != stamp.epoch {
             entry.epoch = stamp.epoch;
             entry.batches.clear();
@@ -572,7 +573,7 @@ impl Producers {
                 requests.entry(source).or_default().insert(offset, *id);
             }
         }
-        Self { entries, requests }
+        Self { entries: entries.into_iter().map(|(id, entry)| (id, Box::new(entry))).collect(), requests }
     }
 }
 

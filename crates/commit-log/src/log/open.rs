@@ -740,7 +740,7 @@ impl LogRecovery {
             active: None,
             active_since_ms: since,
             missing,
-            unapplied: self.unapplied,
+            unapplied: self.unapplied.map(Box::new),
             loss_accepted: false,
             is_unsure: self.is_unsure,
             flush: FlushState::default(),

@@ -31,7 +31,7 @@ use crate::{
 #[derive(Debug, Default)]
 pub(super) struct RecoveryState {
     /// The next checkpoint, which can be written when its end offset is durable.
-    prepared: Option<PreparedCheckpoint>,
+    prepared: Option<Box<PreparedCheckpoint>>,
     /// Identifies the running job.
     running: Weak<()>,
     /// Bytes appended since the log was opened, and how many of them are below the recovery point.
@@ -212,7 +212,7 @@ impl Log {
             return Ok(None);
         }
         self.prepare_checkpoint()?;
-        Ok(self.recovery.prepared.take().map(|prepared| self.checkpoint_job(prepared)))
+        Ok(self.recovery.prepared.take().map(|prepared| self.checkpoint_job(*prepared)))
     }
 
     /// Completes a checkpoint.
@@ -232,7 +232,7 @@ impl Log {
     /// describes the current end of the log, which becomes durable with the flush that starts now.
     pub(super) fn prepare_checkpoint(&mut self) -> Result<(), LogError> {
         if self.recovery.prepared.is_none() && !self.recovery.is_running() && self.needs_checkpoint() {
-            self.recovery.prepared = Some(self.prepared()?);
+            self.recovery.prepared = Some(Box::new(self.prepared()?));
         }
         Ok(())
     }

@@ -28,7 +28,7 @@ pub(super) struct DiskSteps {
 }
 
 /// Locked while the steps are performed.
-pub(super) type PendingSwap = Mutex<DiskSteps>;
+pub(super) type PendingSwap = Mutex<Option<Box<DiskSteps>>>;
 
 /// The in-memory changes to apply after the replacement on disk.
 #[derive(Debug, Default)]
@@ -73,7 +73,7 @@ impl JobContext {
         // If the log is fenced, the next open finishes the replacement according to the file
         // `swap`.
         self.check()?;
-        let DiskSteps { cleaned_before, swap, cleaned } = std::mem::take(&mut *pending);
+        let DiskSteps { cleaned_before, swap, cleaned } = *pending.take().unwrap_or_default();
         let write = || {
             cleaned_before
                 .map_or(Ok(()), |cleaned_before| write_cleaned(&self.files, &self.dir, cleaned_before))?;
@@ -83,7 +83,7 @@ impl JobContext {
         write().map_err(|error: DiskError| self.fence(error))
     }
 
-    fn pending(&self) -> MutexGuard<'_, DiskSteps> {
+    fn pending(&self) -> MutexGuard<'_, Option<Box<DiskSteps>>> {
         self.pending.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -116,8 +116,8 @@ impl Log {
             steps.cleaned_before =
                 (step.is_some() && !self.compaction.was_ever_compacted).then_some(self.compaction.cleaned);
         }
-        *self.context.pending() = steps;
-        self.swap = Some(swap);
+        *self.context.pending() = Some(Box::new(steps));
+        self.swap = Some(Box::new(swap));
         Ok(Some(SwapJob { context: Arc::clone(&self.context) }))
     }
 
@@ -127,7 +127,7 @@ impl Log {
             return Ok(self.context.check()?);
         }
         self.context.replace_files()?;
-        let Some(SegmentSwap { old, new, step }) = self.swap.take() else { return Ok(()) };
+        let Some(SegmentSwap { old, new, step }) = self.swap.take().map(|swap| *swap) else { return Ok(()) };
         if let Some(first) = old.first().or_else(|| new.first()) {
             let at = self.segments.partition_point(|segment| segment.base < first.base);
             let is_new = |base: &Offset| new.iter().any(|segment| segment.base == *base);

@@ -34,7 +34,8 @@ use crate::{
     segment::Segment,
 };
 
-/// The log of one partition. Its owner makes all changes.
+/// The log of one partition. Its owner makes all changes. Rare states are boxed, because a broker
+/// can have very many logs.
 #[derive(Debug)]
 pub struct Log {
     pub(super) dir: Arc<Path>,
@@ -61,7 +62,7 @@ pub struct Log {
     /// Offsets that were lost to damage, in ascending order.
     pub(super) missing: Vec<Range<Offset>>,
     /// Set if some missing batches were never applied to `derived`.
-    pub(super) unapplied: Option<UnappliedLoss>,
+    pub(super) unapplied: Option<Box<UnappliedLoss>>,
     /// Whether the loss was accepted because no other replica can restore the missing batches.
     pub(super) loss_accepted: bool,
     pub(super) flush: FlushState,
@@ -71,7 +72,7 @@ pub struct Log {
     pub(super) snapshots: Snapshots,
     pub(super) compaction: CompactionState,
     /// Segments that are being replaced.
-    pub(super) swap: Option<SegmentSwap>,
+    pub(super) swap: Option<Box<SegmentSwap>>,
     /// The log end offset and when it last changed. The time is `None` once memory has been
     /// released.
     pub(super) idle: (Offset, Option<i64>),
@@ -231,7 +232,7 @@ impl Log {
     /// past the first lost batch.
     pub fn last_stable(&self, high_watermark: Offset) -> Offset {
         let last_stable = self.derived.transactions.last_stable(high_watermark);
-        match self.unapplied.as_ref().filter(|_| self.awaits_restore()) {
+        match self.unapplied.as_deref().filter(|_| self.awaits_restore()) {
             Some(UnappliedLoss { from, derived }) => {
                 last_stable.min(derived.transactions.last_stable(high_watermark.min(*from)))
             }

@@ -51,6 +51,9 @@ impl Tail {
         self.bytes += ENTRY_BYTES + batch.len();
         self.batches.push_back(batch);
         self.shrink();
+        if self.batches.is_empty() {
+            self.batches.shrink_to_fit();
+        }
     }
 
     fn shrink(&mut self) {

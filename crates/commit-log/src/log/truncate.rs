@@ -55,7 +55,7 @@ impl Log {
         self.begin_incarnation()?;
         self.truncate_cleaned(end)?;
         if let Some(unapplied) =
-            unapplied.as_ref().filter(|unapplied| self.unapplied.as_ref() != Some(unapplied))
+            unapplied.as_ref().filter(|unapplied| self.unapplied.as_deref() != Some(unapplied))
         {
             self.fence_on_error(|| unapplied.write(&self.files, &self.dir))?;
         }
@@ -74,7 +74,7 @@ impl Log {
         self.flush.reset();
         self.tail.restart(end);
         self.missing.retain(|missing| missing.start < end);
-        self.unapplied = unapplied.or_else(|| self.unapplied.take());
+        self.unapplied = unapplied.map(Box::new).or_else(|| self.unapplied.take());
         self.forget_unapplied()?;
         Ok(end)
     }
@@ -136,7 +136,7 @@ impl Log {
     /// the batches that follow it. If some of these batches are missing, also returns the stored
     /// state.
     fn derived_at(&self, end: Offset) -> Result<(DerivedState, Option<UnappliedLoss>), LogError> {
-        let known = self.unapplied.as_ref().filter(|unapplied| unapplied.from <= end);
+        let known = self.unapplied.as_deref().filter(|unapplied| unapplied.from <= end);
         let (from, derived) = match known {
             Some(UnappliedLoss { from, derived }) => (*from, derived.clone()),
             None => self.stored_state_before(end)?,

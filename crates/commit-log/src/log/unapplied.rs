@@ -113,7 +113,7 @@ impl Log {
     /// Recomputes the derived state if all unapplied batches have been filled. `missing` contains
     /// the ranges that are still missing.
     pub(super) fn reapply_after_fill(&mut self, missing: &[Range<Offset>]) -> Result<(), LogError> {
-        let complete = self.unapplied.as_ref().filter(|unapplied| !unapplied.affects(missing));
+        let complete = self.unapplied.as_deref().filter(|unapplied| !unapplied.affects(missing));
         let Some(UnappliedLoss { from, derived }) = complete.cloned() else { return Ok(()) };
         self.derived = self.derived_since(from, derived, self.log_end())?;
         // Later snapshots are based on the incomplete state.

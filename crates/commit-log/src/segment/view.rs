@@ -197,8 +197,8 @@ impl Segment {
 
     /// Releases memory that only speeds up reads at the end of the log.
     pub(crate) fn release_memory(&mut self) {
-        if self.tail.is_empty() {
-            self.tail = Arc::default();
+        if self.tail.capacity() > self.tail.len() {
+            self.tail = Arc::new(self.tail.to_vec());
         }
     }
 

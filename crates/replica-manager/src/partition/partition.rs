@@ -65,7 +65,7 @@ pub struct Partition {
     pub(super) work: RequiredWork,
     /// The decompression threads that batches of this partition may use, so that one partition
     /// cannot occupy all of them.
-    pub(super) decompressing: Arc<Semaphore>,
+    pub(super) decompressing: OnceLock<Arc<Semaphore>>,
     pub(super) clean_mark: CleanMark,
     /// Held while the log is opened, so that its files are not deleted meanwhile.
     opening: Mutex<()>,
@@ -93,7 +93,6 @@ impl Partition {
     /// Creates a partition whose log is not open yet.
     pub(super) fn new(name: PartitionName, desired: DesiredState, services: Arc<Services>) -> Self {
         let work = RequiredWork::new(&desired.config);
-        let decompressing = Arc::new(Semaphore::new(services.decompression.threads_per_partition()));
         let state = PartitionState {
             stage: Stage::Opening,
             desired,
@@ -113,7 +112,7 @@ impl Partition {
             services,
             state: Mutex::new(state),
             work,
-            decompressing,
+            decompressing: OnceLock::new(),
             clean_mark: CleanMark::default(),
             opening: Mutex::new(()),
             tier_progress: OnceLock::new(),

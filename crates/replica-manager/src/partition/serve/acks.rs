@@ -65,6 +65,10 @@ impl AckQueue {
     pub(in crate::partition) fn remove_abandoned(&mut self) {
         for queue in &mut self.entries {
             queue.retain(|_, sender| !sender.is_closed());
+            if queue.is_empty() {
+                // An emptied map keeps its last node.
+                queue.clear();
+            }
         }
     }
 

@@ -110,7 +110,9 @@ impl Partition {
         batch: Bytes,
         request_bytes: usize,
     ) -> Result<PreparedBatch, PartitionError> {
-        let (memory_bytes, partition) = (self.decompression_memory_bytes(&batch), &self.decompressing);
+        let memory_bytes = self.decompression_memory_bytes(&batch);
+        let threads = self.services.decompression.threads_per_partition();
+        let partition = self.decompressing.get_or_init(|| Arc::new(tokio::sync::Semaphore::new(threads)));
         let job = DecompressionJob::Append { memory_bytes, request_bytes, partition };
         let own = Arc::clone(self);
         let prepared = self.services.decompression.run(job, move || own.prepare(batch)).await;

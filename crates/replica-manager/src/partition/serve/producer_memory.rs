@@ -119,7 +119,7 @@ impl ProducerPools {
 #[derive(Debug)]
 pub(in crate::partition) struct ProducerMemory {
     states: Charge,
-    active: BTreeMap<ProducerId, ActiveProducer>,
+    active: BTreeMap<ProducerId, Box<ActiveProducer>>,
     /// The number of active producers of each owner. A partition remembers a limited number, too.
     active_counts: Shares,
     aborted: BTreeMap<Owner, Charge>,
@@ -184,7 +184,7 @@ impl ProducerMemory {
         };
         self.active_counts.charge(owner, 1);
         let active = ActiveProducer { charge, written_ms: now_ms, offset: log.log_end() };
-        if let Some(replaced) = self.active.insert(producer.id, active) {
+        if let Some(replaced) = self.active.insert(producer.id, Box::new(active)) {
             self.active_counts.refund(replaced.charge.owner(), 1);
         }
         Ok(())
@@ -243,7 +243,12 @@ impl ProducerMemory {
             }
             is_active
         });
-        if self.commits.back().is_none_or(|(_, end)| *end != high_watermark) {
+        if self.active.is_empty() {
+            // An emptied map keeps its last node.
+            self.active.clear();
+        }
+        if self.commits.back().map_or(Offset(0), |(_, end)| *end) != high_watermark {
+            self.commits.reserve_exact(1);
             self.commits.push_back((now_ms, high_watermark));
         }
         while self.commits.get(1).is_some_and(|(at_ms, _)| now_ms - at_ms >= RETRIES_MS) {

@@ -126,6 +126,9 @@ impl Watchers {
         let mut table = self.lock();
         table.next += 1;
         let number = table.next;
+        if table.watching.len() < 2 {
+            table.watching.reserve_exact(1);
+        }
         table.watching.push((number, watcher));
         drop(table);
         Watch { watchers: self.clone(), number }
