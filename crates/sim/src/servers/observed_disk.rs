@@ -233,6 +233,13 @@ impl Disk for ObservedDisk {
         let (from, to) = (&self.linked_file(from)?, &self.linked_file(to)?);
         self.disk.rename(from, to)?;
         self.observer.journal.note_file(to);
+        // Without bit rot, recovery finds damage only if the broker has lost durable batches.
+        if to.extension() == Some("damaged".as_ref())
+            && !self.observer.synced.has_bit_rot(self.observer.broker)
+            && let Some(partition) = partition_of_segment(from)
+        {
+            self.observer.truncate(from, partition, 0);
+        }
         let mut segments = self.observer.segments();
         let segment = segments.remove(from).unwrap_or_default();
         segments.insert(to.to_owned(), segment);
