@@ -36,6 +36,11 @@ const NEW_LEADER_BACK_OFF: BackOff = BackOff::new(Duration::from_millis(20), Dur
 /// thousands of logs.
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
+/// The pause also grows with the number of waiting partitions. Their retries would otherwise take
+/// the CPU time that the leader needs to open its logs.
+const PAUSE_PER_RETRY: Duration = Duration::from_micros(500);
+const CROWDED_PAUSE_MAX: Duration = Duration::from_secs(2);
+
 /// The maximum number of blocking threads. Replicas that catch up can use half of them.
 const JOBS_MAX: usize = 8;
 
@@ -235,6 +240,8 @@ impl Receiver {
         self.last_id += 1;
         let id = self.last_id;
         let stage = if let Some(pause) = pause {
+            let waiting = u32::try_from(self.retries.len()).unwrap_or(u32::MAX);
+            let pause = pause.max((PAUSE_PER_RETRY * waiting).min(CROWDED_PAUSE_MAX));
             self.retries.insert((Instant::now() + pause, id));
             Stage::Paused
         } else {
