@@ -126,13 +126,16 @@ impl Running {
         services: &Services,
         now: Now,
     ) -> Result<(&mut Log, &mut Leader), PartitionError> {
-        self.apply_heartbeats();
+        // The caller may have waited for the lock, so the session is checked again.
+        let has_session = services.has_session();
+        if !has_session {
+            self.apply_heartbeats();
+        }
         let Replica::Leader(leader) = &mut self.replica else { return Err(PartitionError::NotLeader) };
         if self.is_older_copy {
             return Err(PartitionError::NotLeader);
         }
-        // The caller may have waited for the lock, so the session is checked again.
-        leader.set_in_session(services.has_session());
+        leader.set_in_session(has_session);
         if leader.is_cut_off(now.monotonic_ms) {
             return Err(PartitionError::NotLeader);
         }
