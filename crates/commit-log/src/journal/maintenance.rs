@@ -1,7 +1,7 @@
 //! Creates journal files on demand, and frees them with checkpoints. Both can run while groups are
 //! written.
 //!
-//! A new file is filled with zeros, so that the sync of a group changes no file system metadata.
+//! A new file is filled with zeros, so that the sync of a group allocates no blocks.
 //! A checkpoint syncs the logs that have entries, and then renames the sealed files. The new salt
 //! invalidates their content. If a log cannot be synced, its files stay until it is opened again.
 

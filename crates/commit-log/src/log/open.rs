@@ -429,8 +429,7 @@ impl LogRecovery {
         let short = segment.size < durable_bytes
             || segment.end < self.replay.durable_end_of(segment.base)
             || (next.is_none() && segment.end < recovery_point);
-        // The file may have been truncated exactly at a batch boundary while the next segment still
-        // exists.
+        // The file may end exactly at a batch boundary although the next segment exists.
         let noted_end =
             self.checkpoint.missing.last().map_or(segment.end, |missing| missing.end.max(segment.end));
         let gap = next.is_some_and(|next| noted_end < next);

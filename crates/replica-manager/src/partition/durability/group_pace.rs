@@ -14,8 +14,8 @@ use crate::directories::ReplicaId;
 const PARTITIONS_MIN: usize = 48;
 const WINDOW: Duration = Duration::from_millis(25);
 
-/// The time between the starts of paced groups.
-const INTERVAL: Duration = Duration::from_millis(4);
+/// The time between the starts of paced groups. A group takes up to three disk operations.
+const INTERVAL: Duration = Duration::from_millis(6);
 
 /// See the [module](self).
 #[derive(Debug, Default)]

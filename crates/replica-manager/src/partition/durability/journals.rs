@@ -34,10 +34,10 @@ const BYTES_MAX: u64 = 128 << 20;
 const SIMULATED_BYTES: usize = 256 << 10;
 
 /// A checkpoint starts when this much of the journal is used.
-const CHECKPOINT_PERCENT: usize = 33;
+const CHECKPOINT_PERCENT: usize = 50;
 
 /// A checkpoint pauses after each log until this much is used.
-const HURRY_PERCENT: usize = 50;
+const HURRY_PERCENT: usize = 75;
 const CHECKPOINT_PAUSE: Duration = Duration::from_millis(2);
 
 /// The longest time between checkpoints. Linux has written the segments by then anyway.
