@@ -162,10 +162,15 @@ impl Journal {
         Ok(())
     }
 
-    /// Syncs all files of the disk. Returns whether it succeeded.
-    fn sync_file_system(&self) -> bool {
+    /// Syncs all files of the disk. Returns whether that has made the batches of `round` durable.
+    fn sync_file_system(&self, round: u64) -> bool {
         let witness = self.state().witness.clone();
-        witness.is_some_and(|file| file.sync_file_system().is_ok())
+        let is_synced = witness.is_some_and(|file| file.sync_file_system().is_ok());
+        let mut state = self.state();
+        if !is_synced {
+            state.syncfs_doubted_until = Some(state.round);
+        }
+        state.syncfs_doubted_until < Some(round)
     }
 }
 
@@ -192,7 +197,7 @@ impl JournalCheckpoint {
     pub fn finish(mut self) -> Result<(), DiskError> {
         while self.step() {}
         if self.attempted < self.logs.len() || self.unsynced.iter().any(|(_, log)| !log.is_in_doubt()) {
-            if self.journal.sync_file_system() {
+            if self.journal.sync_file_system(self.round) {
                 self.unsynced.clear();
             } else {
                 // The error can belong to any file. Separate syncs show which logs are affected.

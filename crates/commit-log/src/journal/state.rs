@@ -101,6 +101,8 @@ pub(super) struct JournalState {
     pub(super) needs_mark: bool,
     /// A file that was opened before the first entry. `syncfs` reports all errors since then.
     pub(super) witness: Option<Arc<dyn DiskFile>>,
+    /// The last round that may have a write whose error a failed `syncfs` has already reported.
+    pub(super) syncfs_doubted_until: Option<u64>,
     pub(super) stats: JournalStats,
 }
 
