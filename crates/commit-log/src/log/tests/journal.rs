@@ -362,6 +362,19 @@ fn a_checkpoint_notices_lost_writes_in_closed_files() {
 }
 
 #[test]
+fn a_failed_sync_of_the_file_system_also_concerns_the_next_checkpoint() {
+    let mut process = Process::started(1);
+    process.rounds(8);
+    process.disk.fail_after(0, Fault::Broken);
+    process.checkpoint();
+    process.rounds(8);
+    process.logs[0].release_memory();
+    process.disk.damage(&dir(0).join("00000000000000000000.log"), |bytes| bytes.fill(0)).unwrap();
+    process.checkpoint();
+    assert!(process.logs[0].fence().is_some() && process.journal.awaits(LogId(0)));
+}
+
+#[test]
 fn a_full_disk_and_an_inspection_replay_in_memory() {
     let mut process = Process::started(0);
     process.rounds(4);
