@@ -21,6 +21,7 @@ use super::{
         renamed_dir_name, renamed_partition, renamed_topic, replica_dir_name,
     },
     roots::Roots,
+    unused_logs::StoredJournals,
 };
 
 /// Up to this many logs are recovered and closed with syncs of their own.
@@ -93,10 +94,10 @@ impl ReplicaDirs {
             unreadable: BTreeSet::new(),
             strays: 0,
         };
-        let mut copies = Vec::new();
+        let (mut copies, journals) = (Vec::new(), StoredJournals::of(roots));
         let paths: Vec<Arc<Path>> = dirs.roots.paths().cloned().collect();
         for root in paths {
-            dirs.scan(&root, &mut copies)?;
+            dirs.scan(&root, &journals, &mut copies)?;
         }
         // If the broker stopped while replacing a replica with a complete copy, the copy has all
         // records. It therefore takes precedence over deleted directories.
@@ -108,7 +109,12 @@ impl ReplicaDirs {
     }
 
     /// Reads one data directory. Adds complete copies of replicas to `copies`.
-    fn scan(&mut self, root: &Arc<Path>, copies: &mut Vec<PathBuf>) -> io::Result<()> {
+    fn scan(
+        &mut self,
+        root: &Arc<Path>,
+        journals: &StoredJournals,
+        copies: &mut Vec<PathBuf>,
+    ) -> io::Result<()> {
         for entry in fs::read_dir(root).map_err(|error| with_path(error, root))? {
             let entry = entry.map_err(|error| with_path(error, root))?;
             // The broker creates only UTF-8 names.
@@ -121,7 +127,7 @@ impl ReplicaDirs {
                 DirKind::Replica(topic, partition) => match read_topic_id(&dir) {
                     Ok(Some(topic_id)) => {
                         let found = ReplicaDir { topic_id, root: Arc::clone(root) };
-                        self.add_found((topic, partition), found);
+                        self.add_found((topic, partition), found, journals);
                     }
                     Ok(None) => {}
                     // `ensure` tries again. One directory must not block all others.
@@ -143,7 +149,7 @@ impl ReplicaDirs {
         Ok(())
     }
 
-    fn add_found(&mut self, replica: (TopicName, PartitionId), found: ReplicaDir) {
+    fn add_found(&mut self, replica: (TopicName, PartitionId), found: ReplicaDir, journals: &StoredJournals) {
         let name = replica_dir_name(&replica.0, replica.1);
         let dir = found.root.join(&name);
         match self.replicas.entry(replica) {
@@ -155,7 +161,8 @@ impl ReplicaDirs {
                 let known = entry.get().root.join(&name);
                 // A directory created just before its disk failed has no records, so prefer the one
                 // with data.
-                let is_better = !holds_data(&known).unwrap_or(true) && holds_data(&dir).unwrap_or(false);
+                let has_data = |dir: &Path| io::Result::Ok(holds_data(dir)? || journals.have_entries(dir)?);
+                let is_better = !has_data(&known).unwrap_or(true) && has_data(&dir).unwrap_or(false);
                 if is_better {
                     self.roots.remove_replica(&entry.get().root);
                     self.roots.add_replica(&found.root, false);

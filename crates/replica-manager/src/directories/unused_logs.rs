@@ -3,11 +3,17 @@
 //! A topic can be restored, and an operator can use a stray directory. So these logs must get their
 //! records before the journal frees its files.
 
-use std::{collections::BTreeSet, fs, io, path::Path, sync::Arc};
+use std::{
+    collections::BTreeSet,
+    fs, io,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 
 use commit_log::{
     Log, LogOptions, OpenFiles,
-    journal::{Journal, JournalLink, LogId},
+    disk::ReadOnlyDisk,
+    journal::{Journal, JournalLink, JournalOptions, LogId},
 };
 
 use super::names::{DirKind, PARTITION_METADATA, dir_kind};
@@ -22,6 +28,24 @@ pub(crate) fn read_log_id(dir: &Path) -> io::Result<Option<LogId>> {
         return Err(io::Error::new(io::ErrorKind::InvalidData, problem));
     }
     Ok(log)
+}
+
+/// The journals of data directories, which are only read, and only on demand.
+pub(super) struct StoredJournals(Vec<Journal>);
+
+impl StoredJournals {
+    pub(super) fn of(roots: &[PathBuf]) -> Self {
+        let new = |root: &PathBuf| Journal::new(root, Arc::new(ReadOnlyDisk), JournalOptions::within(0), 0);
+        Self(roots.iter().map(new).collect())
+    }
+
+    /// Whether the log in `dir` has entries. After a power failure, its own files can be empty.
+    pub(super) fn have_entries(&self, dir: &Path) -> io::Result<bool> {
+        let journal = self.0.iter().find(|journal| dir.parent() == Some(journal.data_dir()));
+        let Some((journal, log)) = journal.zip(read_log_id(dir)?) else { return Ok(false) };
+        journal.load().map_err(io::Error::other)?;
+        Ok(journal.awaits(log))
+    }
 }
 
 /// Opens and closes the logs that `journal` waits for, unless their directory `is_used`. No
@@ -70,15 +94,15 @@ pub(super) fn replay_unused(
 
 #[cfg(test)]
 mod tests {
-    use commit_log::{
-        disk::RealDisk,
-        journal::{Group, JournalOptions},
-    };
+    use commit_log::{disk::RealDisk, journal::Group};
     use common::{Offset, TopicId};
     use record_batch::BatchBuilder;
 
     use super::*;
-    use crate::directories::names::{RenameReason, partition_metadata, renamed_dir_name};
+    use crate::directories::{
+        ReplicaDirs,
+        names::{RenameReason, partition_metadata, renamed_dir_name},
+    };
 
     #[test]
     fn a_log_id_survives_any_flipped_bit_and_more_damage_is_an_error() {
@@ -126,5 +150,15 @@ mod tests {
         replay_unused(&journal, &files, |dir| dir == dirs[2]).unwrap();
         assert_eq!(fs::read(renamed.join(segment)).unwrap(), batch);
         assert_eq!(ids.map(|id| journal.awaits(id)), [false, false, true]);
+
+        // An outdated copy must not displace a log whose records are only in the journal.
+        let other = tempfile::tempdir().unwrap();
+        let outdated = other.path().join("orders-2");
+        fs::rename(&renamed, outdated).unwrap();
+        for name in ["checkpoint", "00000000000000000000.frames"] {
+            fs::remove_file(dirs[2].join(name)).unwrap();
+        }
+        let found = ReplicaDirs::open(&[root.path().to_owned(), other.path().to_owned()]).unwrap();
+        assert_eq!(found.replicas().map(|(.., dir)| dir).collect::<Vec<_>>(), dirs[2..]);
     }
 }
