@@ -26,6 +26,7 @@ mod open_files;
 mod options;
 mod removed_files;
 mod segment;
+mod write_back;
 
 pub mod disk;
 pub mod inspect;
@@ -49,3 +50,4 @@ pub use log::{
 pub use open_files::{OPEN_FILES_DEFAULT, OpenFiles};
 pub use options::{FlushPolicy, LogOptions};
 pub use removed_files::RemovedFiles;
+pub use write_back::WriteBackQueue;

@@ -137,7 +137,11 @@ impl FlushJob {
         files.dir |= self.sync_dir;
         for segment in self.unsynced_segments() {
             let is_last = self.segments.last().is_some_and(|last| last.base == segment.base);
-            files.add(segment, self.sync_frames, active.filter(|_| is_last).map(HeldFile::file));
+            let file = active.filter(|_| is_last).map(HeldFile::file);
+            files.add(segment, self.sync_frames, file);
+            if let Some(file) = file {
+                self.context.files.write_back().add(file, segment.synced..segment.size);
+            }
         }
     }
 

@@ -23,7 +23,7 @@ use settings::topic_config::TopicConfig;
 use super::{
     Partition, Partitions, Services,
     durability::{flush::CHECKPOINT_THREADS, high_watermarks::HighWatermarks, journals::Journals},
-    maintenance::{compaction, free_space, scrub, segment_age, task::MaintenanceTask},
+    maintenance::{compaction, paced_io, scrub, segment_age, task::MaintenanceTask},
     state::DesiredState,
     table::LogsToOpen,
 };
@@ -61,7 +61,7 @@ impl PartitionReconciler {
         services.checkpoints.start(tasks, "partition.checkpoint", CHECKPOINT_THREADS, Partition::checkpoint);
         Journals::start(tasks, &services);
         compaction::start(tasks, partitions);
-        free_space::start(tasks, &services);
+        paced_io::start(tasks, &services);
         scrub::start(tasks, partitions);
         segment_age::start(tasks, partitions);
         let reconciler = Self {

@@ -5,7 +5,7 @@
 //! - [`retention`] deletes old records. [`segment_age`] finds the age of segments whose header
 //!   timestamps are wrong.
 //! - [`eviction`] frees the memory of producers, and [`segment_limit`] bounds that of segments.
-//! - [`free_space`] returns the blocks of removed files to the file system.
+//! - [`paced_io`] frees removed files and writes segments back in small steps.
 //! - [`compaction`] keeps the newest record of each key.
 //! - [`compaction_pauses`] delays it during backups.
 //! - [`holds`] delays both for records that share groups and delay topics still need.
@@ -24,12 +24,12 @@ mod after_panic;
 pub(super) mod compaction;
 pub(super) mod compaction_pauses;
 pub(super) mod eviction;
-pub(super) mod free_space;
 pub(super) mod full_or_failed_disk;
 pub(super) mod holds;
 pub(super) mod metrics;
 mod older_copy;
 pub(super) mod open_transactions;
+pub(super) mod paced_io;
 mod rebuild;
 mod relocation;
 mod repair;
