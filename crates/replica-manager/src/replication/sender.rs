@@ -149,6 +149,11 @@ impl Sender {
         self.outbox.len() < self.window_bytes + READ_BYTES
     }
 
+    /// Whether the follower must connect again, see [`FollowerSession::has_expired`].
+    pub(super) fn has_expired(&self) -> bool {
+        self.session.has_expired(self.host.services())
+    }
+
     pub(super) fn set_urgent(&mut self) {
         self.is_urgent = true;
     }

@@ -64,6 +64,12 @@ pub async fn serve_follower(
     let (mut delay, mut stall_check) = (pin!(sleep(OFFSETS_DELAY)), pin!(sleep(STALL_TIMEOUT)));
     let (mut is_blocked, mut is_delaying, mut has_sent) = (false, false, false);
     loop {
+        if sender.has_expired() {
+            return Err(io::Error::new(
+                io::ErrorKind::TimedOut,
+                "the follower was silent for a whole session",
+            ));
+        }
         let mut needs_input = false;
         while !needs_input && sender.accepts_messages() {
             match inbox.next_frame()? {

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use commit_log::Log;
 use common::{BrokerEpoch, BrokerId, LeaderEpoch, Offset};
 use replica::{EpochEnd, FetchDecision, FollowerFetch, Leader, Replica};
+use runtime::clock;
 
 use crate::partition::{
     Partition, PartitionError, PartitionOffsets, PlannedRead, Services,
@@ -21,13 +22,21 @@ use crate::partition::{
 pub(crate) struct FollowerSession {
     pub(crate) broker_id: BrokerId,
     pub(crate) broker_epoch: BrokerEpoch,
-    /// The time of the latest heartbeat, on the monotonic clock.
+    /// The time of the latest heartbeat, on the monotonic clock. Negative before the first one.
     heartbeat_ms: AtomicI64,
 }
 
 impl FollowerSession {
     pub(crate) fn new(broker_id: BrokerId, broker_epoch: BrokerEpoch) -> Self {
         Self { broker_id, broker_epoch, heartbeat_ms: AtomicI64::new(i64::MIN) }
+    }
+
+    /// Whether this broker is [cut off](Leader::is_cut_off) from the follower. Its next messages
+    /// may then be older than an election, so they must not make the leaders serve clients again.
+    pub(crate) fn has_expired(&self, services: &Services) -> bool {
+        let Ok(heartbeat_ms) = u64::try_from(self.heartbeat_ms.load(Ordering::Relaxed)) else { return false };
+        let expiry_ms = heartbeat_ms.saturating_add(clock::as_ms(services.settings.session_timeout));
+        !services.has_session() && services.monotonic_ms().unsigned_abs() > expiry_ms
     }
 
     pub(crate) fn record_heartbeat(&self, services: &Services) {
