@@ -95,6 +95,14 @@ impl SyncedRecords {
         }
     }
 
+    /// Like [`replace_disk`](Self::replace_disk), for a replica that has a new directory.
+    pub(crate) fn replace_replica(&self, broker: u16, partition: PartitionId) {
+        let offsets = (partition, Offset(0))..(partition, Offset(i64::MAX));
+        for copy in self.lock().by_offset.range_mut(offsets).flat_map(|(_, all)| all) {
+            copy.is_exempt |= copy.broker == broker;
+        }
+    }
+
     /// Exempts a broker from the rule that it must not truncate acknowledged records.
     pub(crate) fn allow_truncations(&self, broker: u16) {
         self.lock().damaged_brokers.insert(broker);

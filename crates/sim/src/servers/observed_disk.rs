@@ -159,6 +159,9 @@ impl ObservedDisk {
         let linked = format!("{:016x}/{name}", fastrand::u64(..));
         self.disk.create_dir(Path::new(&linked))?;
         fs::write(dir.join(LINK), &linked)?;
+        if let Some(partition) = partition_of_segment(&dir.join("0.log")) {
+            self.observer.synced.replace_replica(self.observer.broker, partition);
+        }
         let metadata = fs::read(dir.join("partition.metadata")).unwrap_or_default();
         if let Some(log) = LogId::find_in(&metadata) {
             self.observer.journal.add_log(log, Path::new(&linked));
