@@ -87,7 +87,7 @@ pub fn cluster_since(since: MetadataVersion) -> Call<ClusterMetadata> {
     cluster_update(Some(since))
 }
 
-/// Like [`cluster_since`], but requests the full image if there is no version.
+/// Like [`cluster_since`], but requests the full image without a version.
 pub fn cluster_update(since: Option<MetadataVersion>) -> Call<ClusterMetadata> {
     let query = ClusterQuery { since, ..ClusterQuery::default() };
     // The parser of an untagged enum first builds a tree that is many times as large as the JSON.

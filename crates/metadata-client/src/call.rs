@@ -198,7 +198,7 @@ impl<T> Call<T> {
         self.parse(&self.untyped().send_untyped(http, base_url, timeout).await?)
     }
 
-    /// Like [`Call::send_within`], but returns the size of the response in bytes and a function that
+    /// Like [`Call::send_within`], but returns the size of the response and a function that
     /// parses it. The caller can thus parse a large response on another thread.
     pub async fn send_unparsed(
         self,

@@ -148,7 +148,7 @@ impl HighWatermarks {
     }
 }
 
-/// Reads the files in a data directory. If one is unreadable, there are no values.
+/// Reads the files in a data directory. If one is unreadable, the result is empty.
 pub(crate) fn read_high_watermarks(dir: &Path) -> HighWatermarkMap {
     let read = |name| {
         let payload = atomic_file::read(&dir.join(name), FORMAT_VERSION);
