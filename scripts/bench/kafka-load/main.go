@@ -41,8 +41,6 @@ var (
 	duration   = flag.Duration("duration", 10*time.Second, "time that is measured")
 	consume    = flag.Bool("consume", false, "also read the records, and report the end-to-end latency")
 	records    = flag.Int("records", 1, "records that `fill` writes to each partition")
-	backlog    = flag.String("backlog", "", "topic that another consumer reads during the window")
-	readRate   = flag.Int("backlog-rate", 50_000, "records per second of that consumer")
 )
 
 var epoch = time.Now()
@@ -82,13 +80,14 @@ var commands = map[string]func() result{
 	"fill":    timed(fillTopics),
 	"delete":  timed(deleteTopics),
 	"measure": measure,
+	"backlog": readBacklog,
 }
 
 func main() {
 	flag.Parse()
 	command, ok := commands[flag.Arg(0)]
 	if !ok {
-		log.Fatalf("unknown command %q; use create, fill, measure or delete", flag.Arg(0))
+		log.Fatalf("unknown command %q; use create, fill, measure, backlog or delete", flag.Arg(0))
 	}
 	check("print the result", json.NewEncoder(os.Stdout).Encode(command()))
 }
@@ -101,7 +100,7 @@ func check(action string, err error) {
 
 func measure() result {
 	var acknowledged, received latencies
-	var failed, old atomic.Int64
+	var failed atomic.Int64
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
 	if *consume {
@@ -111,9 +110,6 @@ func measure() result {
 		go write(ctx, *topic, &acknowledged, &failed)
 	}
 	time.Sleep(*warmUp)
-	if *backlog != "" {
-		go readBacklog(ctx, &old)
-	}
 	fmt.Println("begin")
 	start := time.Now()
 	measuring.Store(true)
@@ -123,9 +119,6 @@ func measure() result {
 	fmt.Println("end")
 
 	out := result{"failed": failed.Load()}
-	if *backlog != "" {
-		out["backlogRecordsPerSecond"] = round(float64(old.Load()) / seconds)
-	}
 	written := float64(acknowledged.report(out, "ack"))
 	out["recordsPerSecond"] = round(written / seconds)
 	out["bytes"] = written * float64(*size)
@@ -188,14 +181,18 @@ func read(ctx context.Context, topic string, received *latencies) {
 	}
 }
 
-// readBacklog has a fixed rate. Otherwise, the client would take the CPU time of the servers.
-func readBacklog(ctx context.Context, count *atomic.Int64) {
-	client := connect(kgo.ConsumeTopics(*backlog))
-	start := time.Now()
+// readBacklog reads a topic from its start. It has a fixed rate, so that it leaves CPU time for the
+// servers, and its own process, so that its garbage collection does not delay a measured client.
+func readBacklog() result {
+	ctx, stop := context.WithTimeout(context.Background(), *duration)
+	defer stop()
+	client := connect(kgo.ConsumeTopics(*topic))
+	start, total := time.Now(), 0
 	for ctx.Err() == nil {
-		total := count.Add(int64(client.PollRecords(ctx, 500).NumRecords()))
-		time.Sleep(time.Duration(total)*time.Second/time.Duration(*readRate) - time.Since(start))
+		total += client.PollRecords(ctx, 500).NumRecords()
+		time.Sleep(time.Duration(total)*time.Second/time.Duration(max(*rate, 1)) - time.Since(start))
 	}
+	return result{"backlogRecordsPerSecond": round(float64(total) / duration.Seconds())}
 }
 
 func round(value float64) float64 { return float64(int(value*100+0.5)) / 100 }

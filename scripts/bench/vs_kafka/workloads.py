@@ -57,7 +57,7 @@ def filled_topic(cluster, size=0, **options):
         step(cluster, "delete", **options)
 
 
-def records(cluster, seconds, partitions, settings="", **options):
+def records(cluster, seconds, partitions, settings="", meanwhile=dict, **options):
     with filled_topic(cluster, partitions=partitions, settings=settings) as topic:
         pids = cluster.pids()
         times = {"duration": f"{seconds}s", "warm_up": f"{min(seconds, 3)}s"}
@@ -65,8 +65,9 @@ def records(cluster, seconds, partitions, settings="", **options):
         with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as client:
             client.stdout.readline()
             window = Window(pids)
+            result = meanwhile()
             client.stdout.readline()
-            result = window.close() | json.load(client.stdout)
+            result |= window.close() | json.load(client.stdout)
     if stored := result.pop("bytes") / seconds / 1e6:
         result["storedMBPerSecond"] = REPLICAS * stored
         result["cpuSecondsPerGB"] = result["serverCores"] / stored * 1000
@@ -90,7 +91,9 @@ def keyed_on_slow_disk(cluster, seconds):
 def backlog(cluster, seconds):
     with filled_topic(cluster, partitions=6, size=1024, records=BACKLOG_RATE * seconds // 6) as topic:
         cluster.evict(topic)
-        return records(cluster, seconds, **STEADY, backlog=topic, backlog_rate=BACKLOG_RATE)
+        # A real consumer has its own machine, and takes no CPU time from the brokers.
+        reader = ["nice", "-n", 19, *load_command(cluster, "backlog", topic=topic, rate=BACKLOG_RATE, duration=f"{seconds}s")]
+        return records(cluster, seconds, **STEADY, meanwhile=lambda: json.loads(run(*reader)))
 
 
 def many_topics(cluster, _seconds):
