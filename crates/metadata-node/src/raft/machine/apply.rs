@@ -11,7 +11,7 @@ use std::{
 
 use common::{ClusterId, MetadataVersion, Revision};
 use futures_util::{Stream, StreamExt};
-use metadata_core::{Change, ChangeLog, CommandResult, Proposal, State, kv::KeyChange};
+use metadata_core::{Change, ChangeLog, Command, CommandResult, Proposal, State, kv::KeyChange};
 use openraft::{
     OptionalSend,
     storage::{EntryResponder, RaftStateMachine},
@@ -158,11 +158,23 @@ struct EntryEffect {
     raised_revision: Option<Revision>,
 }
 
-/// Whether a command is large, or may concern a broker. This only selects a thread, so it does not
-/// parse the command.
+/// Whether a command is large, or changes the status of a broker.
 fn may_change_many_partitions(payload: &EntryPayload) -> bool {
-    matches!(payload, EntryPayload::Normal(command)
-        if payload_bytes(payload) > INLINE_BYTES_MAX || command.json().get().contains("Broker"))
+    use Command::{DrainBroker, FenceBrokers, RegisterBroker, RemoveBroker, UnfenceBroker};
+    let EntryPayload::Normal(command) = payload else { return false };
+    if payload_bytes(payload) > INLINE_BYTES_MAX {
+        return true;
+    }
+    let proposal = command.proposal();
+    let Ok(LogProposal::Metadata(Proposal { command, .. })) = proposal.as_deref() else { return false };
+    matches!(
+        command,
+        RegisterBroker { .. }
+            | FenceBrokers { .. }
+            | UnfenceBroker { .. }
+            | DrainBroker { .. }
+            | RemoveBroker { .. }
+    )
 }
 
 fn apply_entries(
