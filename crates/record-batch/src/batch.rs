@@ -67,7 +67,7 @@ impl<'a> Batch<'a> {
 
     /// Verifies the content against the CRC-32C in the header.
     pub fn check_crc(&self) -> Result<(), BatchError> {
-        let computed = crc32c::crc32c(self.bytes.get(HEADER_BYTES_OUTSIDE_CRC..).unwrap_or_default());
+        let computed = crc_fast::crc32_iscsi(self.bytes.get(HEADER_BYTES_OUTSIDE_CRC..).unwrap_or_default());
         if computed == self.header.crc {
             Ok(())
         } else {

@@ -55,7 +55,7 @@ impl JournalFlush {
                 job.context().check_path()?;
                 batches.extend(read.map_err(|error| DiskError::during("read", &segment.log_path())(error))?);
             }
-            let crc = crc32c::crc32c(batches.get(start..).unwrap_or_default());
+            let crc = crc_fast::crc32_iscsi(batches.get(start..).unwrap_or_default());
             entries.push(Entry { log, incarnation, segment: segment.base, offsets, bytes, crc });
         }
         Ok((log, job))
