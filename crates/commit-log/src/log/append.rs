@@ -132,6 +132,8 @@ pub enum ReplicaError {
 #[derive(Debug, Default)]
 struct StagedBatches {
     batches: Vec<EncodedBatch>,
+    /// Whether the cache may keep the buffer of the batches.
+    is_shared: bool,
 }
 
 impl Log {
@@ -197,6 +199,10 @@ impl Log {
     /// its end offset falls within the first batch, the log begins with that batch. Its start
     /// offset is then lower than before until the owner advances it.
     pub fn append_replicated(&mut self, records: &Bytes) -> Result<Offset, ReplicaError> {
+        // One copy serves all small batches. It stays in memory until the cache evicts the last one.
+        let is_shared = records.len() <= COPY_BYTES_MAX.min(self.options.tail_bytes / 4);
+        let copy = is_shared.then(|| Bytes::copy_from_slice(records));
+        let records = copy.as_ref().unwrap_or(records);
         let mut batches = Vec::new();
         let begins_at = self.begins_within(records);
         let (mut end, mut latest) =
@@ -225,7 +231,7 @@ impl Log {
         }
         self.guards.invalidate();
         self.begin_changes()?;
-        let mut staged = StagedBatches::default();
+        let mut staged = StagedBatches { batches: Vec::with_capacity(batches.len()), is_shared };
         for (applied, bytes) in &batches {
             self.stage(&mut staged, applied, bytes)?;
         }
@@ -368,7 +374,11 @@ impl Log {
             (None, _) => {}
         }
         self.derived.apply(applied);
-        staged.batches.push(stored(header, head, bytes));
+        staged.batches.push(if staged.is_shared && bytes.starts_with(&head) {
+            EncodedBatch { end: header.next_offset(), head: bytes.clone(), body: Bytes::new() }
+        } else {
+            stored(header, head, bytes)
+        });
         Ok(())
     }
 

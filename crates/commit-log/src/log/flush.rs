@@ -192,7 +192,7 @@ impl Log {
         Ok(Some(FlushJob {
             ticket,
             context: Arc::clone(&self.context),
-            segments: self.segments.iter().skip(first).cloned().collect(),
+            segments: self.segments.iter().skip(first).map(Segment::snapshot_for_sync).collect(),
             end,
             dir_changes: self.flush.dir_changes,
             // The `.frames` file can be new too.

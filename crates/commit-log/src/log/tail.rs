@@ -10,6 +10,9 @@ use common::Offset;
 /// its allocations.
 const ENTRY_BYTES: usize = 192;
 
+/// The number of batches that a read searches from the end.
+const RECENT_BATCHES: usize = 32;
+
 /// A batch as it is written, in one or two parts.
 #[derive(Debug, Clone)]
 pub(super) struct EncodedBatch {
@@ -86,10 +89,14 @@ impl Tail {
         if from < self.from {
             return None;
         }
-        let first = self.batches.partition_point(|batch| batch.end <= from);
+        // Most reads are at the end, and each step of a binary search would miss the CPU cache.
+        let first = match self.batches.iter().rev().take(RECENT_BATCHES).position(|batch| batch.end <= from) {
+            Some(later) => self.batches.len() - later,
+            None => self.batches.partition_point(|batch| batch.end <= from),
+        };
         let mut pieces = Vec::new();
         let (mut end, mut bytes) = (from, 0);
-        for batch in self.batches.iter().skip(first).take_while(|batch| batch.end <= limit) {
+        for batch in self.batches.range(first..).take_while(|batch| batch.end <= limit) {
             bytes += batch.len();
             if bytes > bytes_max && !pieces.is_empty() {
                 break;

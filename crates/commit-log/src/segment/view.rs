@@ -77,6 +77,12 @@ impl Segment {
         }
     }
 
+    /// Returns a snapshot that can only be synced. While a clone exists, an append has to copy the
+    /// frames in memory.
+    pub(crate) fn snapshot_for_sync(&self) -> Self {
+        Self { dir: Arc::clone(&self.dir), tail: Arc::default(), retired: Arc::clone(&self.retired), ..*self }
+    }
+
     pub(crate) fn log_path(&self) -> PathBuf {
         self.dir.join(file_name(self.base, "log"))
     }
