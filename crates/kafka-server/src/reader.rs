@@ -102,6 +102,7 @@ impl<'a> RequestReader<'a> {
             }
             if let Some(length) = self.frames.large_frame_bytes().filter(|_| memory.bytes() == 0) {
                 memory = accounts.requests.reserve(length).await;
+                self.frames.allocate_large_frame();
                 progress = TransferProgress::start();
             }
             if !self.read_more(progress.update(self.frames.pending_bytes(), memory.bytes())).await? {

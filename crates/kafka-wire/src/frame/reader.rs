@@ -13,7 +13,7 @@ const LENGTH_BYTES: usize = 4;
 
 /// Splits the bytes that a connection receives into frames.
 ///
-/// A frame's declared length is validated first and never allocated up front. If a peer declares
+/// A frame's declared length is validated first and not allocated up front. If a peer declares
 /// 100 MiB and sends only 10 bytes, that costs one small buffer.
 ///
 /// Each frame has its own allocation, so holding on to a small request does not pin other requests'
@@ -109,6 +109,14 @@ impl FrameReader {
     /// [`Self::space`] then allocates up to this many bytes.
     pub fn large_frame_bytes(&self) -> Option<usize> {
         self.frame.as_ref().map(|partial| partial.length)
+    }
+
+    /// Allocates all of a [large frame](Self::large_frame_bytes), so that it is not copied while it
+    /// grows. Call this only after charging its length to the peer.
+    pub fn allocate_large_frame(&mut self) {
+        if let Some(Partial { length, bytes }) = &mut self.frame {
+            bytes.reserve_exact(length.saturating_sub(bytes.len()));
+        }
     }
 
     /// Returns the number of received bytes that are not part of a returned frame, including
