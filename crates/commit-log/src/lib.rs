@@ -42,7 +42,7 @@ pub use error::{Damage, DiskError, Fence, LogError};
 pub use log::{
     AgeCheck, AgeCheckResult, AppendedBatch, CheckpointJob, CheckpointResult, CleanMarkRemoval,
     CleanMarkRemoved, CompactionJob, CompactionOptions, CompactionStep, DurableOffset, FileRange, FillError,
-    FillJob, FilledRange, FlushJob, FlushResult, IndexRebuildJob, JournalFlush, Log, LogStartJob,
+    FillJob, FilledRange, FlushJob, FlushResult, IndexRebuildJob, JournalFlush, Log, LogFiles, LogStartJob,
     NEW_LOG_FILES, Origin, ProducerSnapshot, ReadPlan, ReadResult, RebuiltIndex, RecoveryReport,
     RejectedBatch, ReplicaError, RetentionOptions, ScrubJob, ScrubResult, SwapJob, TimestampMatch,
     TimestampQuery, TimestampSpec, TransactionGuard, TransactionMarker, detach_batch,

@@ -21,6 +21,12 @@ pub(crate) struct Epochs {
 }
 
 impl Epochs {
+    /// Returns the epoch that recovery assumes for the next batch, at `offset`, if it has no frame.
+    /// A new log thus needs no `.frames` file for its first batches.
+    pub(crate) fn predict(&self, offset: Offset) -> Option<LeaderEpoch> {
+        self.latest().or_else(|| (offset == Offset(0)).then_some(LeaderEpoch(0)))
+    }
+
     /// Adds an epoch that begins at `start`, unless the log already has this or a later epoch.
     /// Negative epochs are ignored.
     pub(crate) fn assign(&mut self, epoch: LeaderEpoch, start: Offset) {

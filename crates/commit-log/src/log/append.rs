@@ -354,8 +354,8 @@ impl Log {
             self.write(std::mem::take(staged))?;
             self.roll(self.next_base(header))?;
         }
-        let is_predictable =
-            self.end_of_segments() == header.base_offset && self.latest_epoch() == Some(header.leader_epoch);
+        let is_predictable = self.end_of_segments() == header.base_offset
+            && self.derived.epochs.predict(header.base_offset) == Some(header.leader_epoch);
         if !is_predictable {
             self.flush.require_frames_until(header.next_offset());
         }

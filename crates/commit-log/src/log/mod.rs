@@ -53,7 +53,10 @@ pub use flush::{FlushJob, FlushResult};
 pub use index_rebuild::{IndexRebuildJob, RebuiltIndex};
 pub use journal_flush::JournalFlush;
 pub use log_start::LogStartJob;
-pub use open::{RecoveryReport, intact::NEW_LOG_FILES};
+pub use open::{
+    RecoveryReport,
+    intact::{LogFiles, NEW_LOG_FILES},
+};
 pub use positions::DurableOffset;
 pub use producer_snapshot::ProducerSnapshot;
 pub use read::{FileRange, ReadPlan, ReadResult, TimestampMatch, TimestampQuery, TimestampSpec};

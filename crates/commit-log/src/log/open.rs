@@ -63,7 +63,7 @@ use crate::{
 pub struct RecoveryReport {
     /// The log was cleanly shut down, so no batches were read.
     pub clean: bool,
-    /// The log was not closed, but needed no change. See [`Log::open_synced`].
+    /// The log was not closed, but needed no change. See [`Log::open_known`].
     pub intact: bool,
     /// Size of the batches that were read and validated.
     pub scanned_bytes: u64,
@@ -114,6 +114,8 @@ pub(super) struct LogRecovery {
     /// The checkpoint is missing. The state of the log at the start of the scan may be unknown too.
     checkpoint_lost: bool,
     has_empty_checkpoint: bool,
+    /// The directory has only the [`intact::NEW_LOG_FILES`], so it need not be read.
+    is_new: bool,
     /// All files are durable, and no segment has been changed so far.
     is_synced: bool,
     unapplied: Option<UnappliedLoss>,
@@ -173,9 +175,14 @@ impl LogRecovery {
         files: Arc<OpenFiles>,
         journal: Option<JournalLink>,
     ) -> Result<Self, DiskError> {
-        Ok(Self {
+        let checkpoint = CheckpointFile::read(&files, dir)?.unwrap_or_default();
+        Ok(Self { checkpoint, ..Self::unread(dir, files, journal) })
+    }
+
+    fn unread(dir: &Path, files: Arc<OpenFiles>, journal: Option<JournalLink>) -> Self {
+        Self {
             dir: dir.into(),
-            checkpoint: CheckpointFile::read(&files, dir)?.unwrap_or_default(),
+            checkpoint: Checkpoint::default(),
             files,
             derived: DerivedState::default(),
             segments: Vec::new(),
@@ -186,11 +193,12 @@ impl LogRecovery {
             cleaned: None,
             checkpoint_lost: false,
             has_empty_checkpoint: false,
+            is_new: false,
             is_synced: false,
             unapplied: None,
             replay: Replay::new(journal),
             is_temporary: false,
-        })
+        }
     }
 
     pub(super) fn recover_all(mut self, options: LogOptions) -> Result<(Log, RecoveryReport), LogError> {
@@ -219,7 +227,7 @@ impl LogRecovery {
         let mut segment_files: BTreeMap<Offset, Sizes> = BTreeMap::new();
         let (mut was_fenced, mut cleaned, mut unapplied) = (false, None, None);
         let list = || files.disk().list(dir).map_err(DiskError::during("list", dir));
-        let mut entries = list()?;
+        let mut entries = if self.is_new { intact::new_entries() } else { list()? };
         if entries.iter().any(|entry| entry.name == SWAP_NAME) {
             SwapFile::recover(files, dir)?;
             entries = list()?;
@@ -563,7 +571,7 @@ impl LogRecovery {
             // Kafka's CRC covers neither the offset nor the epoch. Without a frame, both must be
             // predictable. If they were not, the batch's flush would have synced its frame. The
             // epoch may have begun in a lost batch.
-            let (latest, epoch) = (derived.epochs.latest(), Some(header.leader_epoch));
+            let (latest, epoch) = (derived.epochs.predict(header.base_offset), Some(header.leader_epoch));
             let follows_loss = missing.iter().any(|missing| missing.end == header.base_offset);
             let is_predictable =
                 header.base_offset == segment.end && (latest == epoch || (follows_loss && latest < epoch));

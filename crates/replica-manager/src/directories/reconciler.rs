@@ -14,6 +14,7 @@ use cluster_link::{
     controller_link::ControllerLink,
     image::SharedImage,
 };
+use commit_log::LogFiles;
 use common::{BackOff, BrokerId, DirectoryStamp, IncarnationId, PartitionId, Topic, TopicId, TopicName};
 use metadata_client::{CallError, MetadataClient, api};
 use metadata_core::{DeletedTopic, State};
@@ -573,9 +574,11 @@ impl DirectoryReconciler {
             }
         }
         let mut defaults = self.partitions.services().config().topic_defaults();
+        let existing = if is_synced { LogFiles::Synced } else { LogFiles::Unknown };
         for topic in topics {
-            let is_synced = |id| is_synced || new.contains(&(topic.topic_name.clone(), id));
-            self.open_replicas(topic, &defaults.shared_config(topic), is_synced);
+            let files =
+                |id| if new.contains(&(topic.topic_name.clone(), id)) { LogFiles::New } else { existing };
+            self.open_replicas(topic, &defaults.shared_config(topic), files);
         }
     }
 
@@ -585,14 +588,14 @@ impl DirectoryReconciler {
         &self,
         topic: &Topic,
         config: &Arc<TopicConfig>,
-        is_synced: impl Fn(PartitionId) -> bool,
+        files: impl Fn(PartitionId) -> LogFiles,
     ) {
         let held = topic.partitions.iter().filter(|it| it.replicas.contains(&self.options.broker_id));
         for partition in held {
             if self.missing.contains(&(topic.topic_id, partition.id)) {
                 self.partitions.add_missing(&self.image, topic, config, partition.id);
             } else if let Some(dir) = self.dirs.durable_path(topic, partition.id) {
-                self.partitions.add(&self.image, topic, config, partition.id, dir, is_synced(partition.id));
+                self.partitions.add(&self.image, topic, config, partition.id, dir, files(partition.id));
             }
         }
     }

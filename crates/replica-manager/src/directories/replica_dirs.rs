@@ -522,6 +522,8 @@ impl ReplicaDirs {
         let Some(root) = self.replicas.get(replica).map(|dir| Arc::clone(&dir.root)) else { return Ok(()) };
         self.rename_dir(&root.join(replica_dir_name(&replica.0, replica.1)), topic_id, reason)?;
         self.replicas.remove(replica);
+        // The next directory with this name can be a restored one, which is not new.
+        self.unsynced.remove(replica);
         self.roots.remove_replica(&root);
         Ok(())
     }

@@ -6,7 +6,7 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, TryLockError},
 };
 
-use commit_log::{Log, LogError};
+use commit_log::{Log, LogError, LogFiles};
 use common::{LeaderEpoch, Offset, PartitionId, TopicId, TopicName};
 use replica::{Effects, IsrProposal, IsrResult, Replica, RoleChange};
 use tokio::{
@@ -100,7 +100,7 @@ impl Partition {
             flush_queued: false,
             checkpoint_queued: false,
             is_active: false,
-            is_synced: false,
+            files: LogFiles::Unknown,
             retry: ReopenSchedule::default(),
             closed_by_panic: false,
             data_dir_failure: None,
@@ -161,15 +161,14 @@ impl Partition {
             return;
         }
         let options = log_options(&self.lock().desired.config, TAIL_BYTES);
-        let open =
-            if std::mem::take(&mut self.lock().is_synced) { Log::open_synced } else { Log::open_existing };
+        let (files, known) = (Arc::clone(&self.services.files), std::mem::take(&mut self.lock().files));
         let opened =
-            self.services.journals.link(dir).map_err(LogError::from).and_then(|journal| {
-                match open(dir, Arc::clone(&self.services.files), options.clone(), journal.clone()) {
+            self.services.journals.link(dir).map_err(LogError::from).and_then(
+                |journal| match Log::open_known(dir, files, options.clone(), journal.clone(), known) {
                     Ok((log, recovered)) => Ok((log, recovered, None)),
                     Err(error) => self.open_read_only(dir, options, journal, error),
-                }
-            });
+                },
+            );
         let mut state = self.lock();
         match opened {
             Ok((log, recovered, read_only_reason)) => {

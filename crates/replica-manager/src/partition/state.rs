@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use commit_log::{Log, RetentionOptions};
+use commit_log::{Log, LogFiles, RetentionOptions};
 use common::{BrokerId, LeaderEpoch, Offset};
 use replica::{Leader, PartitionMetadata, Replica, ReplicaLog, UnsureReplica};
 use settings::topic_config::TopicConfig;
@@ -42,8 +42,8 @@ pub(super) struct PartitionState {
     pub(super) checkpoint_queued: bool,
     /// Whether the next round of [maintenance](super::maintenance::activity) visits the partition.
     pub(super) is_active: bool,
-    /// Whether all files of the log are durable, and it has not been opened since.
-    pub(super) is_synced: bool,
+    /// Valid only for the first attempt to open the log.
+    pub(super) files: LogFiles,
     /// The schedule for reopening the log after a disk failure.
     pub(super) retry: ReopenSchedule,
     /// Whether the partition was just closed after a panic. Its fetcher must be notified that it

@@ -8,7 +8,7 @@ use std::{
 };
 
 use cluster_link::{broker_config::LiveConfig, image::SharedImage};
-use commit_log::disk::Disk;
+use commit_log::{LogFiles, disk::Disk};
 use common::{PartitionId, Topic, TopicId, TopicName};
 use runtime::{budget::memory_headroom, lock::abort_if_poisoned};
 use settings::TopicConfig;
@@ -129,7 +129,7 @@ impl Partitions {
     }
 
     /// Adds a replica whose directory exists. The reconciler opens its log. Does nothing if the
-    /// replica is already in the table. `is_synced` means that all of its files are durable.
+    /// replica is already in the table.
     pub(crate) fn add(
         &self,
         image: &SharedImage,
@@ -137,10 +137,10 @@ impl Partitions {
         config: &Arc<TopicConfig>,
         partition: PartitionId,
         dir: PathBuf,
-        is_synced: bool,
+        files: LogFiles,
     ) {
         if let Some(partition) = self.insert(image, topic, config, partition) {
-            partition.peek().is_synced = is_synced;
+            partition.peek().files = files;
             self.schedule_open(&partition, dir);
         }
     }

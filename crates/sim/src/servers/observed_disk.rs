@@ -13,6 +13,7 @@ use std::{
 };
 
 use commit_log::{
+    NEW_LOG_FILES,
     disk::{Disk, DiskFile, FileEntry, sim::SimDisk},
     journal::LogId,
 };
@@ -158,6 +159,10 @@ impl ObservedDisk {
         let name = dir.file_name().ok_or(io::ErrorKind::InvalidInput)?.to_string_lossy();
         let linked = format!("{:016x}/{name}", fastrand::u64(..));
         self.disk.create_dir(Path::new(&linked))?;
+        for name in NEW_LOG_FILES.into_iter().filter(|name| dir.join(name).exists()) {
+            self.disk.create(&Path::new(&linked).join(name))?;
+            self.disk.sync_dir(Path::new(&linked))?;
+        }
         fs::write(dir.join(LINK), &linked)?;
         if let Some(partition) = partition_of_segment(&dir.join("0.log")) {
             self.observer.synced.replace_replica(self.observer.broker, partition);

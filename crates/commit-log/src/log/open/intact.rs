@@ -10,6 +10,7 @@ use common::Offset;
 use super::{Log, LogRecovery, RecoveryReport, Sizes};
 use crate::{
     checkpoint::{CHECKPOINT_NAME, State, encode_derived},
+    disk::FileEntry,
     error::LogError,
     journal::JournalLink,
     open_files::OpenFiles,
@@ -23,16 +24,36 @@ pub const NEW_LOG_FILES: [&str; 2] = [CHECKPOINT_NAME, "00000000000000000000.log
 /// Reading this many bytes again at the next start costs less than a checkpoint.
 const RESCAN_BYTES_MAX: u64 = 256 << 10;
 
+/// What the owner of a log knows about its files.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum LogFiles {
+    /// Parts of them may exist only in the page cache.
+    #[default]
+    Unknown,
+    /// All files and their names are durable.
+    Synced,
+    /// They are the [`NEW_LOG_FILES`], are durable, and were never opened.
+    New,
+}
+
+pub(super) fn new_entries() -> Vec<FileEntry> {
+    NEW_LOG_FILES.map(|name| FileEntry { name: name.to_owned(), size: 0 }).into()
+}
+
 impl Log {
-    /// Like [`open_existing`](Self::open_existing), if all files in `dir` and their names are known
-    /// to be durable.
-    pub fn open_synced(
+    /// Like [`open_existing`](Self::open_existing), without the work that `known` makes unnecessary.
+    pub fn open_known(
         dir: &Path,
         files: Arc<OpenFiles>,
         options: LogOptions,
         journal: Option<JournalLink>,
+        known: LogFiles,
     ) -> Result<(Self, RecoveryReport), LogError> {
-        let mut recovery = LogRecovery::new(dir, files, journal)?;
+        let mut recovery = match known {
+            LogFiles::Unknown => return Self::open_existing(dir, files, options, journal),
+            LogFiles::Synced => LogRecovery::new(dir, files, journal)?,
+            LogFiles::New => LogRecovery { is_new: true, ..LogRecovery::unread(dir, files, journal) },
+        };
         recovery.is_synced = recovery.checkpoint.state == State::Open;
         recovery.run(options)
     }

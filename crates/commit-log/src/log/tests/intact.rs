@@ -6,7 +6,7 @@ use common::{LeaderEpoch, Offset};
 
 use super::support::{DIR, Model, append, batch, check_recovered, open, options};
 use crate::{
-    Log, LogError, NEW_LOG_FILES, OpenFiles, RecoveryReport,
+    Log, LogError, LogFiles, NEW_LOG_FILES, OpenFiles, RecoveryReport,
     disk::{
         Disk as _,
         sim::{Fault, SimDisk},
@@ -24,7 +24,17 @@ fn new_log() -> SimDisk {
 }
 
 fn open_synced(disk: &SimDisk) -> Result<(Log, RecoveryReport), LogError> {
-    Log::open_synced(Path::new(DIR), Arc::new(OpenFiles::new(Arc::new(disk.clone()), 16)), options(), None)
+    open_known(disk, LogFiles::Synced)
+}
+
+fn open_known(disk: &SimDisk, known: LogFiles) -> Result<(Log, RecoveryReport), LogError> {
+    Log::open_known(
+        Path::new(DIR),
+        Arc::new(OpenFiles::new(Arc::new(disk.clone()), 16)),
+        options(),
+        None,
+        known,
+    )
 }
 
 /// Appends and flushes a batch. Every fifth one begins an epoch.
@@ -44,6 +54,19 @@ fn a_new_log_is_opened_and_closed_without_a_write() {
     let calls = disk.calls();
     log.close().unwrap();
     assert!(report.intact && disk.calls() == calls);
+}
+
+#[test]
+fn the_first_batch_of_a_new_log_needs_no_read_and_no_further_file() {
+    let (disk, mut model) = (new_log(), Model::default());
+    let calls = disk.calls();
+    let mut log = open_known(&disk, LogFiles::New).unwrap().0;
+    assert_eq!(disk.calls(), calls);
+    let durable = write(&mut log, &mut model, 0).unwrap();
+    assert_eq!(disk.list(Path::new(DIR)).unwrap().len(), NEW_LOG_FILES.len());
+    disk.reboot(1);
+    let (log, report) = open_synced(&disk).unwrap();
+    check_recovered(&log, &report, &mut model, durable);
 }
 
 #[test]

@@ -37,7 +37,7 @@ fn idle_broker(disk: &SimDisk) -> MaintenanceTask {
     for id in (0..PARTITIONS).map(PartitionId) {
         let dir = PathBuf::from(id.to_string());
         disk.create_dir(&dir).unwrap();
-        partitions.add(&image, &topic, &desired.config, id, dir.clone(), false);
+        partitions.add(&image, &topic, &desired.config, id, dir.clone(), commit_log::LogFiles::Unknown);
         partitions.get_by_id(topic.topic_id, id).unwrap().open(&dir, Offset(0));
     }
     let stored = HighWatermarks::read(Path::new(""), partitions.services().log_dirs());
