@@ -170,14 +170,15 @@ impl PartitionReconciler {
     }
 
     /// Closes all logs, so that the next start need not scan them. If there are too many, those
-    /// that can do without it are left as after a crash.
+    /// whose records are all [protected](Partition::protected_end) share one sync instead.
     async fn close_all(&self) {
         let partitions = self.partitions.all();
-        let deadline_ms = (partitions.len() > FEW_LOGS).then(|| self.services.monotonic_ms() + CLOSING_MS);
+        let has_many = partitions.len() > FEW_LOGS;
         let parts = partitions.chunks(partitions.len().div_ceil(CLOSING_MAX).max(1)).map(<[_]>::to_vec);
         let close = move |partition: Arc<Partition>| {
+            let protected_end = partition.protected_end().filter(|_| has_many);
             let Some(mut log) = partition.take_log() else { return };
-            if deadline_ms.is_some_and(|ms| partition.services.monotonic_ms() > ms) && log.can_skip_close() {
+            if protected_end == Some(log.log_end()) && log.can_skip_close() {
                 log.cancel_jobs();
             } else if let Err(error) = log.close() {
                 tracing::warn!(event = "partition.not_closed", partition = %partition.name(), "{error}");
@@ -186,9 +187,6 @@ impl PartitionReconciler {
         join_all(parts.map(|part| blocking::run(move || part.into_iter().for_each(close)))).await;
     }
 }
-
-/// The time after which a broker with more than [`FEW_LOGS`] closes only the logs that need it.
-const CLOSING_MS: i64 = 3_000;
 
 /// The number of logs that are closed in parallel. Closing a log takes a few syncs, and a disk can
 /// do several at a time.

@@ -56,6 +56,21 @@ impl Partition {
         is_older
     }
 
+    /// Returns the offset below which the next start repairs a loss even in a log that was not
+    /// closed: the stored high watermark reveals the loss, and another replica has the records.
+    pub(in crate::partition) fn protected_end(&self) -> Option<Offset> {
+        let mut state = self.peek();
+        let DesiredState { config, metadata } = &state.desired;
+        let has_copy = !self.services.replica_settings(config, metadata).committed_may_be_lost
+            && metadata
+                .partition
+                .replicas
+                .iter()
+                .any(|id| *id != self.services.settings.broker_id && metadata.relies_on(*id));
+        let high_watermark = state.running().ok()?.replica.high_watermark();
+        (has_copy && self.can_withdraw()).then_some(high_watermark)
+    }
+
     /// Steps down if a follower's fetch shows that this leader lacks committed records. An
     /// [`unsure`](super::unsure) replica can become the leader instead.
     pub(in crate::partition) fn step_down_if_behind(
@@ -123,5 +138,26 @@ impl Partition {
     /// level, the controllers reject the request.
     pub(in crate::partition) fn can_withdraw(&self) -> bool {
         self.services.config().feature_level() >= DIRECTORY_STAMPS_LEVEL
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use commit_log::disk::sim::SimDisk;
+    use common::{BrokerId, Offset};
+    use settings::Configs;
+
+    use crate::partition::testing::{ME, partition};
+
+    #[test]
+    fn only_a_second_copy_protects_a_log_that_is_not_closed() {
+        let both = [ME, BrokerId(2)];
+        let end = |topic: &Configs, isr: &[BrokerId]| {
+            partition(&SimDisk::new(), topic, &[], &both, isr).protected_end()
+        };
+        let unclean = Configs::from([("unclean.leader.election.enable".into(), "true".into())]);
+        assert_eq!(end(&Configs::new(), &both), Some(Offset(0)));
+        assert_eq!(end(&Configs::new(), &[ME]), None);
+        assert_eq!(end(&unclean, &both), None);
     }
 }
