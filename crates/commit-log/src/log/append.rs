@@ -264,6 +264,14 @@ impl Log {
         Ok(())
     }
 
+    /// Creates the index file of a growing segment, so that no append has to wait for that. Call
+    /// this method regularly, on a thread that may block. If it fails, the log is fenced.
+    pub fn prepare_index(&mut self) -> Result<(), LogError> {
+        let is_writable = self.fence().is_none();
+        let Some(active) = self.segments.last_mut().filter(|_| is_writable) else { return Ok(()) };
+        active.create_frames_early(&self.files).map_err(|error| self.context.fence(error).into())
+    }
+
     /// Returns the offset after the last staged batch.
     fn end_of_segments(&self) -> Offset {
         let end = self.log_end();

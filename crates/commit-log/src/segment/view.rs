@@ -141,6 +141,12 @@ impl Segment {
         if self.tail.len() < TAIL_FRAMES_MAX { Ok(()) } else { self.store_frames(files, TAIL_FRAMES_MAX / 2) }
     }
 
+    /// Creates the `.frames` file if [`trim_tail`](Self::trim_tail) is likely to need it.
+    pub(crate) fn create_frames_early(&mut self, files: &OpenFiles) -> Result<(), DiskError> {
+        let is_due = self.stored == 0 && self.tail.len() >= TAIL_FRAMES_MAX / 8;
+        if is_due { self.store_frames(files, self.tail.len() - 1) } else { Ok(()) }
+    }
+
     /// Writes all frames except the last `keep`.
     pub(crate) fn store_frames(&mut self, files: &OpenFiles, keep: usize) -> Result<(), DiskError> {
         let count = self.tail.len().saturating_sub(keep);

@@ -227,6 +227,9 @@ impl Partition {
         let now = self.services.now();
         let mut state = self.lock();
         state.acks.remove_abandoned();
+        if let Ok(Err(error)) = state.running().map(|running| running.log.prepare_index()) {
+            self.storage_failed(&mut state, &error);
+        }
         let queued = state.flush_queued;
         let replicas = state.desired.metadata.partition.replicas.len();
         let Ok(running) = state.running() else { return };

@@ -90,3 +90,14 @@ fn a_partition_with_a_failed_disk_stays_active() {
     let active = task.run_round(false).run_round(false).partitions.active();
     assert!(matches!(&active[..], [only] if only.storage_error().is_some()));
 }
+
+#[test]
+fn maintenance_creates_the_index_before_an_append_needs_it() {
+    let disk = SimDisk::new();
+    let task = idle_broker(&disk);
+    let has_index = || disk.list(Path::new("0")).unwrap().iter().any(|file| file.name.ends_with(".frames"));
+    (0..30).for_each(|_| drop(append(&task)));
+    assert!(!has_index());
+    task.run_round(false);
+    assert!(has_index());
+}
