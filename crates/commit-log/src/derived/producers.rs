@@ -344,6 +344,9 @@ impl Producers {
         entry.idle_ms = None;
         if entry.batches.len() == BATCHES_MAX {
             entry.batches.pop_front();
+        } else if entry.batches.len() == 1 {
+            // Many producers write only one batch to a partition.
+            entry.batches.reserve_exact(BATCHES_MAX - 1);
         }
         entry.batches.push_back(ProducerBatch {
             first_sequence: stamp.base_sequence,
@@ -584,7 +587,7 @@ impl Entry {
             coordinator_epoch: -1,
             last_timestamp_ms: -1,
             open: None,
-            batches: VecDeque::with_capacity(BATCHES_MAX),
+            batches: VecDeque::with_capacity(1),
             idle_ms: None,
         }
     }

@@ -124,7 +124,12 @@ impl Segment {
         self.max_timestamp_ms = self.max_timestamp_ms.max(header.max_timestamp_ms);
         self.end = header.next_offset();
         let size = u32::try_from(header.size_bytes()).unwrap_or(u32::MAX);
-        Arc::make_mut(&mut self.tail).push(Frame {
+        let tail = Arc::make_mut(&mut self.tail);
+        if tail.is_empty() {
+            // Very many logs can have a single batch.
+            tail.reserve_exact(1);
+        }
+        tail.push(Frame {
             position: self.size,
             size,
             last_delta: u32::try_from(header.last_offset() - self.base).unwrap_or(u32::MAX),
