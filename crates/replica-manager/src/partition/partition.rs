@@ -100,6 +100,7 @@ impl Partition {
             flush_queued: false,
             checkpoint_queued: false,
             is_active: false,
+            retention_check: 0,
             files: LogFiles::Unknown,
             retry: ReopenSchedule::default(),
             closed_by_panic: false,

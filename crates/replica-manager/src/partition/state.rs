@@ -42,6 +42,8 @@ pub(super) struct PartitionState {
     pub(super) checkpoint_queued: bool,
     /// Whether the next round of [maintenance](super::maintenance::activity) visits the partition.
     pub(super) is_active: bool,
+    /// The number of the last retention check that included the partition.
+    pub(super) retention_check: u32,
     /// Valid only for the first attempt to open the log.
     pub(super) files: LogFiles,
     /// The schedule for reopening the log after a disk failure.

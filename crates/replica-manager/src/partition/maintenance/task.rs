@@ -62,6 +62,9 @@ pub(in crate::partition) struct MaintenanceTask {
     /// Whether the wall clock was not confirmed in the last round.
     clock_was_unconfirmed: bool,
     retention_at: Instant,
+    /// The number of the latest retention check. Among many partitions, it reaches the idle ones
+    /// with the sweep.
+    retention_check: u32,
     rounds: u32,
     sweep: Sweep,
     segments: SegmentCounts,
@@ -88,6 +91,7 @@ impl MaintenanceTask {
             clock_was_unconfirmed: true,
             retention_at: Instant::now() + services.settings.retention_check_interval,
             services,
+            retention_check: 0,
             rounds: 0,
             sweep: Sweep::default(),
             segments: SegmentCounts::default(),
@@ -182,7 +186,9 @@ impl MaintenanceTask {
         let now_ms = self.services.now().wall.confirmed_ms();
         let clock_corrected_ms = now_ms.filter(|_| self.clock_was_unconfirmed);
         self.clock_was_unconfirmed = now_ms.is_none();
-        let ids = self.select(retain || clock_corrected_ms.is_some());
+        self.retention_check = self.retention_check.wrapping_add(retain.into());
+        let has_few = self.partitions.count() <= FEW_PARTITIONS;
+        let ids = self.select((retain && has_few) || clock_corrected_ms.is_some());
         self.writing.retain(|_, round| self.rounds.wrapping_sub(*round) <= WRITING_ROUNDS);
         let (count, writers) = (self.partitions.count(), self.writing.len());
         self.services.files.allow_rapid_segments(RAPID_SEGMENTS_PER_ROUND);
@@ -198,7 +204,8 @@ impl MaintenanceTask {
             partition.reopen_if_fenced();
             partition.rebuild_if_damaged();
             partition.propose_leaving_isr();
-            if retain || partition.has_deleted_records() {
+            let last_check = std::mem::replace(&mut partition.peek().retention_check, self.retention_check);
+            if retain || (!has_few && last_check != self.retention_check) || partition.has_deleted_records() {
                 partition.run_retention_passes();
             }
             self.end_visit(&partition);

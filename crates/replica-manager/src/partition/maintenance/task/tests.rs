@@ -101,3 +101,13 @@ fn maintenance_creates_the_index_before_an_append_needs_it() {
     task.run_round(false);
     assert!(has_index());
 }
+
+#[test]
+fn a_retention_check_reaches_idle_partitions_with_the_sweep() {
+    let mut task = idle_broker(&SimDisk::new());
+    for round in 1..=6 {
+        task = task.run_round(round == 1);
+        let checked = task.partitions.all().iter().filter(|it| it.peek().retention_check == 1).count();
+        assert_eq!(checked, round * 200);
+    }
+}
