@@ -39,7 +39,8 @@ def wait_until(what, condition, seconds=300):
     while not condition():
         if time.monotonic() > deadline:
             raise TimeoutError(f"waited {seconds} s until {what}")
-        time.sleep(0.25)
+        # The metrics of a large cluster are not free.
+        time.sleep(min(1, 0.1 + (time.monotonic() + seconds - deadline) / 10))
 
 
 class Cluster:
