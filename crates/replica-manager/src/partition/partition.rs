@@ -256,6 +256,7 @@ impl Partition {
             holds.forget_expired(&self.name);
         }
         state.desired = desired.clone();
+        self.list_if_compacted_or_tiered(state);
         let Ok(running) = state.running() else { return RoleChange::None };
         let mut options = log_options(&desired.config, running.log.options().tail_bytes);
         options.small_segments_max = running.log.options().small_segments_max;

@@ -35,7 +35,7 @@ use super::{
     CleanupHolds, CompactionPauses, Decompression, IntegrityMetrics, Partition, Peers, ProducerPools,
     Throttles,
     durability::{journals::Journals, sync_threads::SyncThreads},
-    maintenance::{activity::ActivePartitions, segment_limit::SegmentPool, unsure::UnsureReplicas},
+    maintenance::{activity::PartitionSet, segment_limit::SegmentPool, unsure::UnsureReplicas},
     serve::confirmations::Confirmations,
 };
 
@@ -100,7 +100,9 @@ pub struct Services {
     pub(super) age_checks: PartitionQueue,
     /// Whether the replicas that were on disk at the start have been added to the table.
     pub(crate) has_all_partitions: AtomicBool,
-    pub(super) active: ActivePartitions,
+    pub(super) active: PartitionSet,
+    /// The partitions that have used compaction or object storage in this process.
+    pub(super) compacted_or_tiered: PartitionSet,
     pub(super) segments: SegmentPool,
     pub(super) unsure: UnsureReplicas,
     /// Partitions whose records in object storage have to be deleted.
@@ -167,7 +169,8 @@ impl Services {
             follower_deletions: PartitionQueue::default(),
             age_checks: PartitionQueue::default(),
             has_all_partitions: AtomicBool::new(false),
-            active: ActivePartitions::default(),
+            active: PartitionSet::default(),
+            compacted_or_tiered: PartitionSet::default(),
             segments: SegmentPool::default(),
             unsure: UnsureReplicas::default(),
             tier_requests: PartitionQueue::default(),

@@ -14,7 +14,9 @@ use runtime::{budget::memory_headroom, lock::abort_if_poisoned};
 use settings::TopicConfig;
 use tokio::sync::Notify;
 
-use super::{Partition, PartitionName, PartitionSettings, Services, reconciler};
+use super::{
+    Partition, PartitionName, PartitionSettings, Services, maintenance::activity::PartitionSet, reconciler,
+};
 use crate::directories::ReplicaId;
 
 /// The replicas of this broker. Clones share them.
@@ -90,7 +92,16 @@ impl Partitions {
     /// Returns the partitions that are in use. They include all with a failed or damaged log, or
     /// with an open transaction.
     pub fn active(&self) -> Vec<Arc<Partition>> {
-        let ids = self.services().active.lock().clone();
+        self.resolve(&self.services().active)
+    }
+
+    /// Returns the partitions that may need compaction or object storage.
+    pub(super) fn compacted_or_tiered(&self) -> Vec<Arc<Partition>> {
+        self.resolve(&self.services().compacted_or_tiered)
+    }
+
+    fn resolve(&self, set: &PartitionSet) -> Vec<Arc<Partition>> {
+        let ids = set.lock().clone();
         let table = self.read();
         ids.iter().filter_map(|id| table.by_id.get(id)).cloned().collect()
     }
@@ -183,6 +194,7 @@ impl Partitions {
         table.by_id.insert(name.id(), Arc::clone(&partition));
         table.ids.insert(name.topic.clone(), name.topic_id);
         drop(table);
+        partition.list_if_compacted_or_tiered(&partition.peek());
         Some(partition)
     }
 
@@ -209,6 +221,7 @@ impl Partitions {
         }
         drop(table);
         removed.close_removed();
+        self.services().compacted_or_tiered.lock().remove(&(topic_id, partition));
     }
 
     /// Waits until logs have to be opened, and returns them.

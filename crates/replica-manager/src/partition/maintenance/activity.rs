@@ -28,11 +28,11 @@ const SWEEP_ROUNDS_MAX: usize = 60;
 /// A sweep visits this many partitions in a round even if it then ends early.
 const SWEEP_STEP_MIN: usize = 200;
 
-/// The partitions that the next round visits. It can contain removed ones.
+/// The partitions that a background task visits. It can contain removed ones.
 #[derive(Debug, Default)]
-pub(in crate::partition) struct ActivePartitions(Mutex<BTreeSet<ReplicaId>>);
+pub(in crate::partition) struct PartitionSet(Mutex<BTreeSet<ReplicaId>>);
 
-impl ActivePartitions {
+impl PartitionSet {
     pub(in crate::partition) fn lock(&self) -> MutexGuard<'_, BTreeSet<ReplicaId>> {
         abort_if_poisoned(self.0.lock())
     }
@@ -61,6 +61,17 @@ impl Partition {
     pub(in crate::partition) fn activate(&self, state: &mut PartitionState) {
         if !std::mem::replace(&mut state.is_active, true) {
             self.services.active.lock().insert(self.name().id());
+        }
+    }
+
+    /// Makes the tasks for compaction and object storage visit this partition, if it may need them.
+    pub(in crate::partition) fn list_if_compacted_or_tiered(&self, state: &PartitionState) {
+        let (config, partition) = (&state.desired.config, &state.desired.metadata.partition);
+        let has_tier = config.remote_storage_enable || partition.tier.is_some();
+        // Recovered metadata may not show that the partition has objects.
+        let is_recovered = config.is_cleanup_paused || partition.tier_recovery.is_some();
+        if config.cleanup_policy.compact || has_tier || is_recovered {
+            self.services.compacted_or_tiered.lock().insert(self.name().id());
         }
     }
 

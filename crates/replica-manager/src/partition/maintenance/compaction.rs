@@ -30,7 +30,7 @@ pub(in crate::partition) fn start(tasks: &Tasks, partitions: &Partitions) {
         let pause =
             || partitions.services().config.get(broker_config::LOG_CLEANER_BACKOFF_MS).max(BACKOFF_MIN);
         while stop.or(tokio::time::sleep(pause())).await.is_some() {
-            compact_all(partitions.all(), &stop).await;
+            compact_all(partitions.compacted_or_tiered(), &stop).await;
             partitions.services().integrity().compaction_round();
         }
     });

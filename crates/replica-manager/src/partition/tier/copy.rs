@@ -109,7 +109,7 @@ impl TieredStorage {
             {
                 tracing::warn!(event = "tier.not_deleted", "cannot delete an object: {error}");
             }
-            self.check(self.partitions.all(), ROUNDS_MAX).await;
+            self.check(self.partitions.compacted_or_tiered(), ROUNDS_MAX).await;
         }
     }
 

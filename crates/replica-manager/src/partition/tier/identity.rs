@@ -61,7 +61,8 @@ impl TieredStorage {
             if let Err(error) = self.check_store().await {
                 tracing::error!(event = "tier.not_identified", "{error}");
             }
-            for partition in self.partitions.all().iter().filter(|it| it.needs_confirmation()) {
+            for partition in self.partitions.compacted_or_tiered().iter().filter(|it| it.needs_confirmation())
+            {
                 self.partitions.services().tier_confirmations.add(partition);
             }
             sleep(self.interval.min(INTERVAL_MAX)).await;
@@ -107,7 +108,8 @@ impl Partitions {
         if let Some(error) = &*abort_if_poisoned(self.services().tier_store_error.lock()) {
             return Some(format!("tiered storage has stopped, and records stay on the local disk: {error}"));
         }
-        let problems: Vec<String> = self.all().iter().filter_map(|it| it.tier_problem()).collect();
+        let problems: Vec<String> =
+            self.compacted_or_tiered().iter().filter_map(|it| it.tier_problem()).collect();
         let first = problems.iter().min()?;
         Some(format!("tiered storage has stopped for {} of its replicas; {first}", problems.len()))
     }

@@ -111,3 +111,12 @@ fn a_retention_check_reaches_idle_partitions_with_the_sweep() {
         assert_eq!(checked, round * 200);
     }
 }
+
+#[test]
+fn compaction_visits_a_partition_only_after_it_was_enabled() {
+    let partitions = idle_broker(&SimDisk::new()).partitions;
+    assert_eq!(partitions.compacted_or_tiered().len(), 0);
+    let desired = leader(&SimDisk::new(), &[("cleanup.policy", "compact")]).lock().desired.clone();
+    partitions.all()[0].assign(desired);
+    assert_eq!(partitions.compacted_or_tiered().len(), 1);
+}
