@@ -48,7 +48,6 @@
 
 mod disk_check;
 mod history;
-mod listing;
 mod log_copy;
 mod log_dirs;
 mod mover;
