@@ -199,7 +199,7 @@ impl Log {
     /// its end offset falls within the first batch, the log begins with that batch. Its start
     /// offset is then lower than before until the owner advances it.
     pub fn append_replicated(&mut self, records: &Bytes) -> Result<Offset, ReplicaError> {
-        // One copy serves all small batches. It stays in memory until the cache evicts the last one.
+        // One copy serves all small batches. It stays until the cache evicts the last one.
         let is_shared = records.len() <= COPY_BYTES_MAX.min(self.options.tail_bytes / 4);
         let copy = is_shared.then(|| Bytes::copy_from_slice(records));
         let records = copy.as_ref().unwrap_or(records);

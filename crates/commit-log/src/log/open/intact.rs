@@ -24,7 +24,7 @@ pub const NEW_LOG_FILES: [&str; 2] = [CHECKPOINT_NAME, "00000000000000000000.log
 /// Reading this many bytes again at the next start costs less than a checkpoint.
 const RESCAN_BYTES_MAX: u64 = 256 << 10;
 
-/// What the owner of a log knows about its files.
+/// The state of a log's files, as far as its owner knows.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum LogFiles {
     /// Parts of them may exist only in the page cache.
@@ -41,7 +41,7 @@ pub(super) fn new_entries() -> Vec<FileEntry> {
 }
 
 impl Log {
-    /// Like [`open_existing`](Self::open_existing), without the work that `known` makes unnecessary.
+    /// Like [`open_existing`](Self::open_existing), without the work that `known` saves.
     pub fn open_known(
         dir: &Path,
         files: Arc<OpenFiles>,

@@ -286,11 +286,11 @@ fn a_group_takes_one_write_and_one_sync() {
     let calls = process.disk.calls();
     process.rounds(1);
     assert_eq!(process.disk.calls() - calls, LOGS as u64 + 2);
-    // A new epoch adds the write of a frame, but no sync.
+    // A new epoch adds the creation and the write of the index, but no sync.
     process.epoch += 1;
     let calls = process.disk.calls();
     process.rounds(1);
-    assert_eq!(process.disk.calls() - calls, 2 * LOGS as u64 + 2);
+    assert_eq!(process.disk.calls() - calls, 3 * LOGS as u64 + 2);
 }
 
 #[test]
