@@ -514,13 +514,15 @@ impl LogRecovery {
         next: Option<Offset>,
     ) -> Result<(ScanEnd, u64), LogError> {
         let mut all = ScanRange { bytes: log_bytes, until: None, is_verified: false };
+        self.replay.after_damage.clear();
         for copy in self.replay.take_copies(segment.base) {
             let start = copy.offsets.start;
-            if segment.end < start {
+            if segment.end < start && self.replay.after_damage.is_empty() {
                 self.scan(segment, indexed, ScanRange { until: Some(start), ..all }, next)?;
             }
             if segment.end < start {
-                break;
+                self.replay.after_damage.push(copy);
+                continue;
             }
             let (bytes, was_written) = copy.write_after(&self.files, segment)?;
             if was_written {
@@ -628,7 +630,7 @@ impl LogRecovery {
         next: Option<Offset>,
         reason: String,
     ) -> Result<Segment, LogError> {
-        let saved = salvage::copy_valid(&self.files, good, indexed, log_bytes)?;
+        let saved = salvage::copy_valid(&self.files, good, indexed, log_bytes, &self.replay.after_damage)?;
         let end = indexed.end.max(self.checkpoint.recovery_point).max(self.replay.durable_end());
         let end = next.unwrap_or(end).max(saved.segment.end);
         let mut ranges = saved.missing;

@@ -30,6 +30,8 @@ pub(super) struct Replay {
     written_end: Offset,
     /// Whether the log's own files were not sufficient, so that recovery must sync them.
     pub(super) needs_sync: bool,
+    /// The intact batches of the current segment that follow a gap. Its salvage includes them.
+    pub(super) after_damage: Vec<BatchCopy>,
 }
 
 #[derive(Debug, Default)]
@@ -42,7 +44,7 @@ struct SegmentEntries {
 #[derive(Debug)]
 pub(super) struct BatchCopy {
     pub(super) offsets: Range<Offset>,
-    batches: Vec<u8>,
+    pub(super) batches: Vec<u8>,
 }
 
 impl Replay {

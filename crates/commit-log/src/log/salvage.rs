@@ -3,12 +3,12 @@
 //! They are copied to new files. The damaged `.log` file is kept as `.damaged` for analysis. The
 //! index contains the position of each batch, so a damaged batch does not affect the others.
 
-use std::{io::IoSlice, ops::Range};
+use std::{collections::BTreeMap, io::IoSlice, ops::Range};
 
 use common::Offset;
 use record_batch::Batch;
 
-use super::{ranges::push_range, swap_file::SwapFile};
+use super::{ranges::push_range, replay::BatchCopy, swap_file::SwapFile};
 use crate::{
     derived::BatchSummary,
     disk::read_exact_at,
@@ -31,16 +31,19 @@ pub(super) struct SalvagedSegment {
 }
 
 /// Copies the valid batches to new files. `valid` is the part of the segment before the damage,
-/// `indexed` the segment according to its index.
+/// `indexed` the segment according to its index. `copies` are later batches from the journal.
 pub(super) fn copy_valid(
     files: &OpenFiles,
     valid: &Segment,
     indexed: &Segment,
     log_bytes: u64,
+    copies: &[BatchCopy],
 ) -> Result<SalvagedSegment, LogError> {
     let mut writer = SegmentWriter::create(files, valid.dir().into(), valid.base)?;
     let (mut missing, mut applied) = (Vec::new(), Vec::new());
     let mut from = valid.base;
+    let copies = copies.iter().flat_map(|copy| Batch::all(&copy.batches).map_while(Result::ok));
+    let copies: BTreeMap<_, _> = copies.map(|batch| (batch.header().next_offset(), batch)).collect();
     for index in 0..indexed.frame_count().max(valid.frame_count()) {
         let view = if index < valid.frame_count() { valid } else { indexed };
         let frame = match view.frame(files, index) {
@@ -56,12 +59,26 @@ pub(super) fn copy_valid(
                 writer.push(&batch)?;
                 applied.extend(BatchSummary::of(&batch).ok().filter(|_| index >= valid.frame_count()));
             }
-            Ok(Err(LogError::Damaged(_))) => push_range(&mut missing, from..end),
+            Ok(Err(LogError::Damaged(_))) => match copies.get(&end) {
+                Some(batch) => {
+                    writer.push(batch)?;
+                    applied.extend(BatchSummary::of(batch).ok());
+                }
+                None => push_range(&mut missing, from..end),
+            },
             Ok(Err(error)) => return Err(error),
             Err(IndexError::Disk(error)) => return Err(error.into()),
             Err(IndexError::Damaged(_)) => break,
         }
         from = end;
+    }
+    for (end, batch) in copies {
+        if batch.header().base_offset >= from {
+            push_range(&mut missing, from..batch.header().base_offset);
+            writer.push(&batch)?;
+            applied.extend(BatchSummary::of(&batch).ok());
+            from = end;
+        }
     }
     Ok(SalvagedSegment { segment: writer.finish()?, missing, applied })
 }

@@ -419,6 +419,8 @@ fn a_flipped_bit_in_the_journal_never_shortens_a_log_silently() {
             if !log.missing().is_empty() {
                 assert_eq!(log.log_end(), next.expected[index].durable);
                 assert_eq!(next.journal.load().unwrap().damaged, 1);
+                let first = Offset(0)..next.expected[index].model.batches[0].0.end;
+                assert_eq!(log.missing(), [first], "the intact entry of the second group is kept");
                 missing += 1;
             } else if log.log_end() < next.expected[index].durable {
                 let is_marked = log.is_unsure() || crate::unsure::is_marked(&next.files, Path::new("data"));
