@@ -36,6 +36,8 @@ pub enum FollowerMessage {
     Heartbeat(u32),
     /// Requests all records after this position, and confirms those before it.
     Subscribe(SubscriptionId, PartitionKey, FollowerReport),
+    /// Reports the end of a log that accepts no records, for an unsure leader. Confirms nothing.
+    Compare(SubscriptionId, PartitionKey, FollowerReport),
     /// Confirms records.
     Confirm(SubscriptionId, FollowerReport),
     /// Ends a subscription.
@@ -95,8 +97,9 @@ impl FollowerMessage {
                 out.put_u8(b'H');
                 out.put_u32(allowance);
             }
-            Self::Subscribe(id, (topic, partition), report) => {
-                put_head(out, b'S', id);
+            Self::Subscribe(id, (topic, partition), report)
+            | Self::Compare(id, (topic, partition), report) => {
+                put_head(out, if matches!(self, Self::Compare(..)) { b'L' } else { b'S' }, id);
                 out.put_u128(topic.0.as_u128());
                 out.put_i32(partition.0);
                 report.encode(out);
@@ -117,10 +120,11 @@ impl FollowerMessage {
         }
         let id = frame.try_get_u64().ok()?;
         match tag {
-            b'S' => {
+            b'S' | b'L' => {
                 let topic = TopicId(Uuid::from_u128(frame.try_get_u128().ok()?));
                 let partition = PartitionId(frame.try_get_i32().ok()?);
-                Some(Self::Subscribe(id, (topic, partition), FollowerReport::decode(frame)?))
+                let new = if tag == b'L' { Self::Compare } else { Self::Subscribe };
+                Some(new(id, (topic, partition), FollowerReport::decode(frame)?))
             }
             b'C' => Some(Self::Confirm(id, FollowerReport::decode(frame)?)),
             b'U' => Some(Self::Unsubscribe(id)),

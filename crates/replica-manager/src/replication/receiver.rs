@@ -300,6 +300,13 @@ impl Receiver {
                     let (key, reported) = (subscription.key, FollowerReport::new(&position, throttled));
                     subscription.stage = Stage::Active { received: position, reported };
                     self.send(FollowerMessage::Subscribe(id, key, reported));
+                } else if let Some(position) = subscription.partition.witness_position()
+                    && position.leader == self.leader
+                {
+                    let key = subscription.key;
+                    self.send(FollowerMessage::Compare(id, key, FollowerReport::new(&position, false)));
+                    // The leader may not have opened its log yet.
+                    self.restart(id, Some(BACK_OFF));
                 }
             }
             Stage::Active { received, reported } => {

@@ -177,6 +177,12 @@ impl Sender {
                 (self.allowance, self.throttled_until) = (allowance as usize, None);
                 return self.send(LeaderMessage::Heartbeat, Vec::new());
             }
+            FollowerMessage::Compare(_, key, report) => {
+                if let Some(partition) = self.host.replica(key.0, key.1) {
+                    partition.compare_with_witness(&fetch_of(&self.session, &report));
+                }
+                return;
+            }
             FollowerMessage::Unsubscribe(id) => return self.unsubscribe(id),
             FollowerMessage::Subscribe(id, key, report) => (id, self.subscribe(id, key, &report)),
             FollowerMessage::Confirm(id, report) => (id, self.confirm(id, &report)),

@@ -13,7 +13,9 @@ use std::{
 
 use commit_log::{Log, unsure};
 use futures_util::FutureExt as _;
-use replica::{FollowerFetch, LogComparison, PartitionMetadata, ReplicaSettings, UnsureReplica};
+use replica::{
+    FetchPosition, FollowerFetch, LogComparison, PartitionMetadata, Replica, ReplicaSettings, UnsureReplica,
+};
 use runtime::{StopSignal, TaskKind, Tasks, blocking, clock, lock::abort_if_poisoned};
 use settings::broker_config::UNSURE_REPLICA_WAIT_MS;
 
@@ -155,6 +157,23 @@ impl Partition {
             self.services.unsure.queue.add(self);
             Box::new(UnsureReplica::new(self.services.settings.broker_id))
         })
+    }
+
+    /// Returns the position of a follower that can be elected but cannot fetch, for example because
+    /// its disk is full. An unsure leader may be waiting for it.
+    pub(crate) fn witness_position(&self) -> Option<FetchPosition> {
+        let mut state = self.peek();
+        let counts = state.data_dir_failure.is_none()
+            && state.desired.metadata.relies_on(self.services.settings.broker_id);
+        let running =
+            state.running().ok().filter(|it| counts && !it.is_older_copy && it.log.fence().is_some())?;
+        let Replica::Follower(follower) = &running.replica else { return None };
+        follower.position(&LogView(&running.log))
+    }
+
+    /// Applies the [position](Self::witness_position) of such a follower.
+    pub(crate) fn compare_with_witness(self: &Arc<Self>, fetch: &FollowerFetch) {
+        self.compare_if_unsure(&mut self.lock(), fetch);
     }
 
     /// Lets an unsure replica lead or hand over, depending on the log of a follower.
