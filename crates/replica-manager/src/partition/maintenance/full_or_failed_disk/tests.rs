@@ -158,6 +158,7 @@ fn a_replica_leaves_the_isr_when_its_disk_stays_broken() {
         (None, None),
         "the disk may work again"
     );
+    disk.set_full(true);
     partition.reopen_if_fenced();
     let proposal = partition.isr_proposal().expect("the replica leaves the ISR");
     let members: Vec<_> = proposal.new_isr.iter().map(|member| member.broker_id.0).collect();
