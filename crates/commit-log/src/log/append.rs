@@ -406,8 +406,8 @@ impl Log {
             || (last.has_room(header, SMALL_BYTES, SMALL_BYTES) && !self.admit_small_segment())
     }
 
-    /// Whether the last segment may end although it is small. Each segment needs a checkpoint,
-    /// whose syncs compete with those of the journal.
+    /// Whether the last segment may end although it is small. Each segment needs a checkpoint.
+    /// Its syncs compete with those of the journal.
     fn admit_small_segment(&self) -> bool {
         let round = self.files.round();
         let is_rapid = self.flush.roll_round.is_some_and(|last| round.wrapping_sub(last) < RAPID_ROUNDS);

@@ -170,7 +170,7 @@ impl PartitionReconciler {
     }
 
     /// Closes all logs, so that the next start need not scan them. If there are too many, those
-    /// whose records are all [protected](Partition::protected_end) share one sync instead.
+    /// with only [protected](Partition::protected_end) records share one sync instead.
     async fn close_all(&self) {
         let partitions = self.partitions.all();
         let has_many = partitions.len() > FEW_LOGS;
