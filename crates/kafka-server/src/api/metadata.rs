@@ -163,6 +163,10 @@ async fn create_missing(context: &RequestContext, names: BTreeSet<&str>) {
         let new_topic = NewTopic { name: name.as_str().to_owned(), configs, ..NewTopic::default() };
         match create_topics::create(context, &new_topic).await {
             Ok(_) => {}
+            // This broker's metadata is behind. Some clients, such as aiokafka, do not ask again.
+            Err(error) if error.code == ErrorCode::TOPIC_ALREADY_EXISTS => {
+                server.image.wait_for(|state| state.topic(name.as_str()).map(|_| ())).await;
+            }
             Err(error) => {
                 tracing::debug!(
                     event = "kafka.auto_create", topic = %name, code = %error.code,
