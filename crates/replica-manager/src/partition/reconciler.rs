@@ -100,8 +100,8 @@ impl PartitionReconciler {
         let high_watermarks: Vec<_> =
             high_watermarks.filter_map(|it| Some((it.name().id(), it.high_watermark()?))).collect();
         self.close_all().await;
-        self.services.journals.close().await;
-        let stored = self.stored;
+        let Self { services, stored, .. } = self;
+        blocking::run(move || services.journals.close(&services.files)).await;
         blocking::run(move || stored.write_last(high_watermarks)).await;
     }
 

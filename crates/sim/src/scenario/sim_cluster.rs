@@ -183,6 +183,15 @@ impl SimCluster {
         .await;
     }
 
+    /// Cuts the power of a server, which loses data that was not synced.
+    pub async fn cut_power(&self, server: u16) {
+        self.fault(format!("{server} loses power"), move |simulation| {
+            let now_ms = simulation.now_ms;
+            machine(simulation, server).cut_power(now_ms, FOREVER_MS);
+        })
+        .await;
+    }
+
     /// Kills the only metadata node, and starts it with an empty database or its own one again.
     pub async fn restart_with_database(&self, node: u16, is_empty: bool) {
         self.crash(node).await;
@@ -239,6 +248,24 @@ impl SimCluster {
             let flip =
                 |bytes: &mut Vec<u8>| *bytes.get_mut(position).expect("the file has this position") ^= 1;
             broker(simulation, broker_id).damage_file(&file, flip).expect("the file exists");
+        })
+        .await;
+    }
+
+    /// Destroys the records of a log or of the journal without a trace. `dir` is relative to the
+    /// data directory.
+    pub async fn erase_records(&self, broker_id: u16, dir: &'static str) {
+        self.fault(format!("{dir} of {broker_id} is erased"), move |simulation| {
+            broker(simulation, broker_id).erase_records(Path::new(dir)).expect("the directory exists");
+        })
+        .await;
+    }
+
+    /// Leaves a server without free disk space for a while. Does not wait for the end.
+    pub async fn fill_disk(&self, server: u16, for_ms: u64) {
+        self.fault(format!("the disk of {server} is full"), move |simulation| {
+            let until_ms = simulation.now_ms + for_ms;
+            machine(simulation, server).server.fill_disk(until_ms);
         })
         .await;
     }

@@ -236,6 +236,22 @@ impl BrokerServer {
         self.disk.damage(&disk.linked_file(&self.settings.data_dir.join(path))?, alter)
     }
 
+    /// Erases the segments or journal files in a subdirectory of the data directory.
+    ///
+    /// # Errors
+    /// Returns an error if the directory does not exist.
+    pub(crate) fn erase_records(&self, dir: &Path) -> io::Result<()> {
+        let disk = ObservedDisk { disk: self.disk.clone(), observer: self.observer.clone() };
+        let files = commit_log::disk::Disk::list(&disk, &self.settings.data_dir.join(dir))?;
+        files.iter().map(|file| dir.join(&file.name)).try_for_each(|path| {
+            match path.extension().and_then(|it| it.to_str()) {
+                Some("log") => self.damage_file(&path, Vec::clear),
+                Some("journal") => self.damage_file(&path, |bytes| bytes.fill(0)),
+                _ => Ok(()),
+            }
+        })
+    }
+
     /// Reads the high watermark of a partition of [`TOPIC`] from the files of the broker.
     fn stored_high_watermark(&self, partition: PartitionId) -> Option<Offset> {
         let data_dir = &self.settings.data_dir;

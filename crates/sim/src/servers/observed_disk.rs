@@ -207,6 +207,10 @@ fn next_batch(bytes: &[u8], start: usize, skips_damage: bool) -> Option<(BatchHe
 }
 
 impl Disk for ObservedDisk {
+    fn boot_id(&self) -> Option<String> {
+        self.disk.boot_id()
+    }
+
     fn open(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
         let path = &self.linked_file(path)?;
         Ok(self.observer.observe(self.disk.open(path)?, path))

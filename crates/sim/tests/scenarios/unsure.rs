@@ -8,9 +8,8 @@ use sim::{SimCluster, Stopwatch, eventually, scenario, sleep_ms};
 
 use crate::support::{BrokerFixture, metadata::wait_until_offline};
 
-/// Leaves broker 101 as the elected leader without the second record. Broker 102 is eligible but
-/// offline, and 103 is online but not eligible.
-async fn lose_newest_record(cluster: &SimCluster, set: &[&str]) -> BrokerFixture {
+/// Writes records with these sizes to brokers 101 and 102, while 103 is stopped.
+async fn write_records(cluster: &SimCluster, set: &[&str], sizes: [usize; 2]) {
     cluster.start_brokers(&[101, 102, 103], set).await;
     let request = CreateTopicRequest {
         topic_name: "orders".to_owned(),
@@ -20,15 +19,26 @@ async fn lose_newest_record(cluster: &SimCluster, set: &[&str]) -> BrokerFixture
     cluster.call(api::create_topic(&request)).await;
     cluster.stop(103).await;
     let broker = BrokerFixture::of(cluster, 101);
-    // The second record is too large for the journal, so the segment has its only copy.
-    for bytes in [1, 600_000] {
+    for bytes in sizes {
         let records = json!({"records": [{"value": "x".repeat(bytes)}]});
         let written: Value = broker.post("/api/v1/topics/orders/records", &records).await.json().unwrap();
         assert!(written[0]["offset"].is_i64(), "{written}");
     }
+}
+
+/// Leaves broker 101 as the elected leader without the second record.
+async fn lose_newest_record(cluster: &SimCluster, set: &[&str]) -> BrokerFixture {
+    // The second record is too large for the journal, so the segment has its only copy.
+    write_records(cluster, set, [1, 600_000]).await;
     cluster.crash(101).await;
     cluster.crash(102).await;
     cluster.damage_log(101, "orders-0/00000000000000000000.log", 1_000).await;
+    elect_damaged_replica(cluster).await
+}
+
+/// Starts broker 101, which is elected, and 103, which is not eligible. Broker 102 stays offline.
+async fn elect_damaged_replica(cluster: &SimCluster) -> BrokerFixture {
+    let broker = BrokerFixture::of(cluster, 101);
     wait_until_offline(cluster, 102).await;
     cluster.start(101).await;
     cluster.start(103).await;
@@ -95,5 +105,29 @@ fn an_operator_can_end_the_wait() {
         cluster.call(api::alter_broker_configs(None, &AlterBrokerConfigsRequest { configs })).await;
         sleep_ms(2_000).await;
         assert_eq!((problem(&broker).await, count_records(cluster, 2).await), (None, 1));
+    });
+}
+
+#[test]
+fn records_that_vanish_without_a_trace_in_a_power_failure_are_kept() {
+    scenario(async |cluster| {
+        write_records(cluster, &[], [1, 1]).await;
+        cluster.cut_power(101).await;
+        cluster.cut_power(102).await;
+        cluster.erase_records(101, "orders-0").await;
+        cluster.erase_records(101, "journal").await;
+        elect_damaged_replica(cluster).await;
+        cluster.start(102).await;
+        assert_eq!(count_records(cluster, 3).await, 2);
+    });
+}
+
+#[test]
+fn a_replica_on_a_full_disk_is_compared() {
+    scenario(async |cluster| {
+        lose_newest_record(cluster, &["unsure.replica.wait.ms=10000"]).await;
+        cluster.fill_disk(102, 15_000).await;
+        cluster.start(102).await;
+        assert_eq!(count_records(cluster, 3).await, 2);
     });
 }

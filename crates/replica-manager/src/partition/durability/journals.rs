@@ -10,7 +10,7 @@ use std::{
 };
 
 use commit_log::{
-    DiskError,
+    DiskError, OpenFiles,
     disk::Disk,
     journal::{Journal, JournalLink, JournalOptions, JournalStats},
 };
@@ -22,6 +22,7 @@ use tokio::{
 use uuid::Uuid;
 
 use super::{
+    boot_file,
     journal_writer::{BusyPartition, JournalWriter},
     sync_threads::SyncThreads,
 };
@@ -114,11 +115,13 @@ impl Journals {
         self.all().map(|journal| figure(journal.stats())).sum()
     }
 
-    /// Empties the journals, after the logs were closed.
-    pub(in crate::partition) async fn close(&self) {
-        for journal in self.all().cloned().collect::<Vec<_>>() {
-            if let Err(error) = blocking::run(move || journal.close()).await {
-                tracing::warn!(event = "journal.not_closed", "{error}");
+    /// Empties the journals, after the logs were closed. Blocks.
+    pub(in crate::partition) fn close(&self, files: &OpenFiles) {
+        for journal in self.all() {
+            match journal.close() {
+                Ok(()) if journal.awaits_logs() => {}
+                Ok(()) => boot_file::record_stop(files, journal.data_dir()),
+                Err(error) => tracing::warn!(event = "journal.not_closed", "{error}"),
             }
         }
     }

@@ -4,9 +4,11 @@
 //! - [`sync_threads`] are the threads that do both.
 //! - [`journal_writer`] syncs the small appends of a disk together, at the [`group_pace`].
 //! - [`journals`] creates and frees the files of the journals.
+//! - [`boot_file`] detects a power failure at the next start.
 //! - [`clean_mark`] removes the mark of a clean shutdown before the first append.
 //! - [`high_watermarks`] stores the high watermarks of all partitions.
 
+pub(super) mod boot_file;
 pub(super) mod clean_mark;
 pub(super) mod flush;
 mod group_pace;

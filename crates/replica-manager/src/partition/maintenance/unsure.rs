@@ -1,4 +1,4 @@
-//! Replicas whose recovery has discarded data that may have been acknowledged (ADR 0010).
+//! Replicas that may have lost acknowledged records in a crash (ADR 0010).
 //!
 //! [`UnsureReplica`] decides when they can lead. The task here visits only these replicas. It ends
 //! their wait after `unsure.replica.wait.ms`, and removes their [marks](commit_log::unsure).
@@ -23,6 +23,7 @@ use crate::{
     directories::{DirectoryMonitor, PARTITION_METADATA},
     partition::{
         Partition, PartitionQueue, Partitions, Services,
+        durability::boot_file,
         state::{LogView, PartitionState, Stage},
     },
 };
@@ -40,12 +41,15 @@ pub(in crate::partition) struct UnsureReplicas {
 
 impl Services {
     /// Returns the data directories with a mark. It applies to all logs of the broker, because logs
-    /// can move to another directory. The first call blocks.
+    /// can move to another directory. The first call blocks, and must precede all appends.
     fn marked_dirs(&self) -> MutexGuard<'_, Vec<PathBuf>> {
         let dirs = self.unsure.marked_dirs.get_or_init(|| {
             let available = self.log_dirs().all().into_iter().filter(|dir| dir.error.is_none());
-            let is_marked =
-                |dir: &PathBuf| self.journals.lacks_group(dir) || unsure::is_marked(&self.files, dir);
+            let is_marked = |dir: &PathBuf| {
+                boot_file::record_start(&self.files, dir)
+                    || self.journals.lacks_group(dir)
+                    || unsure::is_marked(&self.files, dir)
+            };
             Mutex::new(available.map(|dir| dir.path).filter(is_marked).collect())
         });
         abort_if_poisoned(dirs.lock())
@@ -153,7 +157,8 @@ pub(in crate::partition) fn role_metadata(
 impl Partition {
     /// Returns the state for a log that was just opened, if the log or a data directory has a mark.
     pub(in crate::partition) fn unsure_at_start(self: &Arc<Self>, log: &Log) -> Option<Box<UnsureReplica>> {
-        (log.is_unsure() || !self.services.marked_dirs().is_empty()).then(|| {
+        let has_marked_dir = !self.services.marked_dirs().is_empty();
+        (has_marked_dir || log.is_unsure()).then(|| {
             self.services.unsure.queue.add(self);
             Box::new(UnsureReplica::new(self.services.settings.broker_id))
         })
