@@ -46,7 +46,7 @@ pub(super) struct Listing {
     pub(super) others: Vec<OtherFile>,
     pub(super) has_checkpoint: bool,
     /// An empty file is the checkpoint of a new log.
-    has_empty_checkpoint: bool,
+    pub(super) has_empty_checkpoint: bool,
 }
 
 impl Inspector {

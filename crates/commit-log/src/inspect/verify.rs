@@ -49,6 +49,9 @@ impl Inspector {
             } else if let Ok(inspector) = self.after_swap() {
                 inspector.check_indexes(&inspector.list()?, &mut verification)?;
             }
+        }
+        // The journal can have the only copy of a young log's records.
+        if !is_empty || listing.has_empty_checkpoint {
             match self.open() {
                 Ok((log, recovered)) => verification.check_log(&log, &recovered)?,
                 Err(LogError::Disk(error)) => return Err(error.into()),

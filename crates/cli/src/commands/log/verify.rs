@@ -49,7 +49,9 @@ pub(super) fn run(dir: &Path, format: Format) -> Result<(), Failure> {
     format.emit(&VerifyView { journal: &journal.report, partitions })?;
     let (bad, all) = (bad.get(), dirs.len());
     if bad == 0 && journal.report.damaged > 0 {
-        return Err(Failure::new(Exit::VerdictFail, "the journal is damaged"));
+        let message = "the journal is damaged; keep it and start the broker, which gets missing records from \
+                       other replicas";
+        return Err(Failure::new(Exit::VerdictFail, message));
     }
     if bad == 0 {
         say!("{all} of {all} partitions are sound");

@@ -393,6 +393,18 @@ fn a_full_disk_and_an_inspection_replay_in_memory() {
 }
 
 #[test]
+fn an_inspection_finds_the_records_of_a_new_log_with_an_empty_segment() {
+    let mut process = Process::started(0);
+    process.rounds(4);
+    let next = process.successor(None);
+    for name in crate::NEW_LOG_FILES {
+        next.disk.damage(&dir(1).join(name), Vec::clear).unwrap();
+    }
+    let inspector = Inspector::on(Arc::new(next.disk.clone()), &dir(1)).with_journal(next.link(1));
+    assert_eq!(inspector.verify().unwrap().log_end, next.expected[1].durable);
+}
+
+#[test]
 fn the_journal_repairs_bit_rot_before_a_direct_flush() {
     let mut process = Process::started(0);
     process.rounds(2);
