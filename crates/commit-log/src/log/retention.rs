@@ -144,16 +144,22 @@ impl Log {
         high_watermark: Offset,
     ) -> Result<Option<LogStartJob>, LogError> {
         let count = self.expired(retention, now_ms, high_watermark)?;
-        let all = self.segments.len();
-        if count == all && self.segments.last().is_some_and(|segment| !segment.is_empty()) {
-            // All segments have expired. Create an empty one for the next records.
-            self.begin_changes()?;
-            self.roll(self.log_end())?;
+        if count == self.segments.len() {
+            self.retire_last_segment()?;
         }
         let Some(first_kept) = self.segments.get(count).or_else(|| self.segments.last()) else {
             return Ok(None);
         };
         self.plan_log_start(first_kept.base.max(self.log_start()))
+    }
+
+    /// Starts an empty segment for the next records, so that all others can be deleted.
+    pub fn retire_last_segment(&mut self) -> Result<(), LogError> {
+        if self.segments.last().is_some_and(|segment| !segment.is_empty()) {
+            self.begin_changes()?;
+            self.roll(self.log_end())?;
+        }
+        Ok(())
     }
 
     /// Applies the retention settings immediately. Returns the number of deleted segments.

@@ -135,6 +135,12 @@ impl Partition {
             Ok(Some(job)) => job.run().map(|_| true),
             job => job.map(|_| false),
         };
+        if matches!(moved, Ok(true))
+            && let Ok(Running { log, .. }) = self.lock().running()
+            && log.log_start() == log.log_end()
+        {
+            moved = log.retire_last_segment().map(|()| true);
+        }
         if moved.is_ok() {
             // Segments that recovery would read are not deleted.
             while self.checkpoint() {}

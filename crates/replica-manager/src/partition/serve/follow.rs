@@ -262,6 +262,9 @@ mod tests {
         follower.services.follower_deletions.take().now_or_never().unwrap()[0].follow_deletion();
         assert!(!disk.cancel_interruption());
         assert_eq!(log_start(), Offset(1));
+        while follower.flush() {}
+        follower.apply_retention();
+        assert_eq!(follower.lock().running().unwrap().log.size_bytes(), 0);
     }
 
     #[test]
