@@ -1,7 +1,6 @@
 //! DeleteRecords (21), versions 0 to 2: permanently advances log start offsets. The leader responds
-//! with the lowest log start offset among the replicas that are online or can be elected. Followers
-//! learn the new start offset with their next fetch. Records of internal topics cannot be deleted,
-//! as in Kafka.
+//! with the lowest log start offset among the replicas that are online or can be elected. Records
+//! of internal topics cannot be deleted, as in Kafka.
 
 use std::{sync::Arc, time::Duration};
 
@@ -10,7 +9,7 @@ use kafka_wire::{
     ErrorCode,
     messages::{
         DeleteRecordsRequest, DeleteRecordsResponse,
-        delete_records::{DeleteRecordsPartitionResult, DeleteRecordsTopicResult},
+        delete_records::{DeleteRecordsPartition, DeleteRecordsPartitionResult, DeleteRecordsTopicResult},
     },
 };
 use replica_manager::partition::{Partition, PartitionError, PartitionEvent};
@@ -20,7 +19,7 @@ use tokio::{
     time::{Instant, timeout_at},
 };
 
-use super::shared::{RequestContext, topics::TopicRef};
+use super::shared::{RequestContext, request_items::run_concurrently, topics::TopicRef};
 use crate::errors;
 
 /// How often to check the followers if no event triggers a check.
@@ -31,38 +30,50 @@ pub(super) async fn handle(
     request: DeleteRecordsRequest,
 ) -> DeleteRecordsResponse {
     let deadline = context.arrived + Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
-    let mut response = DeleteRecordsResponse::default();
-    for topic in request.topics {
-        let mut partitions = Vec::with_capacity(topic.partitions.len());
-        for requested in topic.partitions {
-            let index = requested.partition_index;
-            let before = (requested.offset != -1).then_some(Offset(requested.offset));
-            if INTERNAL_TOPICS.contains(&topic.name.as_str()) {
-                partitions.push(DeleteRecordsPartitionResult {
-                    partition_index: index,
-                    low_watermark: -1,
-                    error_code: ErrorCode::INVALID_TOPIC_EXCEPTION,
-                });
-                continue;
-            }
-            let end = before.map_or_else(|| "its end".to_owned(), |offset| format!("offset {offset}"));
-            let audited = context.audit(format_args!("partition {}-{index} before {end}", topic.name));
-            let deleted = match context.server.leader_partition(TopicRef::Name(&topic.name), index).await {
-                Ok(partition) => delete(&partition, before, deadline)
-                    .await
-                    .map_err(|error| errors::from_partition_error(&error)),
-                Err(code) => Err(code),
-            };
-            audited.finish(deleted.err().unwrap_or_default());
-            partitions.push(DeleteRecordsPartitionResult {
-                partition_index: index,
-                low_watermark: deleted.map_or(-1, |low_watermark| low_watermark.0),
-                error_code: deleted.err().unwrap_or(ErrorCode::NONE),
+    let mut deletions = Vec::new();
+    for topic in &request.topics {
+        for requested in &topic.partitions {
+            let context = &*context;
+            // Boxed, so that only the items in progress take the memory of a deletion.
+            deletions.push(async move {
+                Box::pin(handle_partition(context, &topic.name, requested, deadline)).await
             });
         }
-        response.topics.push(DeleteRecordsTopicResult { name: topic.name, partitions });
     }
-    response
+    let mut results = run_concurrently(deletions).await.into_iter();
+    let topics = request.topics.into_iter().map(|topic| DeleteRecordsTopicResult {
+        partitions: results.by_ref().take(topic.partitions.len()).collect(),
+        name: topic.name,
+    });
+    DeleteRecordsResponse { topics: topics.collect(), ..DeleteRecordsResponse::default() }
+}
+
+async fn handle_partition(
+    context: &RequestContext,
+    topic: &str,
+    requested: &DeleteRecordsPartition,
+    deadline: Instant,
+) -> DeleteRecordsPartitionResult {
+    let index = requested.partition_index;
+    let result = |deleted: Result<Offset, ErrorCode>| DeleteRecordsPartitionResult {
+        partition_index: index,
+        low_watermark: deleted.map_or(-1, |low_watermark| low_watermark.0),
+        error_code: deleted.err().unwrap_or(ErrorCode::NONE),
+    };
+    if INTERNAL_TOPICS.contains(&topic) {
+        return result(Err(ErrorCode::INVALID_TOPIC_EXCEPTION));
+    }
+    let before = (requested.offset != -1).then_some(Offset(requested.offset));
+    let end = before.map_or_else(|| "its end".to_owned(), |offset| format!("offset {offset}"));
+    let audited = context.audit(format_args!("partition {topic}-{index} before {end}"));
+    let deleted = match context.server.leader_partition(TopicRef::Name(topic), index).await {
+        Ok(partition) => {
+            delete(&partition, before, deadline).await.map_err(|error| errors::from_partition_error(&error))
+        }
+        Err(code) => Err(code),
+    };
+    audited.finish(deleted.err().unwrap_or_default());
+    result(deleted)
 }
 
 /// Advances the log start offset, and waits until the followers have advanced theirs.
