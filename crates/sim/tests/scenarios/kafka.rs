@@ -601,3 +601,24 @@ fn http_clients_get_an_explanation() {
         assert!(response.starts_with("HTTP/1.1 400 ") && response.contains("REST API"), "{response}");
     });
 }
+
+#[test]
+fn a_broker_with_old_metadata_does_not_deny_an_existing_topic() {
+    scenario(async |cluster| {
+        let settings = Settings { metadata_refresh: Duration::from_secs(3), ..without_heartbeats(cluster) };
+        let broker = BrokerFixture::start_with(cluster, settings).await;
+        cluster.start_brokers(&[102], &[]).await;
+        let mut client = Client::new(&broker).await;
+        eventually("the broker is fenced", async || brokers(&mut client).await.0 == [102]).await;
+        create_topic(cluster, "orders", 1, &[102]).await;
+        for (may_create, expected) in
+            [(false, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION), (true, ErrorCode::NONE)]
+        {
+            let topics =
+                Some(vec![MetadataRequestTopic { name: Some("orders".into()), ..Default::default() }]);
+            let request =
+                MetadataRequest { topics, allow_auto_topic_creation: may_create, ..Default::default() };
+            assert_eq!(client.call(12, &request).await.topics[0].error_code, expected);
+        }
+    });
+}
