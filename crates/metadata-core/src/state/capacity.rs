@@ -77,7 +77,10 @@ impl BrokerPool {
     fn rejection(self, sender: &Sender, broker: BrokerId, value: usize, bound: usize) -> Rejection {
         let place = if sender.allowance == Allowance::Share { "in your share of" } else { "on" };
         let advice = match self {
-            Self::Memory => "delete and purge topics, or raise `partition.memory.max.bytes`",
+            Self::Memory => {
+                "the cluster would have too many partitions; delete and purge topics, add brokers, or raise \
+                 `partition.memory.max.bytes`"
+            }
             Self::Replicas => "delete topics, or raise `max.user.replicas`",
         };
         let what = format!("{} {place} broker {broker} ({advice})", self.description());
