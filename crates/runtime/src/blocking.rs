@@ -10,6 +10,7 @@ use std::{
     marker::PhantomData,
     panic::resume_unwind,
     pin::Pin,
+    sync::OnceLock,
     task::{Context, Poll},
 };
 
@@ -82,6 +83,33 @@ fn on_nice_thread(work: &mut (dyn FnMut() + Send)) {
             resume_unwind(panic);
         }
     });
+}
+
+/// Applies `read` to all items on up to `threads` threads, so that a disk gets several requests at
+/// a time. The results have the order of the items. Blocks.
+///
+/// # Panics
+/// Panics if `read` panics.
+#[allow(clippy::disallowed_methods, reason = "the threads end within this call")]
+pub fn map_in_parallel<T: Sync, R: Send + Sync>(
+    items: &[T],
+    threads: usize,
+    read: impl Fn(&T) -> R + Sync,
+) -> Vec<R> {
+    let (slots, read): (Vec<_>, _) = (items.iter().map(|item| (item, OnceLock::new())).collect(), &read);
+    if has_threads() && threads > 1 {
+        std::thread::scope(|scope| {
+            for part in slots.chunks(slots.len().div_ceil(threads).max(1)) {
+                // If the system refuses the thread, its part is read below.
+                let _ = std::thread::Builder::new().spawn_scoped(scope, move || {
+                    for (item, result) in part {
+                        result.get_or_init(|| read(item));
+                    }
+                });
+            }
+        });
+    }
+    slots.into_iter().map(|(item, result)| result.into_inner().unwrap_or_else(|| read(item))).collect()
 }
 
 /// Erases the result type, so that tokio's task code is compiled only once.
@@ -171,5 +199,16 @@ mod tests {
         let mut work = run(|| ());
         assert_eq!((&mut work).now_or_never(), None);
         assert_eq!((&mut work).now_or_never(), None, "polling it again does not panic");
+    }
+
+    #[test]
+    fn parallel_reads_overlap_and_keep_their_order() {
+        let all_threads = std::sync::Barrier::new(3);
+        let double = |number: &u8| {
+            all_threads.wait();
+            number * 2
+        };
+        assert_eq!(map_in_parallel(&[1, 2, 3, 4, 5, 6], 3, double), [2, 4, 6, 8, 10, 12]);
+        assert!(map_in_parallel(&[], 3, double).is_empty());
     }
 }

@@ -48,6 +48,7 @@
 
 mod disk_check;
 mod history;
+mod listing;
 mod log_copy;
 mod log_dirs;
 mod mover;

@@ -14,6 +14,7 @@ use metadata_core::State;
 use settings::broker_config::LOG_CLEANUP_PAUSED;
 
 use super::{
+    listing::{ListedDir, list},
     log_copy::LogCopy,
     log_dirs::ReplicaId,
     names::{
@@ -115,16 +116,9 @@ impl ReplicaDirs {
         journals: &StoredJournals,
         copies: &mut Vec<PathBuf>,
     ) -> io::Result<()> {
-        for entry in fs::read_dir(root).map_err(|error| with_path(error, root))? {
-            let entry = entry.map_err(|error| with_path(error, root))?;
-            // The broker creates only UTF-8 names.
-            let Ok(name) = entry.file_name().into_string() else { continue };
-            if !entry.file_type()?.is_dir() {
-                continue;
-            }
-            let dir = root.join(&name);
-            match dir_kind(&name) {
-                DirKind::Replica(topic, partition) => match read_topic_id(&dir) {
+        for ListedDir { path: dir, kind, topic_id } in list(root).map_err(|error| with_path(error, root))? {
+            match kind {
+                DirKind::Replica(topic, partition) => match topic_id {
                     Ok(Some(topic_id)) => {
                         let found = ReplicaDir { topic_id, root: Arc::clone(root) };
                         self.add_found((topic, partition), found, journals);
@@ -136,10 +130,7 @@ impl ReplicaDirs {
                         self.unreadable.insert(dir);
                     }
                 },
-                DirKind::Deleted => {
-                    let topic_id = read_topic_id(&dir).unwrap_or_default();
-                    self.add_deleted(dir, topic_id);
-                }
+                DirKind::Deleted => self.add_deleted(dir, topic_id.unwrap_or_default()),
                 DirKind::Copying => self.add_deleted(dir, None),
                 DirKind::Copied => copies.push(dir),
                 DirKind::Stray => self.strays += 1,
@@ -696,7 +687,7 @@ fn partitions_of(topic: &TopicName) -> RangeInclusive<(TopicName, PartitionId)> 
 
 /// Returns the topic id of a directory. `None` if the directory is incomplete. It then has no data
 /// and can be reused.
-fn read_topic_id(dir: &Path) -> io::Result<Option<TopicId>> {
+pub(super) fn read_topic_id(dir: &Path) -> io::Result<Option<TopicId>> {
     let path = dir.join(PARTITION_METADATA);
     match fs::read(&path) {
         Ok(bytes) => Ok(parse_partition_metadata(&String::from_utf8_lossy(&bytes))),
