@@ -21,6 +21,8 @@ pub struct Changes {
     pub recovered: bool,
     /// Topics that were created, or whose settings or replicas changed.
     pub topics: BTreeSet<TopicName>,
+    /// Those of `topics` that got new partitions, in the order of the events.
+    pub grown: Vec<TopicName>,
     /// Partitions that changed, for example their leader or their ISR.
     pub partitions: BTreeSet<(TopicId, PartitionId)>,
     /// Whether topics or partitions were created or deleted.
@@ -50,10 +52,19 @@ impl Changes {
         self.topic_defaults |= later.topic_defaults;
         self.access |= later.access;
         self.topics.extend(later.topics);
+        self.grown.extend(later.grown);
         self.partitions.extend(later.partitions);
         self.brokers.extend(later.brokers);
         self.deleted.extend(later.deleted);
         self.removed.extend(later.removed);
+    }
+
+    /// Returns each of `topics` once. Those with new partitions are last, and have the same order
+    /// on all brokers, regardless of how their changes were merged.
+    pub fn topics_in_order(&self) -> impl Iterator<Item = &TopicName> {
+        let mut others: BTreeSet<_> = self.topics.iter().collect();
+        let grown: Vec<_> = self.grown.iter().filter(|name| others.remove(name)).collect();
+        others.into_iter().chain(grown)
     }
 
     pub(crate) fn add(&mut self, event: &Event) {
@@ -61,10 +72,12 @@ impl Changes {
             Event::TopicCreated { topic } => {
                 self.topology = true;
                 self.topics.insert(topic.topic_name.clone());
+                self.grown.push(topic.topic_name.clone());
             }
             Event::PartitionsAdded { topic_name, .. } => {
                 self.topology = true;
                 self.topics.insert(topic_name.clone());
+                self.grown.push(topic_name.clone());
             }
             Event::PartitionsChanged { topic_id, partitions, .. } => {
                 self.partitions.extend(partitions.iter().map(|partition| (*topic_id, partition.id)));
@@ -161,6 +174,15 @@ mod tests {
 
     fn topic(name: &str) -> Changes {
         Changes { topics: [TopicName::new(name).unwrap()].into(), ..Changes::default() }
+    }
+
+    #[test]
+    fn merged_changes_keep_the_order_in_which_topics_grew() {
+        let mut changes = topic("moved");
+        for name in ["t-9", "t-10", "t-9"] {
+            changes.merge(Changes { grown: vec![TopicName::new(name).unwrap()], ..topic(name) });
+        }
+        assert!(changes.topics_in_order().map(TopicName::as_str).eq(["moved", "t-9", "t-10"]));
     }
 
     #[tokio::test]

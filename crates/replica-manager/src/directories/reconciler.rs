@@ -529,7 +529,8 @@ impl DirectoryReconciler {
             if changes.full {
                 state.topics().cloned().collect()
             } else {
-                changes.topics.iter().filter_map(|name| state.topic(name.as_str()).cloned()).collect()
+                // A follower that creates a replica much later than its leader leaves the ISR.
+                changes.topics_in_order().filter_map(|name| state.topic(name.as_str()).cloned()).collect()
             }
         });
         let topics: Vec<_> =
