@@ -175,6 +175,11 @@ impl Journal {
 }
 
 impl JournalCheckpoint {
+    /// Returns the number of logs that the checkpoint syncs.
+    pub fn log_count(&self) -> usize {
+        self.logs.len()
+    }
+
     /// Syncs one log, so that the caller can set the pace. Returns `false` if only
     /// [`finish`](Self::finish) remains.
     pub fn step(&mut self) -> bool {

@@ -17,7 +17,7 @@ use commit_log::{
 use runtime::{StopSignal, TaskKind, Tasks, blocking};
 use tokio::{
     sync::Notify,
-    time::{Instant, sleep, timeout_at},
+    time::{Instant, sleep, sleep_until, timeout_at},
 };
 use uuid::Uuid;
 
@@ -35,11 +35,14 @@ const BYTES_MAX: u64 = 128 << 20;
 const SIMULATED_BYTES: usize = 256 << 10;
 
 /// A checkpoint starts when this much of the journal is used.
-const CHECKPOINT_PERCENT: usize = 50;
+const CHECKPOINT_PERCENT: usize = 40;
 
 /// A checkpoint pauses after each log until this much is used.
-const HURRY_PERCENT: usize = 75;
-const CHECKPOINT_PAUSE: Duration = Duration::from_millis(2);
+const HURRY_PERCENT: usize = 80;
+
+/// The longest time between two syncs of a checkpoint, and for all of them.
+const STEP_MAX: Duration = Duration::from_millis(25);
+const SPREAD_MAX: Duration = Duration::from_secs(10);
 
 /// The longest time between checkpoints. Linux has written the segments by then anyway.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(30);
@@ -172,25 +175,32 @@ impl DirectoryJournal {
     }
 
     async fn free(self: Arc<Self>, stop: StopSignal) {
-        let mut due = Instant::now() + CHECKPOINT_INTERVAL;
+        let mut started = Instant::now();
+        let mut due = started + CHECKPOINT_INTERVAL;
         while let Some(request) = stop.or(timeout_at(due, self.checkpoint_needed.notified())).await {
             if request.is_ok() && self.journal.used_percent() < CHECKPOINT_PERCENT {
                 continue;
             }
+            // A burst of syncs would delay the groups. With a constant load, this pace ends the
+            // checkpoint shortly before the next one is due.
+            let spread = std::mem::replace(&mut started, Instant::now()).elapsed() * 3 / 4;
             // Files that wait for a log can keep the journal above the threshold.
-            if !self.checkpoint(&stop).await || self.journal.awaits_logs() {
+            if !self.checkpoint(spread.min(SPREAD_MAX), &stop).await || self.journal.awaits_logs() {
                 stop.or(sleep(RETRY_PAUSE)).await;
             }
             due = Instant::now() + CHECKPOINT_INTERVAL;
         }
     }
 
-    /// Returns whether a checkpoint was completed.
-    async fn checkpoint(&self, stop: &StopSignal) -> bool {
+    /// Runs a checkpoint within about `spread`. Returns whether it was completed.
+    async fn checkpoint(&self, spread: Duration, stop: &StopSignal) -> bool {
         let Some(mut checkpoint) = self.journal.start_checkpoint() else { return false };
-        let mut has_more = true;
+        let logs = u32::try_from(checkpoint.log_count()).unwrap_or(u32::MAX);
+        let step = (spread / logs.max(1)).min(STEP_MAX);
+        let (mut has_more, mut due) = (true, Instant::now());
         while has_more && self.journal.used_percent() < HURRY_PERCENT {
-            if stop.or(sleep(CHECKPOINT_PAUSE)).await.is_none() {
+            due = (due + step).max(Instant::now());
+            if stop.or(sleep_until(due)).await.is_none() {
                 return false;
             }
             (has_more, checkpoint) = blocking::run(move || (checkpoint.step(), checkpoint)).await;
