@@ -12,7 +12,7 @@ from pathlib import Path
 
 import report
 from clusters import SCRIPTS, TARGET, Dmq, Kafka, run
-from workloads import LOAD, WORKLOADS
+from workloads import LOAD, WORKLOADS, grow_journal
 
 
 def parse_options():
@@ -52,6 +52,8 @@ def compare(kafka, name, options, failures):
     """Yields the runs of a workload. A failure of one system does not prevent the other's runs."""
     workload = WORKLOADS[name]
     with Dmq(workload.environment()) as ours:
+        if kafka and workload.needs_grown_journal:
+            grow_journal(ours)
         for cluster in ([kafka, ours] if kafka and workload.with_kafka else [ours]) * options.runs:
             try:
                 yield from measure(cluster, name, options)

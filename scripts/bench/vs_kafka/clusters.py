@@ -24,7 +24,8 @@ SETTINGS = [
     "default.replication.factor=3",
     "group.initial.rebalance.delay.ms=500",
     "log.retention.check.interval.ms=5000",
-    "log.segment.delete.delay.ms=0",
+    # This is also the interval of one of Kafka's timers, so 0 would cost it CPU time.
+    "log.segment.delete.delay.ms=1000",
 ]
 
 

@@ -28,6 +28,7 @@ class Workload:
     with_kafka: bool = True
     # Timeouts determine the results of failovers and rebalances, and a killed JVM starts cold.
     needs_warm_jvm: bool = True
+    needs_grown_journal: bool = False
     # Returns additional variables for the processes of DistributedMQ.
     environment: Callable = dict
 
@@ -74,6 +75,12 @@ def records(cluster, seconds, partitions, settings="", meanwhile=dict, **options
         if "diskWrittenMBPerSecond" in result:
             result["writeAmplification"] = result["diskWrittenMBPerSecond"] / result["storedMBPerSecond"]
     return result
+
+
+def grow_journal(cluster):
+    """A new broker fills the files of its journal with zeros, once. That is not the cost of a workload."""
+    records(cluster, 3, **KEYED_MAX)
+    cluster.settle()
 
 
 def bulk(cluster, seconds):
@@ -159,12 +166,12 @@ def write_and_read(cluster, seconds, tls):
 # In the order in which they run. Those that may leave Kafka overloaded or cold are last.
 WORKLOADS = {
     "steady": Workload(partial(records, **STEADY)),
-    "keyed": Workload(partial(records, **KEYED)),
+    "keyed": Workload(partial(records, **KEYED), needs_grown_journal=True),
     "keyed-light": Workload(partial(records, **KEYED | {"rate": 500})),
-    "keyed-max": Workload(partial(records, **KEYED_MAX)),
+    "keyed-max": Workload(partial(records, **KEYED_MAX), needs_grown_journal=True),
     "bulk": Workload(bulk),
     "bulk-small": Workload(partial(records, partitions=6, producers=2, size=100)),
-    "slow-disk": Workload(keyed_on_slow_disk, environment=slow_disk.environment),
+    "slow-disk": Workload(keyed_on_slow_disk, environment=slow_disk.environment, needs_grown_journal=True),
     "retention": Workload(partial(records, **STEADY, settings=f"{SMALL_SEGMENTS},retention.ms=1000")),
     "tier": Workload(
         partial(records, **STEADY, settings=f"{SMALL_SEGMENTS},remote.storage.enable=true,local.retention.ms=1000"),
