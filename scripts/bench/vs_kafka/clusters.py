@@ -76,7 +76,8 @@ class Cluster:
         for _ in range(120):
             window = Window(pids)
             time.sleep(0.5)
-            if window.close()["serverCores"] < 0.2:
+            # The removal of a topic can keep the disk busy without using much CPU time.
+            if window.close()["serverCores"] < 0.2 and not any(self.dir.glob("*/*-delete")):
                 break
         os.sync()
 
