@@ -7,7 +7,7 @@
 #   kcat -b localhost:19092 -C -t orders -e
 #   docker compose down --volumes  # deletes the data
 #
-# Clients in other containers of this file connect to dmq:19192. scripts/compose/production.yml has one container for each
+# Clients in other containers of this file connect to dmq:19192. deploy/compose/production.yml has one container for each
 # process. Needs Docker Compose 2.23.1 or later.
 
 name: dmq-local

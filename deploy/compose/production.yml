@@ -5,7 +5,7 @@
 #
 #   export DMQ_DB_PASSWORD=...      # password of the three databases. Use only letters and digits, because it is part
 #                                   # of a URL
-#   alias production='docker compose --file scripts/compose/production.yml'
+#   alias production='docker compose --file deploy/compose/production.yml'
 #   production up --build --wait
 #   production exec broker-101 dmq cluster status
 #   production kill metadata-1      # restart it with `production start metadata-1`
@@ -15,10 +15,6 @@
 # listener for the containers and one for this machine:
 #
 #   kcat -b localhost:19092 -L
-#
-# In a cluster of an earlier release, the listener for this machine opens when you finalize the upgrade:
-#
-#   production exec broker-101 dmq cluster upgrade finalize
 #
 # Redirects of the metadata nodes contain the names of the containers, which only the containers can resolve.
 
@@ -189,7 +185,7 @@ volumes:
 configs:
   # In this file, `$$` means `$`. The node reads the password from its environment.
   # Without certificates, every client that reaches a port can read and write everything. Before you publish ports for
-  # other machines, encrypt the connections and limit the users as in docs/security.md.
+  # other machines, encrypt the connections and limit the users as in docs/operate/security.md.
   services:
     content: |
       {

@@ -1,16 +1,16 @@
 # Three metadata nodes and three brokers. Needs Kubernetes 1.28 or later.
 #
-#   scripts/package.sh             # builds the image
+#   deploy/package/build.sh             # builds the image
 #   docker load --input target/package/dmq_*.oci.tar
 #   docker tag dmq registry.example.com/dmq && docker push registry.example.com/dmq    # then change `image` below
-#   kubectl apply --filename scripts/kubernetes/dmq.yml
+#   kubectl apply --filename deploy/kubernetes/dmq.yml
 #   kubectl --namespace dmq rollout status statefulset/broker
 #   kubectl --namespace dmq exec broker-101 -- dmq cluster status
 #
 # Kafka clients in the Kubernetes cluster connect to broker.dmq.svc:9092. The names of the pods contain their ids, so
 # another broker needs an entry in services.json and one more replica.
 #
-# Security is off: every pod that can connect can read and write everything. docs/security.md describes how to encrypt
+# Security is off: every pod that can connect can read and write everything. docs/operate/security.md describes how to encrypt
 # connections and to limit users.
 apiVersion: v1
 kind: Namespace

@@ -5,7 +5,7 @@
 #   dmq_VERSION_ARCH.deb       Debian package with systemd units
 #   dmq_VERSION_ARCH.oci.tar   image for Docker, Podman and Kubernetes (OCI image layout)
 #
-# usage: scripts/package.sh [--binary FILE] [--fast] [DIR]
+# usage: deploy/package/build.sh [--binary FILE] [--fast] [DIR]
 #
 # --binary FILE   package this program instead of building one
 # --fast          compress less
@@ -15,7 +15,7 @@
 #   apt-get install build-essential musl-tools
 set -euo pipefail
 
-root=$(cd "$(dirname "$0")/.." && pwd)
+root=$(cd "$(dirname "$0")/../.." && pwd)
 binary='' output='' gzip_level=-9 deb_compression=(-Zxz)
 while [ $# -gt 0 ]; do
     case $1 in
@@ -79,7 +79,7 @@ build() {
 }
 
 build_deb() {
-    local stage=$work/deb source=$root/scripts/package
+    local stage=$work/deb source=$root/deploy/package
     install -D --mode=755 "$output/dmq" "$stage/usr/bin/dmq"
     install -D --mode=644 --target-directory="$stage/usr/lib/systemd/system" "$source"/*.service
     install -D --mode=644 "$source/services.json" "$stage/etc/dmq/services.json"

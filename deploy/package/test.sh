@@ -3,7 +3,7 @@
 # record, and stops them. Changes nothing on this machine: root installs into a temporary copy of the file system. Without
 # the permission to mount one, the package is installed into an empty directory, where its own scripts do nothing.
 #
-# usage: scripts/package/test.sh PACKAGE [FILE]      FILE replaces /etc/dmq/services.json; it contains node 1 and broker 101
+# usage: deploy/package/test.sh PACKAGE [FILE]      FILE replaces /etc/dmq/services.json; it contains node 1 and broker 101
 set -euo pipefail
 
 # Runs this script in an overlay over the file system, which ends with the namespace.

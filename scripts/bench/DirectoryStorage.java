@@ -17,7 +17,7 @@ import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageManager;
 
 /**
- * Kafka's tiered storage in a directory, for scripts/bench-tiers.sh. Each segment has a directory with
+ * Kafka's tiered storage in a directory, for scripts/bench/tiers.sh. Each segment has a directory with
  * its log and its indexes. The broker setting rsm.config.dir is the directory of all segments.
  */
 public final class DirectoryStorage implements RemoteStorageManager {

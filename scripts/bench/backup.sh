@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Measures backups, restorations and the undo of a deletion, with a new cluster of three brokers.
 #
-# usage: scripts/bench-backup.sh [-q]
+# usage: scripts/bench/backup.sh [-q]
 #
 # -q           quick run of about 1 minute: 200000 records and 200 partitions
 #
@@ -11,7 +11,7 @@
 #
 # Needs python3, and disk space for seven copies of the records. Takes about 2 minutes.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 
 export DMQ=${DMQ:-$PWD/target/release/dmq}
 case ${1:-} in

@@ -19,7 +19,7 @@ import sys
 import tempfile
 import urllib.request
 
-CLUSTER_SCRIPT = pathlib.Path(__file__).resolve().parent / "bench" / "our-cluster.sh"
+CLUSTER_SCRIPT = pathlib.Path(__file__).resolve().parent / "our-cluster.sh"
 BACKLOG = "--topic backlog --replication-factor 1 -n 300000"
 SHORT_RETENTION = "--config retention.bytes=1048576 --config segment.bytes=16777216 --config file.delete.delay.ms=0"
 

@@ -1,6 +1,6 @@
 """Prints the median, minimum and maximum of each measurement for DistributedMQ and for each other system,
 and the ratio of the medians. Then prints the measurements of DistributedMQ that have absolute goals. Reads the
-results of bench-kv-vs-etcd.sh or bench-queues.sh.
+results of bench/kv-vs-etcd.sh or bench/queues.sh.
 
 usage: compare.py RESULTS.jsonl...
 """

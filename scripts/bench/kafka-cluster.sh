@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs Apache Kafka on this machine for comparisons: three nodes in KRaft mode, each with the roles
-# broker and controller. Needs Java 17 or newer, and mvn for scripts/kafka-tools.sh, which installs
+# broker and controller. Needs Java 17 or newer, and mvn for scripts/compat/kafka-tools.sh, which installs
 # the jars.
 #
 # usage: scripts/bench/kafka-cluster.sh start DIR [SETTING=VALUE...]
@@ -21,14 +21,14 @@
 # The settings become part of each node's configuration. KAFKA_HEAP sets -Xms and -Xmx. The default
 # is 1g, as in Kafka's own start script.
 #
-# KAFKA_JARS is a directory with the jars of another release than that of scripts/kafka-tools.sh.
+# KAFKA_JARS is a directory with the jars of another release than that of scripts/compat/kafka-tools.sh.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
 action=${1:?start, stop or pids}
 dir=${2:?a directory}
 shift 2
-jars=${KAFKA_JARS:-$(scripts/kafka-tools.sh jars)}
+jars=${KAFKA_JARS:-$(scripts/compat/kafka-tools.sh jars)}
 
 free_ports() {
     python3 - "$1" <<'PY'

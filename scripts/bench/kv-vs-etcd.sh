@@ -3,7 +3,7 @@
 # each with a new cluster of three nodes that sync every write. The script prints all results, their
 # ratios, and the absolute goals of the project.
 #
-# usage: scripts/bench-kv-vs-etcd.sh [-q] [RUNS]
+# usage: scripts/bench/kv-vs-etcd.sh [-q] [RUNS]
 #
 # RUNS       number of runs, 3 by default, or 1 with -q
 # -q         quick run of about 2 minutes: 2 s for each load test, and 5 killed leaders
@@ -26,7 +26,7 @@
 # does not install it. Each result is printed at once, and remains in target/bench-kv/results.jsonl.
 # If the script is interrupted, scripts/bench/compare.py can still compare the results in this file.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 
 runs=3 duration=5 kills=10
 if [ "${1:-}" = -q ]; then

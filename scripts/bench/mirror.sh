@@ -2,7 +2,7 @@
 # Compares `dmq mirror` with MirrorMaker 2. Each one copies the same topics from Apache Kafka to a
 # new cluster of DistributedMQ on this machine.
 #
-# usage: scripts/bench-mirror.sh [-q]
+# usage: scripts/bench/mirror.sh [-q]
 #
 # -q        quick run of about 3 minutes: 200000 records, and 5000 for the lag
 #
@@ -19,7 +19,7 @@
 #
 # Needs Java 17 and mvn for Kafka, and python3. Takes about 5 minutes.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 
 export DMQ=${DMQ:-$PWD/target/release/dmq} KAFKA_HEAP=512m
 records=500000 live=20000
@@ -186,11 +186,11 @@ compare() {
     }'
 }
 
-jars=$(scripts/kafka-tools.sh jars)
+jars=$(scripts/compat/kafka-tools.sh jars)
 old_brokers=$(scripts/bench/kafka-cluster.sh start "$old")
 written=0
 for topic in history live; do
-    retry scripts/kafka-tools.sh topics --bootstrap-server "$old_brokers" --create --if-not-exists \
+    retry scripts/compat/kafka-tools.sh topics --bootstrap-server "$old_brokers" --create --if-not-exists \
         --topic "$topic" --partitions 6 --replication-factor 3
 done
 "$DMQ" bench produce --bootstrap "$old_brokers" --topic history --records "$records" >/dev/null

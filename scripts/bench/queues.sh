@@ -2,7 +2,7 @@
 # Compares the job queues of DistributedMQ with others on this machine, in alternating runs. All systems
 # sync every change. The script prints all results, their ratios and the goals.
 #
-# usage: scripts/bench-queues.sh [-q] [-r RUNS] [-p PART,PART]
+# usage: scripts/bench/queues.sh [-q] [-r RUNS] [-p PART,PART]
 #
 # -q  quick run with little data: less than 3 minutes, and up to 2 for the installation.
 #     The failover then delays many of the few delayed jobs, so their p99 misses its goal
@@ -20,7 +20,7 @@
 # Needs Go, apt-get and python3.
 # scripts/bench/queue-servers.sh describes the other systems.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 
 runs=3 parts=jobs,delayed
 seconds=10 delayed=1000000 delayed_seconds=600

@@ -1,4 +1,4 @@
-"""Prints the medians of bench-security.sh, and compares them with the goals.
+"""Prints the medians of bench/security.sh, and compares them with the goals.
 
 usage: security-report.py RESULTS
 

@@ -2,7 +2,7 @@
 # Measures the cost of TLS, logins and permissions, in new clusters of three brokers, and compares
 # the results with the goals. With another binary, measures both in turn and prints the ratios.
 #
-# usage: scripts/bench-security.sh [-q] [OLD]        OLD is the path of the other `dmq`
+# usage: scripts/bench/security.sh [-q] [OLD]        OLD is the path of the other `dmq`
 #
 # -q        quick run with little data: about 3 minutes instead of 10. The results are less exact
 #
@@ -28,7 +28,7 @@
 #
 # Needs cargo, python3 and curl.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 
 defaults=(3 300000 10000)
 while getopts q option; do

@@ -2,7 +2,7 @@
 # Compares the tiered storage of DistributedMQ with that of Apache Kafka. Both copy old records to a
 # directory on this machine.
 #
-# usage: scripts/bench-tiers.sh [-q]
+# usage: scripts/bench/tiers.sh [-q]
 #
 # -q        quick run of about 4 minutes: 100000 records per topic, 10000 per second
 #
@@ -17,7 +17,7 @@
 #
 # Needs a JDK 17 and mvn for Kafka, and python3. Takes about 8 minutes.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 
 export DMQ=${DMQ:-$PWD/target/release/dmq}
 records=300000 rate=5000
@@ -53,7 +53,7 @@ retry() {
 start_kafka() {
     cluster=scripts/bench/kafka-cluster.sh
     mkdir -p "$work/classes"
-    javac -cp "$(scripts/kafka-tools.sh jars)/*" -d "$work/classes" scripts/bench/DirectoryStorage.java
+    javac -cp "$(scripts/compat/kafka-tools.sh jars)/*" -d "$work/classes" scripts/bench/DirectoryStorage.java
     bootstrap=$("$cluster" start "$work/data" \
         remote.log.storage.system.enable=true \
         remote.log.storage.manager.class.name=DirectoryStorage \
@@ -77,13 +77,13 @@ create() {
     shift
     for config in "$@"; do configs+=(--config "$config"); done
     # Brokers may not be registered yet.
-    retry scripts/kafka-tools.sh topics --bootstrap-server "$bootstrap" --create --if-not-exists \
+    retry scripts/compat/kafka-tools.sh topics --bootstrap-server "$bootstrap" --create --if-not-exists \
         --topic "$topic" --partitions 3 --replication-factor 3 "${configs[@]}"
 }
 
 # is_copied: whether at least three quarters of the records have left the disks of the leaders.
 is_copied() {
-    scripts/kafka-tools.sh get-offsets --bootstrap-server "$bootstrap" --topic tiered --time earliest-local |
+    scripts/compat/kafka-tools.sh get-offsets --bootstrap-server "$bootstrap" --topic tiered --time earliest-local |
         awk -F: -v "records=$records" '{ sum += $3 } END { print sum + 0; exit (sum < records * 3 / 4) }'
 }
 

@@ -1,14 +1,14 @@
 #!/usr/bin/env bash
 # Compares DistributedMQ with a warm Apache Kafka on this machine, in alternating runs.
 #
-# usage: scripts/bench-vs-kafka.sh [OPTION...] [WORKLOAD...]        --help lists both
+# usage: scripts/bench/vs-kafka.sh [OPTION...] [WORKLOAD...]        --help lists both
 #
 # DMQ is the path of an existing binary; without it, the script builds one. The data of both systems
-# is in TMPDIR. docs/benchmarks.md describes the method.
+# is in TMPDIR. docs/reference/benchmarks.md describes the method.
 #
 # Needs Linux, Java 17, mvn, Go, a C compiler, and python3 with venv.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 
 python=target/bench-venv/bin/python
 if [[ " $* " == *" --no-plots "* ]]; then

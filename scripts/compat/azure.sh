@@ -2,20 +2,20 @@
 # Tests backups and tiered storage with Azurite, Microsoft's emulator of Azure Blob Storage. Fails
 # if a restored or tiered record differs from the original, or if objects are not deleted.
 #
-# usage: scripts/azure.sh
+# usage: scripts/compat/azure.sh
 #
 # DMQ   path of the binary, target/release/dmq by default
 #
 # Installs Azurite in target/azurite. Needs node, npm, python3, curl and openssl. Takes about a
 # minute. After a failure, the files of the clusters and of Azurite remain.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 
 [ $# = 0 ] || { sed -n '5,7s/^# \{0,1\}//p' "$0" >&2; exit 2; }
 export DMQ=${DMQ:-$PWD/target/release/dmq} LC_ALL=C
 version=3.37.0
 azurite=$PWD/target/azurite/$version
-# The size of a part of a multipart upload, see crates/object-storage/src/writer.rs.
+# The size of a part of a multipart upload, see crates/storage/object-storage/src/writer.rs.
 part_bytes=$((16 << 20))
 backups=az://dmq/backups/prod
 records=az://dmq/records/prod

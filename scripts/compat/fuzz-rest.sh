@@ -4,8 +4,8 @@
 # describes all of them. `crates/metadata-node/src/http/tests/fuzz.rs` is the short form in the test
 # suite.
 #
-# usage: scripts/fuzz-rest.sh [EXAMPLES]        starts a node
-#        scripts/fuzz-rest.sh [EXAMPLES] URL    uses a running controller, and writes to it!
+# usage: scripts/compat/fuzz-rest.sh [EXAMPLES]        starts a node
+#        scripts/compat/fuzz-rest.sh [EXAMPLES] URL    uses a running controller, and writes to it!
 #
 # EXAMPLES is the number of cases per operation and phase. 25 (default) take about a minute, 1000 is
 # the long form.
@@ -13,7 +13,7 @@
 # Needs python3 with venv. schemathesis comes from PyPI into target/fuzz-venv. SEED=<number> repeats
 # a run.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 
 SCHEMATHESIS=4.32.5
 examples=${1:-25}

@@ -1,15 +1,15 @@
 #!/usr/bin/env bash
 # Runs Apache Kafka's console tools with any cluster. Needs Java 17 or newer, and mvn.
 #
-# usage: scripts/kafka-tools.sh TOOL ARGUMENT...      the same as kafka-TOOL.sh of Kafka:
+# usage: scripts/compat/kafka-tools.sh TOOL ARGUMENT...      the same as kafka-TOOL.sh of Kafka:
 #
-#        scripts/kafka-tools.sh topics --bootstrap-server localhost:19092 --list
-#        scripts/kafka-tools.sh console-producer --bootstrap-server localhost:19092 --topic orders
-#        scripts/kafka-tools.sh jars                  installs Kafka and prints its directory
+#        scripts/compat/kafka-tools.sh topics --bootstrap-server localhost:19092 --list
+#        scripts/compat/kafka-tools.sh console-producer --bootstrap-server localhost:19092 --topic orders
+#        scripts/compat/kafka-tools.sh jars                  installs Kafka and prints its directory
 set -euo pipefail
 
 KAFKA=4.1.1
-jars=$(cd "$(dirname "$0")/.." && pwd)/target/kafka-$KAFKA
+jars=$(cd "$(dirname "$0")/../.." && pwd)/target/kafka-$KAFKA
 
 install() {
     [ -e "$jars/complete" ] && [ -e "$jars/connect-mirror-$KAFKA.jar" ] && return

@@ -3,7 +3,7 @@
 # them write and read. Then one of them returns to Kafka. Fails if a record is lost, duplicated or
 # changed, or if a consumer group skips or repeats one.
 #
-# usage: scripts/mirror-kafka.sh [-q]
+# usage: scripts/compat/mirror-kafka.sh [-q]
 #
 # -q        quick run of about 3 minutes, with 20000 records
 #
@@ -16,7 +16,7 @@
 # Needs Java 17 and mvn for Kafka, and python3. Takes about 5 minutes. After a failure, the files of
 # both clusters remain.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 
 export DMQ=${DMQ:-$PWD/target/release/dmq} KAFKA_HEAP=512m LC_ALL=C
 case ${1:-} in
@@ -153,7 +153,7 @@ export DMQ_SERVICES=$new/services.json
 
 for app in "${apps[@]}"; do
     # Kafka's controllers may still elect their leader.
-    retry scripts/kafka-tools.sh topics --bootstrap-server "$old_brokers" --create --if-not-exists \
+    retry scripts/compat/kafka-tools.sh topics --bootstrap-server "$old_brokers" --create --if-not-exists \
         --topic "$app" --partitions 6 --replication-factor 3 --config segment.bytes=1048576
     seq "$records" | "$DMQ" produce "$app" --bootstrap "$old_brokers" >>"$work/$app.log"
     echo $((records + 1)) >"$work/$app.next"

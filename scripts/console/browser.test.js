@@ -122,7 +122,7 @@ async function inspect(name) {
 }
 
 test('the scripts have no type errors', () => {
-  const { status, stdout } = spawnSync(`${NODE_PATH}/.bin/tsc`, ['--project', `${__dirname}/../../crates/console`], { encoding: 'utf8' });
+  const { status, stdout } = spawnSync(`${NODE_PATH}/.bin/tsc`, ['--project', `${__dirname}/../../crates/tools/console`], { encoding: 'utf8' });
   assert.equal(status, 0, stdout);
 });
 

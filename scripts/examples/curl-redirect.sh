@@ -2,7 +2,7 @@
 # Checks how a node that is not the controller responds to writes: 503 with the controller's id and
 # URL, or with ?redirect=true a 307 that `curl -L` follows.
 #
-#   scripts/curl-redirect.sh                   # localhost:9091-9093
+#   scripts/examples/curl-redirect.sh                   # localhost:9091-9093
 set -euo pipefail
 source "$(dirname "$0")/lib.sh"
 

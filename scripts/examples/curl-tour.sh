@@ -3,8 +3,8 @@
 # node, changes it, reads its history and deletes it. Works with any running cluster and leaves it
 # unchanged.
 #
-#   scripts/curl-tour.sh                       # localhost:9091-9093
-#   DMQ_METADATA=http://host:9091 scripts/curl-tour.sh
+#   scripts/examples/curl-tour.sh                       # localhost:9091-9093
+#   DMQ_METADATA=http://host:9091 scripts/examples/curl-tour.sh
 set -euo pipefail
 source "$(dirname "$0")/lib.sh"
 

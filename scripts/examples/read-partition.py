@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Reads the directory of a partition and prints its contents as JSON. The code is based only on
-docs/data-files.md.
+docs/develop/data-files.md.
 
 usage: read-partition.py DIR
 

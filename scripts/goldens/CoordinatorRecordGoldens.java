@@ -6,11 +6,11 @@ import org.apache.kafka.coordinator.group.generated.*;
 import org.apache.kafka.coordinator.transaction.generated.*;
 
 /**
- * Generates crates/kafka-wire/tests/golden/coordinator-records.txt: records of __consumer_offsets and
+ * Generates crates/protocol/kafka-wire/tests/golden/coordinator-records.txt: records of __consumer_offsets and
  * __transaction_state, encoded by Apache Kafka's own classes. Each line is `Name version key value`, with key and value in hex.
  *
  *     cargo xtask kafka-messages --check        (downloads the jars to target)
- *     java -cp "target/kafka-clients/*" scripts/CoordinatorRecordGoldens.java > crates/kafka-wire/tests/golden/coordinator-records.txt
+ *     java -cp "target/kafka-clients/*" scripts/goldens/CoordinatorRecordGoldens.java > crates/protocol/kafka-wire/tests/golden/coordinator-records.txt
  */
 public class CoordinatorRecordGoldens {
     static final Uuid TOPIC = new Uuid(0x0123456789abcdefL, 0x7edcba9876543210L);

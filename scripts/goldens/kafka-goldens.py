@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
-"""Generates crates/kafka-wire/tests/golden/messages.txt: messages of each API and version, encoded by
+"""Generates crates/protocol/kafka-wire/tests/golden/messages.txt: messages of each API and version, encoded by
 the independent codec `kio` (PyPI). Each line is `Api version side hex`. The same seed generates the
 same file.
 
     python3 -m venv /tmp/kio && /tmp/kio/bin/pip install kio==0.6.5
-    /tmp/kio/bin/python scripts/kafka-goldens.py
+    /tmp/kio/bin/python scripts/goldens/kafka-goldens.py
 """
 
 import dataclasses
@@ -23,9 +23,9 @@ from kio.index import schema_name_map
 from kio.serial import entity_writer
 from kio.static.constants import EntityType
 
-ROOT = pathlib.Path(__file__).resolve().parent.parent
-TABLE = ROOT / "crates/kafka-wire/src/messages/table.rs"
-GOLDEN = ROOT / "crates/kafka-wire/tests/golden/messages.txt"
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+TABLE = ROOT / "crates/protocol/kafka-wire/src/messages/table.rs"
+GOLDEN = ROOT / "crates/protocol/kafka-wire/tests/golden/messages.txt"
 MESSAGES_PER_VERSION = 3
 TEXTS = ["", "a", "orders", "größe", "x" * 40]
 

@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
+use auth::audit::deliver;
 use cluster_link::{controller_link::ControllerLink, image::SharedImage};
 use common::{BrokerId, ClusterMember, topic_name::AUDIT_TOPIC};
 use coordinator_runtime::{AuditLog, AuditWriter};
 use http_api::audit::{AppendAuditRequest, AuditEntry};
 use metadata_client::{HttpClient, MetadataClient, MetadataClientOptions, api};
-use runtime::{TaskKind, Tasks, audit::deliver};
+use runtime::{TaskKind, Tasks};
 
 use crate::{data_plane::DataPlane, settings::Settings};
 
@@ -56,13 +57,13 @@ pub(crate) fn start(
         Arc::clone(image),
         link.clone(),
         metadata,
-        data_plane.partitions.clone(),
+        data_plane.services.partitions.clone(),
     );
     if settings.security.has_audit_log() {
         tasks.spawn(TaskKind::Coordinator, "audit.writer", move |stop| writer.run(stop));
         let sender =
             AuditSender { broker_id, log: log.clone(), image: Arc::clone(image), http: http.clone() };
-        let authorizer = Arc::clone(data_plane.server.authorizer());
+        let authorizer = Arc::clone(&data_plane.services.authorizer);
         let process = ClusterMember::Broker(broker_id);
         let send = move |entries| sender.clone().send(entries);
         tasks.spawn(TaskKind::Request, "audit.delivery", |stop| deliver(authorizer, process, stop, send));

@@ -50,9 +50,7 @@ impl BalancedReplicas {
 /// The task that balances the cluster.
 #[derive(Debug)]
 pub(crate) struct Balancer {
-    /// The id of this broker.
     pub(crate) broker_id: BrokerId,
-    /// The metadata image.
     pub(crate) image: SharedImage,
     /// The current settings.
     pub(crate) config: LiveConfig,
@@ -61,7 +59,6 @@ pub(crate) struct Balancer {
 }
 
 impl Balancer {
-    /// Starts the task.
     pub(crate) fn start(self, tasks: &Tasks) {
         tasks.spawn(TaskKind::Background, "balancer", move |stop| async move {
             // `None` means that the process is shutting down.

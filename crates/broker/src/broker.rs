@@ -19,19 +19,17 @@ use cluster_link::{
 use common::{BackOff, BrokerId, BrokerPublicKey, DirectoryStamp, Endpoint, IncarnationId, QuorumId};
 use futures_util::future::BoxFuture;
 use http_api::{Livez, ProcessRole};
+use http_server::{HttpLimits, HttpServer};
 use metadata_client::{ControllerDiscovery, HttpClient, HttpOptions};
 use metadata_core::command::FEATURE_LEVEL_MAX;
 use replica_manager::{
     data_dir::{DataDir, DataDirError},
     data_dirs::DataDirs,
 };
-use rest_gateway::{
-    Context, GatewayMetrics, JobGateway, KvGateway, ListLimits, RecordGateway, ReportedGroups,
-};
+use rest_gateway::{Context, GatewayMetrics, KvGateway, ListLimits, ReportedGroups};
 use runtime::{
     StartError, TaskKind, Tasks,
-    budget::{PoolCollector, memory_limit},
-    http::{HttpLimits, HttpServer},
+    budget::{LongWork, PoolCollector, memory_limit},
     metrics::Metrics,
 };
 use tokio::sync::watch;
@@ -123,7 +121,7 @@ impl Broker {
         let available: Arc<[PathBuf]> = data_dirs.available().into();
         let quorum_id = quorum_file::load(&available).map_err(|it| StartError::Refused(it.to_string()))?;
         let stamps = DirectoryStamps::add(data_dir.path(), DirectoryStamp(Uuid::new_v4()));
-        let listener = runtime::http::bind(&settings.listen_host, settings.listen_port).await?;
+        let listener = runtime::listen::bind(&settings.listen_host, settings.listen_port).await?;
         let (port, http) = (advertised_port(&settings, &listener), http_client(&settings));
         let incarnation_id = IncarnationId(Uuid::new_v4());
         let image = start_image(&settings, tasks, &available, quorum_id, &http);
@@ -136,37 +134,12 @@ impl Broker {
         }
         let mut data_plane =
             DataPlane::start(&settings, &data_dirs, incarnation_id, tasks, &http, &image, &link).await?;
-        let (partitions, kafka_ports) = (&data_plane.partitions, data_plane.kafka_ports());
+        let kafka_ports = data_plane.kafka_ports();
         let (collector, rest) = (state_collector(&link, &image, &data_plane), http_server(&settings));
-        let records = RecordGateway::new(settings.broker_id, &image, partitions, &http, tasks.shutdown());
-        let metrics = all_metrics(&link_metrics, &gateway_metrics, &data_plane, &rest, &records, collector);
-        let context = Arc::new(Context {
-            audit: audit::start(&settings, tasks, &http, &image, &link, &data_plane),
-            broker_id: settings.broker_id,
-            incarnation_id,
-            cluster_id: settings.cluster_id.clone(),
-            session_timeout: settings.session_timeout,
-            link: link.clone(),
-            image: Arc::clone(&image),
-            directories: data_plane.directories.clone(),
-            partitions: partitions.clone(),
-            kafka: Arc::clone(&data_plane.server),
-            metrics,
-            groups: data_plane.groups.clone(),
-            transactions: data_plane.transactions.clone(),
-            jobs: JobGateway::new(data_plane.jobs.clone()),
-            tasks: tasks.clone(),
-            wait_queues: gateway_metrics.wait_queues(),
-            group_lists: ListLimits::default(),
-            reported_groups: ReportedGroups::default(),
-            gateway_metrics,
-            kv: KvGateway::new(&settings.metadata_nodes, &http, &link),
-            records,
-        });
-        rest_gateway::start_delay_topics(tasks, &context);
-        rest_gateway::start_hold_collection(tasks, &context);
-        rest_gateway::start_group_expiry(tasks, &context);
-        let routes = rest_gateway::router(context, runtime::http::livez(tasks, livez));
+        let metrics = all_metrics(&link_metrics, &gateway_metrics, &data_plane, &rest, collector);
+        let context =
+            rest_context(&settings, tasks, &http, &data_plane, incarnation_id, metrics, gateway_metrics);
+        let routes = rest_gateway::router(context, http_server::livez(tasks, livez));
         rest.serve(tasks, listener, routes, settings.known_hosts.clone());
         data_plane.serve(tasks);
         let (directory, shutdown_timeout) = (data_dir.identity().directory_id, settings.shutdown_timeout);
@@ -193,12 +166,10 @@ impl Broker {
         &self.url
     }
 
-    /// The ports of the Kafka listeners.
     pub fn kafka_ports(&self) -> &[u16] {
         &self.kafka_ports
     }
 
-    /// The link to the controller.
     pub fn link(&self) -> &ControllerLink {
         &self.link
     }
@@ -218,6 +189,49 @@ impl Broker {
             (_, Err(failed)) => Err(StartError::Failed(failed.to_string())),
         }
     }
+}
+
+fn rest_context(
+    settings: &Settings,
+    tasks: &Tasks,
+    http: &HttpClient,
+    data_plane: &DataPlane,
+    incarnation_id: IncarnationId,
+    metrics: Metrics,
+    gateway_metrics: GatewayMetrics,
+) -> Arc<Context> {
+    let services = data_plane.services.clone();
+    let image = Arc::clone(services.partitions.services().config().image());
+    Arc::new(Context {
+        audit: audit::start(settings, tasks, http, &image, &services.link, data_plane),
+        kv: KvGateway::new(&settings.metadata_nodes, http, &services.link),
+        broker_id: settings.broker_id,
+        incarnation_id,
+        cluster_id: settings.cluster_id.clone(),
+        session_timeout: settings.session_timeout,
+        image,
+        link: services.link,
+        partitions: services.partitions,
+        groups: services.groups,
+        transactions: services.transactions,
+        shares: services.shares,
+        authorizer: services.authorizer,
+        quotas: services.quotas,
+        activity: services.activity,
+        long_work: services.long_work,
+        directories: data_plane.directories.clone(),
+        jobs: Arc::clone(&data_plane.jobs),
+        records: Arc::clone(&data_plane.records),
+        body_memory: data_plane.body_memory.clone(),
+        body_memory_bytes: settings.kafka().limits.rest_body_bytes_max(),
+        job_responses: LongWork::default(),
+        tasks: tasks.clone(),
+        wait_queues: gateway_metrics.wait_queues(),
+        group_lists: ListLimits::default(),
+        reported_groups: ReportedGroups::default(),
+        metrics,
+        gateway_metrics,
+    })
 }
 
 /// Creates the image, which accepts only metadata that continues the copy on disk.
@@ -245,19 +259,16 @@ fn log_start(url: &str, incarnation_id: IncarnationId, data_dir: &DataDir) {
     );
 }
 
-/// Returns the metrics of all parts.
 fn all_metrics(
     link: &LinkMetrics,
     gateway: &GatewayMetrics,
     data_plane: &DataPlane,
     rest: &HttpServer,
-    records: &RecordGateway,
     collector: StateCollector,
 ) -> Metrics {
     let mut pools = PoolCollector::default();
     data_plane.report_pools(&mut pools);
     rest.report_pools(&mut pools);
-    records.report_pools(&mut pools);
     Metrics::new(|registry| {
         registry.register_collector(Box::new(pools));
         link.register(registry);
@@ -269,8 +280,8 @@ fn all_metrics(
 
 /// Creates the collector for the metrics of `metrics.rs`.
 fn state_collector(link: &ControllerLink, image: &SharedImage, data_plane: &DataPlane) -> StateCollector {
-    let broker_id = data_plane.partitions.services().config().broker_id();
-    let clock = data_plane.partitions.services().wall_clock().clone();
+    let broker_id = data_plane.services.partitions.services().config().broker_id();
+    let clock = data_plane.services.partitions.services().wall_clock().clone();
     StateCollector::new(broker_id, link.clone(), Arc::clone(image), data_plane.directories.clone(), clock)
 }
 
@@ -294,7 +305,7 @@ async fn open_data_dirs(settings: &Settings, tasks: &Tasks) -> Result<DataDirs, 
 }
 
 /// The port at which clients and other brokers reach the REST API.
-fn advertised_port(settings: &Settings, listener: &runtime::http::Listener) -> u16 {
+fn advertised_port(settings: &Settings, listener: &transport::Listener) -> u16 {
     match settings.advertised_port {
         // Port 0 means any free port. The listener has the actual port.
         0 => listener.local_addr().map_or(0, |address| address.port()),

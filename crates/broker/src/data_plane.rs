@@ -4,17 +4,14 @@ use std::sync::Arc;
 
 use cluster_link::{
     broker_config::LiveConfig, controller_link::ControllerLink, image::SharedImage, peer_time::PeerClocks,
-    producer_ids::ProducerIds,
 };
 use common::IncarnationId;
-use coordinator_runtime::{
-    CoordinatorMemory, CoordinatorTopic, GroupCollector, Groups, JobQueues, MarkerSender, ShareGroupStates,
-    ShareStateClient, TransactionCollector, TransactionVerifier, Transactions,
-};
-use kafka_client::ConnectionOptions;
-use kafka_server::{BoundListener, Coordinators, Server};
+use coordinator_runtime::{GroupCollector, TransactionCollector};
+use kafka_server::{BoundListener, Server, Services};
 use metadata_client::{HttpClient, MetadataClient, MetadataClientOptions};
 use prometheus_client::registry::Registry;
+use queue_service::QueueService;
+use record_service::RecordService;
 use replica_manager::{
     data_dirs::DataDirs,
     directories::{
@@ -26,26 +23,30 @@ use replica_manager::{
     },
     replication::{self, Replication, ReplicationMetrics},
 };
-use runtime::{StartError, TaskKind, Tasks, blocking, budget::PoolCollector, http::BindError};
+use runtime::{
+    StartError, TaskKind, Tasks, blocking,
+    budget::{Budget, PoolCollector},
+    listen::BindError,
+};
+use share_manager::ShareGroupCollector;
 
-use crate::{balancer::Balancer, settings::Settings};
+use crate::{
+    balancer::Balancer,
+    services::{start_jobs, start_services},
+    settings::Settings,
+};
 
 /// The running parts that handle records. The Kafka ports are bound, but [`DataPlane::serve`] has
 /// to be called before clients can connect.
 #[derive(Debug)]
 pub(crate) struct DataPlane {
-    /// The replicas on this broker.
-    pub(crate) partitions: Partitions,
-    /// The replica directories.
     pub(crate) directories: DirectoryMonitor,
-    /// The Kafka server.
-    pub(crate) server: Arc<Server>,
-    /// The groups that this broker coordinates.
-    pub(crate) groups: Groups,
-    /// The transactions that this broker coordinates.
-    pub(crate) transactions: Transactions,
-    /// The job queues that this broker owns.
-    pub(crate) jobs: JobQueues,
+    server: Arc<Server>,
+    pub(crate) services: Services,
+    pub(crate) records: Arc<RecordService>,
+    pub(crate) jobs: Arc<QueueService>,
+    /// The memory for the bodies of REST requests.
+    pub(crate) body_memory: Budget,
     replication: ReplicationMetrics,
     listeners: Vec<BoundListener>,
 }
@@ -98,54 +99,53 @@ impl DataPlane {
         };
         let replication = replication::start(replication, tasks);
         start_balancer(tasks, &partitions, image, &metadata);
-        let producer_ids = ProducerIds::new(settings.broker_id, link.clone(), metadata.clone());
-        let coordinators =
-            start_coordinators(settings, tasks, image, &partitions, link, &metadata, &producer_ids);
-        let (groups, transactions) = (coordinators.groups.clone(), coordinators.transactions.clone());
-        let server = Server::new(
-            settings.kafka(),
-            Arc::clone(image),
-            partitions.clone(),
-            metadata.clone(),
-            producer_ids,
-            coordinators,
-            link.clone(),
-        )?;
-        let server = Arc::new(server);
-        let jobs = start_jobs(settings, tasks, image, &partitions, link, &metadata, &server);
-        Ok(Self { partitions, directories, server, groups, transactions, jobs, replication, listeners })
+        let services = start_services(settings, tasks, image, partitions, link, metadata)?;
+        let records = Arc::new(RecordService::new(
+            settings.broker_id,
+            image,
+            &services.partitions,
+            http,
+            tasks.shutdown(),
+        ));
+        let jobs = start_jobs(settings, tasks, image, &services, Arc::clone(&records));
+        let server = Arc::new(Server::new(settings.kafka(), services.clone()));
+        let body_memory = Budget::new("rest_bodies", settings.kafka().limits.rest_body_bytes_max());
+        Ok(Self { directories, server, services, records, jobs, body_memory, replication, listeners })
     }
 
     /// Adds the metrics of these parts to `/metrics`.
     pub(crate) fn register_metrics(&self, registry: &mut Registry) {
         self.server.register_metrics(registry);
-        registry.register_collector(Box::new(PartitionCollector(self.partitions.clone())));
-        registry.register_collector(Box::new(JournalCollector(self.partitions.clone())));
-        registry.register_collector(Box::new(GroupCollector(self.groups.clone())));
-        registry.register_collector(Box::new(TransactionCollector(self.transactions.clone())));
-        self.partitions.services().integrity().register(registry);
+        registry.register_collector(Box::new(ShareGroupCollector(Arc::clone(&self.services.shares))));
+        registry.register_collector(Box::new(PartitionCollector(self.services.partitions.clone())));
+        registry.register_collector(Box::new(JournalCollector(self.services.partitions.clone())));
+        registry.register_collector(Box::new(GroupCollector(self.services.groups.clone())));
+        registry.register_collector(Box::new(TransactionCollector(self.services.transactions.clone())));
+        self.services.partitions.services().integrity().register(registry);
         self.replication.register(registry);
     }
 
     /// Adds the pools of these parts to the metrics `dmq_pool_*`.
     pub(crate) fn report_pools(&self, pools: &mut PoolCollector) {
         self.server.report_pools(pools);
-        self.groups.report_pools(pools);
-        self.transactions.report_pools(pools);
-        self.jobs.report_pools(pools);
-        self.partitions.services().report_pools(pools);
+        self.services.groups.report_pools(pools);
+        self.services.transactions.report_pools(pools);
+        self.services.shares.report_pools(pools);
+        self.jobs.queues.report_pools(pools);
+        self.records.report_pools(pools);
+        pools.add_budget(&self.body_memory);
+        self.services.partitions.services().report_pools(pools);
     }
 
-    /// The ports of the Kafka listeners.
     pub(crate) fn kafka_ports(&self) -> Vec<u16> {
         self.listeners.iter().map(BoundListener::port).collect()
     }
 
     /// Starts accepting Kafka clients as soon as this broker appears in the metadata.
     pub(crate) fn serve(&mut self, tasks: &Tasks) {
-        self.server.authorizer().start(tasks);
+        self.services.authorizer.start(tasks);
         kafka_server::serve(tasks, std::mem::take(&mut self.listeners), &self.server);
-        kafka_server::start_dead_letter_recovery(tasks, &self.server);
+        self.services.shares.start(tasks);
     }
 }
 
@@ -213,63 +213,4 @@ fn start_wall_clock(
         peers,
         data_dirs.first().path(),
     );
-}
-
-/// Starts serving job queues.
-fn start_jobs(
-    settings: &Settings,
-    tasks: &Tasks,
-    image: &SharedImage,
-    partitions: &Partitions,
-    link: &ControllerLink,
-    metadata: &MetadataClient,
-    server: &Arc<Server>,
-) -> JobQueues {
-    let (options, link, metadata) = (settings.jobs_topic(), link.clone(), metadata.clone());
-    let topic = CoordinatorTopic::new(settings.broker_id, options, Arc::clone(image), link, metadata);
-    let rules = rest_gateway::job_owner_rules(Arc::clone(server));
-    JobQueues::start(tasks, partitions.services().config().clone(), image, partitions, topic, rules)
-}
-
-/// Starts the group and transaction coordinators.
-fn start_coordinators(
-    settings: &Settings,
-    tasks: &Tasks,
-    image: &SharedImage,
-    partitions: &Partitions,
-    link: &ControllerLink,
-    metadata: &MetadataClient,
-    producer_ids: &ProducerIds,
-) -> Coordinators {
-    let config = partitions.services().config();
-    let topic = |options| {
-        let (link, metadata) = (link.clone(), metadata.clone());
-        CoordinatorTopic::new(settings.broker_id, options, Arc::clone(image), link, metadata)
-    };
-    let memory = CoordinatorMemory::default();
-    let share_states = ShareGroupStates::start(
-        tasks,
-        config.clone(),
-        image,
-        partitions,
-        topic(settings.share_states_topic()),
-    );
-    let (offsets_topic, topic) = (topic(settings.offsets_topic()), topic(settings.transactions_topic()));
-    let groups = Groups::start(tasks, config.clone(), image, partitions, offsets_topic, memory);
-    let transactions = Transactions::start(tasks, config.clone(), image, partitions, topic.clone());
-    let connection = ConnectionOptions {
-        client_id: format!("dmq-broker-{}-transactions", settings.broker_id),
-        ..ConnectionOptions::default()
-    };
-    let share_connection = ConnectionOptions {
-        client_id: format!("dmq-broker-{}-share", settings.broker_id),
-        ..ConnectionOptions::default()
-    };
-    let local = share_states.clone();
-    let share_client = ShareStateClient::new(settings.broker_id, local, Arc::clone(image), share_connection);
-    let (sender, image) = (transactions.clone(), Arc::clone(image));
-    let (producer_ids, link) = (producer_ids.clone(), link.clone());
-    MarkerSender::start(tasks, sender, Arc::clone(&image), producer_ids, link, connection.clone());
-    let verifier = TransactionVerifier::start(tasks, topic, image, connection);
-    Coordinators { groups, transactions, verifier, share_states, share_client, tasks: tasks.clone() }
 }

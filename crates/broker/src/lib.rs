@@ -17,11 +17,13 @@
 mod audit;
 mod balancer;
 pub mod broker;
+mod client_rules;
 mod data_plane;
 pub mod listeners;
 pub mod metrics;
 mod mirrors;
 pub mod options;
+mod services;
 pub mod settings;
 
 pub use broker::{Broker, run};

@@ -4,7 +4,7 @@ use common::{Listener, ListenerName, SecurityProtocol, limits::LISTENERS_MAX};
 use settings::services_json::{BrokerEntry, ListenerEntry, SecurityMode};
 use thiserror::Error;
 
-use crate::{options::Options, settings::is_any_address};
+use crate::options::Options;
 
 /// The reason why the listener options are invalid.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -29,12 +29,7 @@ pub enum InvalidListeners {
     Tls(ListenerName, &'static str, &'static str),
     /// The protocol needs certificates, but the cluster has none.
     #[error("listener {name} has the protocol {protocol}, but `security.mode` in services.json is `off`")]
-    Protocol {
-        /// The name of the listener.
-        name: ListenerName,
-        /// The listener's protocol.
-        protocol: SecurityProtocol,
-    },
+    Protocol { name: ListenerName, protocol: SecurityProtocol },
 }
 
 /// Returns the Kafka listeners of `broker`. They use the REST API's host as it stands after all
@@ -114,8 +109,6 @@ fn replaced(options: &Options, configured: &[ListenerEntry], advertised_host: &s
     options.listeners.iter().map(replace).collect()
 }
 
-/// Detects at startup the errors that would otherwise stop all brokers when the feature level is
-/// raised, which is when all listeners are first registered and opened.
 fn check(listeners: &[ListenerEntry], mode: SecurityMode) -> Result<(), InvalidListeners> {
     if listeners.len() > LISTENERS_MAX {
         return Err(InvalidListeners::TooMany(listeners.len()));
@@ -143,6 +136,12 @@ fn check(listeners: &[ListenerEntry], mode: SecurityMode) -> Result<(), InvalidL
 fn overlap(one: &ListenerEntry, other: &ListenerEntry) -> bool {
     let is_same_host = one.host == other.host || is_any_address(&one.host) || is_any_address(&other.host);
     one.port != 0 && one.port == other.port && is_same_host
+}
+
+/// Whether this is an address such as `0.0.0.0`. A broker can listen there, but clients cannot
+/// connect to it.
+pub(crate) fn is_any_address(host: &str) -> bool {
+    host.parse::<std::net::IpAddr>().is_ok_and(|address| address.is_unspecified())
 }
 
 #[cfg(test)]

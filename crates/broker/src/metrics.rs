@@ -1,7 +1,7 @@
 //! Metrics that are computed from the current state on each request to `/metrics`.
 //!
 //! A metric that also exists in Kafka or kafka_exporter has the same name here. All others begin
-//! with `dmq_`. `docs/metrics.md` lists them.
+//! with `dmq_`. `docs/reference/metrics.md` lists them.
 
 use std::fmt;
 
@@ -33,7 +33,6 @@ pub struct StateCollector {
 }
 
 impl StateCollector {
-    /// Creates the collector for this broker.
     pub fn new(
         broker_id: BrokerId,
         link: ControllerLink,

@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use common::{BrokerId, Listener, endpoint::check_host};
+use http_server::HostPattern;
 use replica_manager::data_dir::MIN_FREE_BYTES_DEFAULT;
-use runtime::http::HostPattern;
 
 /// The options of a broker. They take precedence over environment variables (`DMQ_*`), which take
 /// precedence over `services.json`.

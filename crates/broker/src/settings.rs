@@ -17,13 +17,13 @@ use common::{
 };
 use coordinator_runtime::TopicOptions;
 use http_api::RegisterBrokerRequest;
+use http_server::KnownHosts;
 use kafka_server::{KafkaLimits, KafkaSettings};
 use replica_manager::{
     directories::DirectoryOptions, partition::PartitionSettings, replication::ReplicationOptions,
 };
 use runtime::{
     budget::{machine_memory, memory_headroom, memory_limit},
-    http::KnownHosts,
     open_files::{self, FileShares},
     services_json::{self, LoadError},
 };
@@ -34,7 +34,7 @@ use settings::{
 use thiserror::Error;
 
 use crate::{
-    listeners::{InvalidListeners, kafka_listeners},
+    listeners::{InvalidListeners, is_any_address, kafka_listeners},
     options::Options,
 };
 
@@ -56,9 +56,7 @@ const TIER_CACHE_BYTES_MIN: usize = 16 << 20;
 /// The settings of one broker.
 #[derive(Debug, Clone)]
 pub struct Settings {
-    /// The broker's id.
     pub broker_id: BrokerId,
-    /// The id of the broker's cluster.
     pub cluster_id: ClusterId,
     /// Host name or address to listen on.
     pub listen_host: String,
@@ -89,7 +87,6 @@ pub struct Settings {
     pub heartbeat_interval: Duration,
     /// The controller considers the broker dead if it sends no heartbeat for this long.
     pub session_timeout: Duration,
-    /// Timeout for a heartbeat request.
     pub request_timeout: Duration,
     /// Interval at which the broker pulls metadata, even if it knows of no change.
     pub metadata_refresh: Duration,
@@ -116,7 +113,6 @@ pub enum InvalidSettings {
     /// `services.json` cannot be read or is invalid.
     #[error(transparent)]
     Services(#[from] LoadError),
-    /// A broker setting is invalid.
     #[error(transparent)]
     Config(#[from] InvalidBrokerConfig),
     /// The options for Kafka listeners are invalid.
@@ -128,9 +124,7 @@ pub enum InvalidSettings {
          If `dmq up` runs the cluster, use `dmq broker add {id}` instead"
     )]
     UnknownBroker {
-        /// The path of the file.
         path: PathBuf,
-        /// The id of this broker.
         id: BrokerId,
         /// The ids in the file.
         known: String,
@@ -207,7 +201,6 @@ impl Settings {
         })
     }
 
-    /// The hosts on which this broker listens.
     pub fn listen_hosts(&self) -> Vec<String> {
         let kafka = self.listeners.iter().map(|listener| listener.host.clone());
         std::iter::once(self.listen_host.clone()).chain(kafka).collect()
@@ -233,7 +226,6 @@ impl Settings {
         TopicOptions::of_share_states(&self.config, self.brokers)
     }
 
-    /// The options of the topic `__jobs`.
     pub fn jobs_topic(&self) -> TopicOptions {
         TopicOptions::of_jobs(&self.config, self.brokers)
     }
@@ -250,7 +242,6 @@ impl Settings {
         }
     }
 
-    /// The settings of the partitions.
     pub fn partitions(&self) -> PartitionSettings {
         let config = &self.config;
         PartitionSettings {
@@ -285,7 +276,6 @@ impl Settings {
         }
     }
 
-    /// The options of replication.
     pub fn replication(&self) -> ReplicationOptions {
         let options = ReplicationOptions::new(self.broker_id, self.session_timeout);
         // A response of each other broker can be in memory.
@@ -295,7 +285,6 @@ impl Settings {
         ReplicationOptions { response_bytes_max, ..options }
     }
 
-    /// The settings of the Kafka server.
     pub fn kafka(&self) -> KafkaSettings {
         KafkaSettings {
             broker_id: self.broker_id,
@@ -361,12 +350,6 @@ fn split_dirs(list: &Path) -> Vec<PathBuf> {
         Some(list) => split_paths(list).into_iter().map(PathBuf::from).collect(),
         None => vec![list.to_owned()],
     }
-}
-
-/// Whether this is an address such as `0.0.0.0`. A broker can listen there, but clients cannot
-/// connect to it.
-pub(crate) fn is_any_address(host: &str) -> bool {
-    host.parse::<std::net::IpAddr>().is_ok_and(|address| address.is_unspecified())
 }
 
 #[cfg(test)]

@@ -13,7 +13,6 @@ use crate::{
         backup::BackupCommand,
         bench::BenchCommand,
         broker::BrokerCommand,
-        broker_node,
         cert::CertCommand,
         cluster::ClusterCommand,
         completion::{CompletionCommand, ManCommand},
@@ -34,7 +33,7 @@ use crate::{
         quota::QuotaCommand,
         raft::RaftCommand,
         role::RoleCommand,
-        tiers::TierCommand,
+        tier::TierCommand,
         top::TopCommand,
         topic::TopicCommand,
         transaction::TransactionCommand,
@@ -217,7 +216,7 @@ impl CommandLine {
             Command::MetadataNode(node) => node.run(&self.connection),
             Command::Console(console) => console.run(&self.connection),
             Command::Broker(BrokerArgs { process: BrokerProcess(Some(options)), log, command: None }) => {
-                broker_node::run(options, &log, &self.connection)
+                crate::commands::broker::server::run(options, &log, &self.connection)
             }
             Command::Log(command) => match command.run(self.connection.output) {
                 Ok(()) => ExitCode::SUCCESS,

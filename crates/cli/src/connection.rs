@@ -8,7 +8,7 @@ use kafka_client::Address;
 use metadata_client::{HttpClient, HttpOptions, MetadataClient, MetadataClientOptions};
 
 use crate::{
-    commands::time::parse_timeout,
+    commands::shared::time::parse_timeout,
     contexts::{Context, Contexts},
     exit::Failure,
     output::Format,
@@ -19,7 +19,6 @@ use crate::{
 /// Default addresses of the metadata nodes.
 const DEFAULT_NODES: [&str; 3] = ["http://localhost:9091", "http://localhost:9092", "http://localhost:9093"];
 
-/// Default ports of the brokers.
 const DEFAULT_BROKERS: [u16; 3] = [19092, 19093, 19094];
 
 /// Maximum time for one request to one node.
@@ -29,7 +28,6 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) enum ConfiguredCluster {
     /// A named cluster.
     Context(Context),
-    /// A services file.
     Services(ServicesFile),
     /// No configuration: the default ports on this machine.
     Default,

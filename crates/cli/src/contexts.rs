@@ -27,7 +27,6 @@ pub(crate) struct Context {
 /// All named clusters of a user.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Contexts {
-    /// The name of the current context.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) current: Option<String>,
     /// The contexts by name.

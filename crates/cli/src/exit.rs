@@ -45,7 +45,6 @@ impl From<Exit> for ExitCode {
 /// The error of a command: a message for standard error and an exit code.
 #[derive(Debug)]
 pub(crate) struct Failure {
-    /// The exit code.
     pub(crate) exit: Exit,
     /// The message. Empty if everything has been printed already.
     pub(crate) message: String,
@@ -134,7 +133,7 @@ fn advice(error: &CallError) -> Option<&'static str> {
                 Some("`dmq broker drain` moves them to other brokers")
             }
             ErrorCode::InvalidConfig if problem.detail.starts_with("unknown") => {
-                Some("docs/configuration.md lists all settings")
+                Some("docs/reference/configuration.md lists all settings")
             }
             _ => None,
         },

@@ -9,6 +9,7 @@ use std::{
 use clap::ValueEnum;
 pub(crate) use explain::text::count;
 use serde::{Serialize, Serializer, ser::Error as _};
+use unicode_width::UnicodeWidthStr as _;
 
 use crate::exit::Failure;
 
@@ -147,7 +148,6 @@ impl<const N: usize> Table<N> {
         Self(vec![head.map(str::to_owned).into()])
     }
 
-    /// Adds a row.
     pub(crate) fn row(&mut self, cells: [String; N]) {
         self.0.push(cells.into());
     }
@@ -170,7 +170,7 @@ impl<const N: usize> Table<N> {
         let mut widths = vec![0_usize; head.len()];
         for row in &self.0 {
             for (width, cell) in widths.iter_mut().zip(row) {
-                *width = (*width).max(cell.chars().count());
+                *width = (*width).max(cell.width());
             }
         }
         write_line(head, &widths, |_, _| false, out)?;
@@ -192,7 +192,7 @@ fn write_line(
 ) -> io::Result<()> {
     let mut line = String::new();
     for (column, (cell, width)) in cells.iter().zip(widths).enumerate() {
-        let padding = " ".repeat(width.saturating_sub(cell.chars().count()) + 2);
+        let padding = " ".repeat(width.saturating_sub(cell.width()) + 2);
         if is_highlighted(column, cell) {
             line.extend([RED, cell.as_str(), PLAIN, padding.as_str()]);
         } else {

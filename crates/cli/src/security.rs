@@ -10,10 +10,9 @@ use settings::services_json::{SecurityConfig, SecurityMode};
 use transport::{CertificateError, PasswordLogin, Tls};
 
 use crate::{
-    commands::up::{CLUSTER_DIRECTORY, SERVICES_FILE},
     connection::{ConfiguredCluster, ConnectionArgs},
     exit::Failure,
-    services::{DEFAULT_FILE, ServicesFile},
+    services::{CLUSTER_DIRECTORY, DEFAULT_FILE, SERVICES_FILE, ServicesFile},
 };
 
 /// The security options of a named cluster. They contain no secrets.

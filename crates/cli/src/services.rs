@@ -11,13 +11,11 @@ use std::{
 use common::Endpoint;
 use kafka_client::Address;
 use local_cluster::ControlClient;
+use runtime::services_json::{UP_DIRECTORY, UP_SERVICES_FILE};
 use serde_json::Value;
 use settings::services_json::SecurityConfig;
 
-use crate::{
-    commands::up::{CLUSTER_DIRECTORY, SERVICES_FILE},
-    exit::Failure,
-};
+use crate::exit::Failure;
 
 /// The file that is used if it exists and no other is given.
 pub(crate) const DEFAULT_FILE: &str = "services.json";
@@ -96,7 +94,6 @@ impl ServicesFile {
         Ok(addresses)
     }
 
-    /// The id of the cluster.
     pub(crate) fn cluster_id(&self) -> Option<String> {
         self.json.get("clusterId").and_then(Value::as_str).map(str::to_owned)
     }
@@ -135,6 +132,13 @@ fn advertised_host(broker: &Value) -> String {
     let url = broker.get("url").and_then(Value::as_str).and_then(Endpoint::parse_url);
     url.map_or_else(|| host(broker).to_owned(), |url| url.host().to_owned())
 }
+
+/// The directory for logs, and for the files through which drills find the cluster. It is in the
+/// base directory.
+pub(crate) const CLUSTER_DIRECTORY: &str = UP_DIRECTORY;
+
+/// The configuration of the running cluster, in [`CLUSTER_DIRECTORY`].
+pub(crate) const SERVICES_FILE: &str = UP_SERVICES_FILE;
 
 #[cfg(test)]
 mod tests {

@@ -20,10 +20,7 @@ use ed25519_dalek::{Signature, Signer as _, SigningKey, VerifyingKey};
 use thiserror::Error;
 use utoipa::ToSchema;
 
-use crate::{
-    BrokerId,
-    hex::{self, impl_hex_text},
-};
+use crate::{BrokerId, hex_text::impl_hex_text};
 
 const KEY_BYTES: usize = 32;
 const SIGNATURE_BYTES: usize = 64;
@@ -82,7 +79,6 @@ impl BrokerKey {
         hex::encode(self.0.as_bytes())
     }
 
-    /// Returns the public key.
     pub fn public_key(&self) -> BrokerPublicKey {
         BrokerPublicKey(self.0.verifying_key().to_bytes())
     }
@@ -98,7 +94,7 @@ impl std::str::FromStr for BrokerKey {
     type Err = InvalidKey;
 
     fn from_str(text: &str) -> Result<Self, InvalidKey> {
-        hex::decode(text).map(Self::new).ok_or(InvalidKey)
+        hex::FromHex::from_hex(text).map(Self::new).map_err(|_| InvalidKey)
     }
 }
 
@@ -147,7 +143,7 @@ impl BrokerProof {
 
 impl fmt::Display for BrokerProof {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}:{}", self.public_key, hex::encode(&self.signature))
+        write!(f, "{}:{}", self.public_key, hex::encode(self.signature))
     }
 }
 
@@ -181,7 +177,6 @@ impl VerifiedProofs {
 }
 
 impl ProvenBroker {
-    /// Returns the id of the broker.
     pub fn id(self) -> BrokerId {
         self.0
     }
@@ -199,12 +194,14 @@ impl std::str::FromStr for BrokerProof {
 
     fn from_str(text: &str) -> Result<Self, InvalidKey> {
         let (key, signature) = text.split_once(':').ok_or(InvalidKey)?;
-        Ok(Self { public_key: key.parse()?, signature: hex::decode(signature).ok_or(InvalidKey)? })
+        Ok(Self {
+            public_key: key.parse()?,
+            signature: hex::FromHex::from_hex(signature).map_err(|_| InvalidKey)?,
+        })
     }
 }
 
 impl BrokerPublicKey {
-    /// Returns the bytes of the key.
     pub fn as_bytes(&self) -> &[u8; KEY_BYTES] {
         &self.0
     }

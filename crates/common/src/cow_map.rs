@@ -47,7 +47,6 @@ impl<K: Ord + Clone, V: Clone> CowMap<K, V> {
         self.len == 0
     }
 
-    /// Returns the value of a key.
     pub fn get<Q: Ord + ?Sized>(&self, key: &Q) -> Option<&V>
     where
         K: Borrow<Q>,
@@ -57,7 +56,6 @@ impl<K: Ord + Clone, V: Clone> CowMap<K, V> {
         chunk.get(at).map(|(_, value)| value)
     }
 
-    /// Whether the map has an entry with this key.
     pub fn contains_key<Q: Ord + ?Sized>(&self, key: &Q) -> bool
     where
         K: Borrow<Q>,

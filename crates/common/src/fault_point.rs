@@ -30,7 +30,6 @@ pub enum FaultPoint {
 }
 
 impl FaultPoint {
-    /// All events.
     pub const ALL: [Self; 3] = [Self::LoseIsrResponse, Self::SkipMetadataPush, Self::ForgetMetadataChanges];
 
     /// Enables the event in this process.

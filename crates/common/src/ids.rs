@@ -128,7 +128,6 @@ impl From<u64> for NodeId {
 }
 
 impl LeaderEpoch {
-    /// Returns the epoch of the next leader.
     pub fn next(self) -> Self {
         Self(self.0.saturating_add(1))
     }

@@ -12,7 +12,7 @@
 //! | [`pool`] | fair shares of memory |
 //! | [`limits`] | the limits of a cluster |
 //! | [`back_off`] | the growing pause between retries |
-//! | [`der`], [`hex`] | the format of certificates, hexadecimal digits |
+//! | [`error_text`] | an error with its causes |
 //! | [`CowMap`] | an ordered map that is cheap to clone |
 //! | [`node_name`] | the identity of a process in its certificate |
 //! | [`broker_key`], [`process_secret`] | proofs that a request comes from a broker or process |
@@ -27,11 +27,11 @@ pub mod back_off;
 pub mod broker_key;
 mod client_network;
 mod cow_map;
-pub mod der;
 pub mod endpoint;
+pub mod error_text;
 pub mod fault_point;
 mod fnv1a;
-pub mod hex;
+mod hex_text;
 pub mod ids;
 pub mod limits;
 pub mod listener;

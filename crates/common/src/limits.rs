@@ -9,7 +9,6 @@
 
 /// Maximum number of topics in a cluster.
 pub const TOPICS_MAX: usize = 250_000;
-/// Maximum number of partitions per topic.
 pub const PARTITIONS_PER_TOPIC_MAX: usize = 10_000;
 /// Maximum number of partitions in a cluster.
 pub const PARTITIONS_MAX: usize = 1_000_000;
@@ -38,7 +37,6 @@ pub const BROKER_RACK_BYTES_MAX: usize = 255;
 pub const DIRECTORY_STAMPS_MAX: usize = 64;
 /// Maximum number of Kafka listeners per broker.
 pub const LISTENERS_MAX: usize = 16;
-/// Maximum length of a listener name.
 pub const LISTENER_NAME_LENGTH_MAX: usize = 64;
 
 // --- Users ---

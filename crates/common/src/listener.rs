@@ -82,7 +82,6 @@ impl ListenerName {
         if is_valid { Ok(Self(name.to_ascii_uppercase().into())) } else { Err(InvalidListener::Name) }
     }
 
-    /// Returns the name as a string slice.
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -109,7 +108,6 @@ impl fmt::Display for ListenerName {
 }
 
 impl SecurityProtocol {
-    /// All protocols.
     pub const ALL: [Self; 4] = [Self::Plaintext, Self::Ssl, Self::SaslPlaintext, Self::SaslSsl];
 
     /// Returns Kafka's name, for example `SASL_SSL`.

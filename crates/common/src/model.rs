@@ -98,7 +98,6 @@ impl TierPointer {
         Self { manifest: Uuid::nil(), manifest_epoch: epoch, start, end: start, end_epoch: epoch }
     }
 
-    /// Whether there are objects.
     pub fn has_objects(&self) -> bool {
         !self.manifest.is_nil()
     }
@@ -227,8 +226,8 @@ pub struct Broker {
     pub port: u16,
     /// Port of the first Kafka listener, if the broker has one.
     pub kafka_port: Option<u16>,
-    /// The Kafka listeners. The first one is for other brokers. Empty in registrations below
-    /// feature level 4: the broker then has one listener at `host` and `kafka_port`.
+    /// The Kafka listeners. The first one is for other brokers. Without any, the broker
+    /// has one listener at `host` and `kafka_port`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub listeners: Vec<Listener>,
     /// Failure domain of the broker, used for replica placement.

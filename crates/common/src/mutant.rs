@@ -43,7 +43,6 @@ pub enum Mutant {
 }
 
 impl Mutant {
-    /// All mutants.
     pub const ALL: [Self; 14] = [
         Self::RestoreLeader,
         Self::ReadWithoutQuorum,

@@ -13,7 +13,6 @@ const SCHEME: &str = "dmq://";
 /// the process's certificate.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct NodeName {
-    /// The id of the cluster.
     pub cluster_id: ClusterId,
     /// The process in this cluster.
     pub member: ClusterMember,
@@ -22,9 +21,7 @@ pub struct NodeName {
 /// A process of a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ClusterMember {
-    /// A metadata node.
     MetadataNode(NodeId),
-    /// A broker.
     Broker(BrokerId),
 }
 

@@ -34,7 +34,6 @@ pub enum InvalidPrincipalName {
     /// The text does not start with `User:`.
     #[error("the principal does not start with `User:`; write `User:alice`")]
     Type,
-    /// The text is too long.
     #[error("the principal is {length} bytes long; the maximum is {PRINCIPAL_BYTES_MAX}")]
     TooLong {
         /// The length of the text, in bytes.
@@ -127,7 +126,6 @@ impl Principal {
         Self(name)
     }
 
-    /// Returns the name of the user.
     pub fn name(&self) -> &PrincipalName {
         &self.0
     }

@@ -14,7 +14,7 @@ use sha2::{Digest as _, Sha256};
 use thiserror::Error;
 use utoipa::ToSchema;
 
-use crate::hex::{self, impl_hex_text};
+use crate::hex_text::impl_hex_text;
 
 /// The length of a secret and of its digest.
 const BYTES: usize = 32;
@@ -54,7 +54,7 @@ impl ProcessSecret {
 
     /// Returns the form sent in requests: 64 hexadecimal digits.
     pub fn to_hex(&self) -> String {
-        hex::encode(&self.0)
+        hex::encode(self.0)
     }
 }
 
@@ -70,7 +70,7 @@ impl std::str::FromStr for ProcessSecret {
     type Err = InvalidHex;
 
     fn from_str(text: &str) -> Result<Self, InvalidHex> {
-        hex::decode(text).map(Self).ok_or(InvalidHex)
+        hex::FromHex::from_hex(text).map(Self).map_err(|_| InvalidHex)
     }
 }
 

@@ -9,12 +9,10 @@ impl SplitMix64 {
     /// The amount by which the generator's state advances with each number.
     pub const INCREMENT: u64 = 0x9e37_79b9_7f4a_7c15;
 
-    /// Creates a generator.
     pub const fn new(seed: u64) -> Self {
         Self(seed)
     }
 
-    /// Returns the next number.
     pub fn next_u64(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(Self::INCREMENT);
         let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);

@@ -22,7 +22,6 @@ pub const JOBS_TOPIC: &str = "__jobs";
 pub const AUDIT_TOPIC: &str = "__audit";
 /// The log of Kafka's controllers. Our controllers do not use it, but the name is reserved.
 pub const CLUSTER_METADATA_TOPIC: &str = "__cluster_metadata";
-/// The internal topics.
 pub const INTERNAL_TOPICS: [&str; 5] =
     [CONSUMER_OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC, SHARE_GROUP_STATE_TOPIC, JOBS_TOPIC, AUDIT_TOPIC];
 
@@ -35,12 +34,10 @@ pub struct TopicName(Arc<str>);
 /// The reason why a string is not a valid topic name.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum InvalidTopicName {
-    /// The name is empty.
     #[error(
         "the topic name is empty; it must have 1 to {TOPIC_NAME_LENGTH_MAX} characters from a-z A-Z 0-9 . _ -"
     )]
     Empty,
-    /// The name is too long.
     #[error("the topic name is {length} characters long; the maximum is {TOPIC_NAME_LENGTH_MAX}")]
     TooLong {
         /// The length of the name, in bytes.
@@ -49,7 +46,6 @@ pub enum InvalidTopicName {
     /// The name is reserved by file systems.
     #[error("the topic name must not be `.` or `..`")]
     Dots,
-    /// The name contains an invalid character.
     #[error("the topic name contains {character:?} at byte {position}; only a-z A-Z 0-9 . _ - are allowed")]
     Character {
         /// The first invalid character.
@@ -79,7 +75,6 @@ impl TopicName {
         }
     }
 
-    /// Returns the name as a string slice.
     pub fn as_str(&self) -> &str {
         &self.0
     }

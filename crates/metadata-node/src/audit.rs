@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
+use auth::{Authorizer, audit::deliver};
 use common::{Broker, ClusterMember, topic_name::AUDIT_TOPIC};
 use http_api::audit::{AppendAuditRequest, AuditEntry};
 use metadata_client::{HttpClient, HttpOptions, api};
-use runtime::{Authorizer, TaskKind, Tasks, audit::deliver};
+use runtime::{TaskKind, Tasks};
 use settings::services_json::SecurityConfig;
 
 use crate::raft::Consensus;

@@ -183,7 +183,6 @@ pub(crate) struct ControllerMetrics {
     pub(crate) terms_led: Counter,
     /// Successful pushes.
     pub(crate) pushes: Counter,
-    /// Failed pushes.
     pub(crate) pushes_failed: Counter,
 }
 
@@ -239,7 +238,6 @@ impl Default for Metrics {
 }
 
 impl Metrics {
-    /// Returns the metrics of one path.
     pub(crate) fn route(&self, api: &str) -> Arc<RouteMetrics> {
         let classes = std::array::from_fn(|_| OnceLock::new());
         Arc::new(RouteMetrics { api: api.to_owned(), family: self.requests.clone(), classes })

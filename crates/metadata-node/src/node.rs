@@ -14,14 +14,9 @@ use std::{
 use common::{ClusterId, ClusterMember, IncarnationId, NodeId, NodeName, QuorumId};
 use futures_util::future::BoxFuture;
 use http_api::{Livez, ProcessRole};
+use http_server::{HttpLimits, HttpServer, KnownHosts};
 use metadata_core::{State, command::FEATURE_LEVEL_MAX, kv::KeyValueStore};
-use runtime::{
-    StartError, TaskKind, Tasks,
-    budget::PoolCollector,
-    clock,
-    http::{HttpLimits, HttpServer, KnownHosts},
-    open_files,
-};
+use runtime::{StartError, TaskKind, Tasks, budget::PoolCollector, clock, open_files};
 use settings::services_json::{BrokerEntry, ClusterConfig, DatabaseUrl, SecurityConfig};
 use tokio::time::Instant;
 use uuid::Uuid;
@@ -105,9 +100,7 @@ impl From<RecoveryError> for StartError {
 struct NodeConfig {
     node_id: NodeId,
     cluster_id: ClusterId,
-    /// The host to listen on.
     host: String,
-    /// The port to listen on.
     port: u16,
     /// The host names that HTTP clients may use.
     known_hosts: KnownHosts,
@@ -331,7 +324,7 @@ impl Node {
         F: Future<Output = Result<(Store, StoreWriter, OpenedDatabase), OpenError>>,
     {
         let started = Instant::now();
-        let listener = runtime::http::bind(&config.host, config.port).await?;
+        let listener = runtime::listen::bind(&config.host, config.port).await?;
         let metrics = Arc::new(Metrics::default());
         let database = config.database.expose();
         let store_config = StoreConfig::new(database, config.cluster_id.clone(), config.node_id);
@@ -367,7 +360,7 @@ impl Node {
         let (server, mut pools) = (HttpServer::new(http_limits()), PoolCollector::default());
         server.report_pools(&mut pools);
         api.report_pools(pools);
-        let routes = http::router(api).merge(runtime::http::livez(tasks, livez));
+        let routes = http::router(api).merge(http_server::livez(tasks, livez));
         server.serve(tasks, listener, routes, config.known_hosts);
         tracing::info!(
             event = "node.started",

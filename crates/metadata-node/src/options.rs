@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use common::{NodeId, endpoint::check_host};
-use runtime::http::HostPattern;
+use http_server::HostPattern;
 
 /// The options of a metadata node. They take precedence over environment variables (`DMQ_*`), which
 /// take precedence over `services.json`.

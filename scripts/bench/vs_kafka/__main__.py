@@ -16,7 +16,7 @@ from workloads import LOAD, WORKLOADS, grow_journal
 
 
 def parse_options():
-    parser = argparse.ArgumentParser(prog="bench-vs-kafka.sh", description=__doc__)
+    parser = argparse.ArgumentParser(prog="bench/vs-kafka.sh", description=__doc__)
     parser.add_argument("workloads", nargs="*", metavar="WORKLOAD", help=f"default: {', '.join(WORKLOADS)}")
     parser.add_argument("--runs", type=int, default=3, help="runs of each workload and system (default: 3)")
     parser.add_argument("--seconds", type=int, default=20, help="duration of a measurement (default: 20)")

@@ -16,7 +16,7 @@ SCRIPTS = Path(__file__).resolve().parents[1]
 TARGET = SCRIPTS.parents[1] / "target"
 DMQ = Path(os.environ.get("DMQ", TARGET / "release/dmq")).resolve()
 KAFKA_JARS = TARGET / "kafka-4.4.0"
-KAFKA_POM = SCRIPTS.parent / "mirror-secured/pom.xml"
+KAFKA_POM = SCRIPTS.parent / "compat/mirror-secured/pom.xml"
 
 # The only settings of both systems that are not defaults. Retention must run within a measurement, and
 # deleted files must be gone before the next one.

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Tests Kafka clients of other projects with a new cluster. See README.md in this directory.
 #
-# usage: scripts/clients/run.sh [--install | --list] [CLIENT...]
+# usage: scripts/compat/clients/run.sh [--install | --list] [CLIENT...]
 #
 # Without a name, all clients run. With --install, the script only installs them. --list only prints
 # their names.
@@ -9,8 +9,8 @@
 # BOOTSTRAP=HOST:PORT[,...] uses a running cluster, whose brokers are not killed. Needs python3 with
 # venv, and for some clients: kcat, java and mvn, node and npm, go.
 set -euo pipefail
-cd "$(dirname "$0")/../.."
-here=$PWD/scripts/clients
+cd "$(dirname "$0")/../../.."
+here=$PWD/scripts/compat/clients
 build=$PWD/target/clients
 mode=''
 case ${1:-} in --install | --list) mode=$1 && shift ;; esac

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Migrates from a secured Apache Kafka 4.4 to a secured cluster with another CA and other users.
 
-usage: scripts/mirror-secured/run.py [--short | --install]
+usage: scripts/compat/mirror-secured/run.py [--short | --install]
 
 --short     only the logins and the plan
 --install   only downloads Kafka
@@ -21,7 +21,7 @@ from pathlib import Path
 sys.dont_write_bytecode = True
 from source import HERE, MODULES, SECRET, SESSION_SECONDS, Source, install, token
 
-DMQ = os.path.abspath(os.environ.get("DMQ", HERE.parents[1] / "target/release/dmq"))
+DMQ = os.path.abspath(os.environ.get("DMQ", HERE.parents[2] / "target/release/dmq"))
 TARGET = "--services dmq/services.json --security-directory dmq/data/security"
 PASSWORD = ["sasl.username=mirror", f"sasl.password={SECRET}"]
 BEARER = "sasl.mechanism=OAUTHBEARER"
@@ -123,7 +123,7 @@ def main(options):
         return
     with tempfile.TemporaryDirectory() as work, contextlib.ExitStack() as cleanup:
         os.chdir(work)
-        cluster = HERE.parent / "bench/our-cluster.sh"
+        cluster = HERE.parents[1] / "bench/our-cluster.sh"
         cleanup.callback(subprocess.run, [cluster, "stop", f"{work}/dmq"])
         subprocess.run([cluster, "start", f"{work}/dmq"], check=True, env=os.environ | {"SECURE": "1", "DMQ": DMQ})
         source = Source([Path("dmq/data/security", name) for name in ("ca.crt", "users-ca.crt")])

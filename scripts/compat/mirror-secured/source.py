@@ -10,7 +10,7 @@ import time
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
-JARS = HERE.parents[1] / "target/kafka-4.4.0"
+JARS = HERE.parents[2] / "target/kafka-4.4.0"
 SECRET = "secret-of-the-source"
 MODULES = "org.apache.kafka.common.security"
 PROTOCOLS = {"OPEN": "PLAINTEXT", "CONTROLLER": "PLAINTEXT", "SASL": "SASL_SSL", "SCRAM": "SASL_PLAINTEXT",

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Tests aiokafka.
 #
-# usage: scripts/suites/aiokafka.sh [--short] [TEST...]
+# usage: scripts/compat/suites/aiokafka.sh [--short] [TEST...]
 #
 # No package registry has aiokafka's own tests: its source packages on PyPI omit them, and Debian
 # has no package. The tests in aiokafka/ replace them, but they are less independent.

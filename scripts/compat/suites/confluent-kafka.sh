@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs the published tests of confluent-kafka-python.
 #
-# usage: scripts/suites/confluent-kafka.sh [--short] [NAME...]
+# usage: scripts/compat/suites/confluent-kafka.sh [--short] [NAME...]
 #
 # No registry has its integration tests (tests/integration in its repository). The package on PyPI
 # contains only the drivers for Kafka's system tests, which confluent_kafka_test.py uses. librdkafka

@@ -2,7 +2,7 @@
 # Runs franz-go's own tests: those of its package kgo that need a broker, and those that its authors
 # ported from Kafka's integration tests for their simulated cluster.
 #
-# usage: scripts/suites/franz-go.sh [--short] [NAME...]
+# usage: scripts/compat/suites/franz-go.sh [--short] [NAME...]
 #
 # Example: TestGroupETL
 #
@@ -10,7 +10,7 @@
 # the maximum number of brokers that are killed during the tests of the package kgo, one every few
 # seconds. For example, for transactions:
 #
-#        KGO_TEST_RECORDS=500000 KILLS=30 scripts/suites/franz-go.sh TestTxnEtl
+#        KGO_TEST_RECORDS=500000 KILLS=30 scripts/compat/suites/franz-go.sh TestTxnEtl
 #
 # Go modules include their tests. franz-go/kfake.go replaces the simulated cluster with a real one.
 source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"

@@ -2,7 +2,7 @@
 # Runs Apache Kafka's own tests in Java and Scala: those in its test jars that use a cluster only as
 # clients, and its programs that check a cluster.
 #
-# usage: scripts/suites/java.sh [--short] [CLASS...]
+# usage: scripts/compat/suites/java.sh [--short] [CLASS...]
 #
 # Example of a CLASS: kafka.server.JoinGroupRequestTest. `programs` runs the programs, and
 # `programs::TransactionalMessageCopier` one of them.

@@ -136,8 +136,8 @@ def summary(allowed, results, findings, short):
 HEAD = """# Compatibility report
 
 This page contains the results of the Kafka clients' own test suites. Each suite runs with a new
-cluster of three brokers. `scripts/suites/run.sh` downloads the suites from package registries, runs
-them and generates this page. `scripts/suites/allow/` lists the tests that must pass, and the reasons
+cluster of three brokers. `scripts/compat/suites/run.sh` downloads the suites from package registries, runs
+them and generates this page. `scripts/compat/suites/allow/` lists the tests that must pass, and the reasons
 for the others.
 
 A test that skips itself counts as not passed. A test with parts counts in addition to its parts.

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs kafka-go's own tests that need a broker.
 #
-# usage: scripts/suites/kafka-go.sh [--short] [NAME...]
+# usage: scripts/compat/suites/kafka-go.sh [--short] [NAME...]
 #
 # Example: TestReader
 #

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs kafka-python's own integration tests.
 #
-# usage: scripts/suites/kafka-python.sh [--short] [NAME...]
+# usage: scripts/compat/suites/kafka-python.sh [--short] [NAME...]
 #
 # Example: test.integration.test_admin_integration::test_create_partitions
 #

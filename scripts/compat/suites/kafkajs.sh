@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Tests kafkajs.
 #
-# usage: scripts/suites/kafkajs.sh [--short] [TEST...]
+# usage: scripts/compat/suites/kafkajs.sh [--short] [TEST...]
 #
 # No package registry has usable tests of kafkajs: on npm, only version 0.1.0 contains tests, and it
 # supports only Produce 0 to 2, which current brokers refuse. The tests in kafkajs/ replace them,

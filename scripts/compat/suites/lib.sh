@@ -14,8 +14,8 @@
 #
 # With INSTALL_ONLY=1, a script ends as soon as its tests are installed.
 set -euo pipefail
-cd "$(dirname "${BASH_SOURCE[0]}")/../.."
-here=$PWD/scripts/suites
+cd "$(dirname "${BASH_SOURCE[0]}")/../../.."
+here=$PWD/scripts/compat/suites
 suite=$(basename "$0" .sh)
 export PYTHONDONTWRITEBYTECODE=1
 build=$PWD/target/suites/$suite
@@ -82,7 +82,7 @@ cluster_dir='' clusters=0
 stop_cluster() {
     [ -n "$cluster_dir" ] || return 0
     local logs=$out/cluster-$((++clusters))
-    "$here/../bench/our-cluster.sh" stop "$cluster_dir"
+    "$here/../../bench/our-cluster.sh" stop "$cluster_dir"
     mkdir "$logs"
     mv "$cluster_dir/up.log" "$cluster_dir"/data/logs/*.log "$logs" || true
     rm -rf "$cluster_dir"
@@ -106,7 +106,7 @@ cluster() {
     # As in Kafka's test clusters, groups start at once instead of waiting for more members.
     [[ " $*" == *" group.initial.rebalance.delay.ms="* ]] || set -- group.initial.rebalance.delay.ms=0 "$@"
     cluster_dir=$(mktemp -d)
-    bootstrap=$(IFS=, && DMQ_SET="$*" "$here/../bench/our-cluster.sh" start "$cluster_dir")
+    bootstrap=$(IFS=, && DMQ_SET="$*" "$here/../../bench/our-cluster.sh" start "$cluster_dir")
 }
 
 # add_user NAME PASSWORD: creates a user of the current cluster, and waits until all brokers accept
@@ -157,7 +157,7 @@ judge() {
     else
         python3 "$here/judge.py" check ${short:+--short} "$here/allow/$list.txt" "$results" || verdict=1
         [ -n "$short" ] || [ "$verdict" != 0 ] ||
-            flock target/suites/report.lock python3 "$here/judge.py" report "$here/allow/$list.txt" "$results" docs/compatibility-report.md
+            flock target/suites/report.lock python3 "$here/judge.py" report "$here/allow/$list.txt" "$results" docs/reference/compatibility-report.md
     fi
     [ "$verdict" = 0 ] || failed=1
 }

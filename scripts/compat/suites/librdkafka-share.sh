@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
 # Runs librdkafka's own tests of share consumers (KIP-932) with its test-runner.
 #
-# usage: scripts/suites/librdkafka-share.sh [NAME...]
+# usage: scripts/compat/suites/librdkafka-share.sh [NAME...]
 #
 # Example of a quick run, which takes at most 5 minutes:
 #
-#   TIMEOUT=60 scripts/suites/librdkafka-share.sh 0171_share_consumer_consume \
+#   TIMEOUT=60 scripts/compat/suites/librdkafka-share.sh 0171_share_consumer_consume \
 #       0172_share_consumer_acknowledge 0178_share_consumer_close 0180_share_consumer_config
 #
 # TIMEOUT is the maximum duration of a test in seconds. The default is 1500, which is also the limit

@@ -2,8 +2,8 @@
 # Runs librdkafka's own tests with its test-runner, once with each group protocol. PROTOCOLS selects
 # one.
 #
-# usage: scripts/suites/librdkafka.sh [--short] [NAME...]
-#        scripts/suites/librdkafka.sh --secure           only the tests of logins, TLS and ACLs
+# usage: scripts/compat/suites/librdkafka.sh [--short] [NAME...]
+#        scripts/compat/suites/librdkafka.sh --secure           only the tests of logins, TLS and ACLs
 #
 # Example: 0012_produce_consume, 0081_admin/do_test_ListOffsets
 #

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs node-rdkafka's own end-to-end tests.
 #
-# usage: scripts/suites/node-rdkafka.sh [--short] [NAME...]
+# usage: scripts/compat/suites/node-rdkafka.sh [--short] [NAME...]
 #
 # Example: "Admin createTopic::should create topic sucessfully"
 #

@@ -1,15 +1,15 @@
 #!/usr/bin/env bash
-# Runs the test suites of Kafka clients and writes docs/compatibility-report.md. See README.md in
+# Runs the test suites of Kafka clients and writes docs/reference/compatibility-report.md. See README.md in
 # this directory.
 #
-# usage: scripts/suites/run.sh [--install | --list] [--short] [SUITE...]     without a name, all suites
+# usage: scripts/compat/suites/run.sh [--install | --list] [--short] [SUITE...]     without a name, all suites
 #
 # --short runs only the tests marked `short` in allow/ and writes no report. --install downloads and
 # builds the tests, but does not run them. --list only prints the names of the suites. DMQ is the
 # path of an existing binary; without it, the script builds one.
 set -euo pipefail
-cd "$(dirname "$0")/../.."
-here=$PWD/scripts/suites
+cd "$(dirname "$0")/../../.."
+here=$PWD/scripts/compat/suites
 export PYTHONDONTWRITEBYTECODE=1
 short='' list='' suites=()
 for word in "$@"; do

@@ -2,7 +2,7 @@
 # Runs a Kafka Streams application with exactly_once_v2 during `dmq drill run kill-random-brokers`, and
 # compares its output with that of an undisturbed run.
 #
-# usage: scripts/suites/streams.sh
+# usage: scripts/compat/suites/streams.sh
 #
 # Kafka's own test of this, EosIntegrationTest, is in no published jar. streams/ExactlyOnce.java
 # replaces it. The jars are those of java.sh. `cargo xtask test` does not run this test.
@@ -10,7 +10,7 @@
 # KILLS is the number of killed brokers, 30 by default. A quick run takes about 2 minutes and does
 # not change the report:
 #
-#   KILLS=3 scripts/suites/streams.sh kill-random-brokers
+#   KILLS=3 scripts/compat/suites/streams.sh kill-random-brokers
 source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 needs java javac mvn
 jars=$PWD/target/suites/java

@@ -1,4 +1,4 @@
-"""Tests of judge.py and results.py: python3 scripts/suites/test_judge.py"""
+"""Tests of judge.py and results.py: python3 scripts/compat/suites/test_judge.py"""
 
 import sys
 import tempfile

@@ -4,7 +4,7 @@
 use std::{fs, path::Path};
 
 use common::{TopicId, TopicName};
-use metadata_core::{Command, command::FEATURE_LEVEL_MAX};
+use metadata_core::Command;
 use tempfile::TempDir;
 
 use crate::support::{BrokerFixture, Quorum, eventually};
@@ -60,8 +60,6 @@ fn restore(quorum: &Quorum, topic_id: TopicId, name: &str) {
 
 /// Creates `orders` with two partitions, and writes a file to one of them.
 async fn create_precious_topic(quorum: &Quorum, broker: &BrokerFixture, dir: &TempDir) -> TopicId {
-    let (level, level_max) = (FEATURE_LEVEL_MAX, FEATURE_LEVEL_MAX);
-    quorum.apply(Command::SetFeatureLevel { level, level_max }).result.unwrap();
     let id = quorum.create_topic("orders", 2, &[101]);
     eventually("the directories exist", async || broker.dirs() == ["orders-0", "orders-1"]).await;
     fs::write(dir.path().join("orders-0/note"), "precious").unwrap();

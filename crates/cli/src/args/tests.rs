@@ -24,7 +24,7 @@ fn complete(format: &str) -> String {
 
 #[test]
 fn the_commands_in_explanations_exist() {
-    let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("../explain/src");
+    let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("../core/explain/src");
     let mut commands = 0;
     for entry in std::fs::read_dir(sources).unwrap() {
         let path = entry.unwrap().path();
@@ -44,7 +44,7 @@ fn the_commands_in_explanations_exist() {
 
 #[test]
 fn the_documented_flags_match_the_code() {
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/configuration.md");
+    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/configuration.md");
     let text = std::fs::read_to_string(&page).unwrap();
     let (begin, end) = ("<!-- flags: begin -->\n", "<!-- flags: end -->\n");
     let (before, rest) = text.split_once(begin).expect("the page has the first marker");

@@ -9,16 +9,17 @@ use std::{
 };
 
 use backup::{
-    BackupError, MetadataKey,
+    BackupError, Controllers, MetadataKey,
     create::{CreateOptions, create},
-    cut::{Controllers, Source},
+    cut::Source,
     expire::{ExpiredBackups, expire, plan_expiry},
     manifest::{self, Manifest},
-    restore::{RestoreOptions, history::BackupPart, plan::RestorePlan, restore},
+    restore::{BackupPart, RestoreOptions, plan::RestorePlan, restore},
     verify::verify,
 };
 use clap::{Args, Subcommand};
 use common::Offset;
+use explain::text;
 use kafka_client::{Address, ClusterOptions, ForeignCluster};
 use metadata_core::Record;
 use object_storage::{ObjectStorage, StorageAddress};
@@ -27,7 +28,10 @@ use serde::Serialize;
 use settings::SettingFamily;
 
 use super::{
-    byte_size, configs::complete_setting, mirror::check_source, time::parse_age, topic::parse_setting, utc,
+    mirror::check_source,
+    shared::{configs::complete_setting, time::parse_age},
+    topic::parse_setting,
+    utc,
 };
 use crate::{
     connection::ConnectionArgs,
@@ -208,7 +212,6 @@ pub(super) fn open_storage(url: &str) -> Result<ObjectStorage, Failure> {
 }
 
 impl BackupCommand {
-    /// Runs the command.
     pub(crate) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         match self {
             Self::Create { storage, topics, bootstrap, source_config, full, allow_missing } => {
@@ -257,7 +260,7 @@ impl BackupCommand {
                 let manifest = Manifest::load(&storage, &id).await.map_err(failure)?;
                 let verified = verify(&storage, &manifest, key.as_ref(), quick).await.map_err(failure)?;
                 verified.damage.iter().for_each(|damage| say!("{damage}"));
-                let (objects, size) = (count(verified.objects, "object"), byte_size(verified.bytes));
+                let (objects, size) = (count(verified.objects, "object"), text::size(verified.bytes));
                 if verified.damage.is_empty() {
                     say!("backup {} is intact: {objects}, {size}", manifest.id);
                     return Ok(());
@@ -329,7 +332,7 @@ impl RestoreArgs {
             );
         }
         let (topics, groups) = (count(restored.topics, "topic"), count(restored.groups.len(), "group"));
-        let size = byte_size(restored.bytes);
+        let size = text::size(restored.bytes);
         say!("restored {topics} with {size} and the committed offsets of {groups}");
         if restored.keys > 0 {
             say!("restored {} of the key-value store", count(restored.keys, "key"));
@@ -362,14 +365,14 @@ async fn print_space(target: &Source, plan: &RestorePlan) {
     for broker in known.brokers.into_keys() {
         let free = target.cluster.disk_usage(broker).await.ok().and_then(|usage| usage.free_bytes);
         if let Some(free) = free {
-            say!("broker {broker} has {} of free space", byte_size(free));
+            say!("broker {broker} has {} of free space", text::size(free));
         }
     }
     let bytes = plan.topics.iter().map(|topic| topic.bytes).fold(0, u64::saturating_add);
     let copies = plan.topics.iter().map(|topic| topic.bytes.saturating_mul(topic.replication_factor as u64));
     let copies = copies.fold(0, u64::saturating_add);
     let seconds = bytes / RESTORED_BYTES_PER_SECOND;
-    say!("all replicas together require {}; the restore takes about {seconds} s", byte_size(copies));
+    say!("all replicas together require {}; the restore takes about {seconds} s", text::size(copies));
 }
 
 fn report_missing(manifest: &Manifest, allow_missing: bool) -> Result<(), Failure> {
@@ -449,8 +452,8 @@ impl Render for BackupList {
                 utc(backup.created_ms),
                 if backup.partial { format!("only {}", backup.topics) } else { backup.topics.to_string() },
                 backup.partitions.to_string(),
-                byte_size(backup.bytes),
-                backup.new_bytes.map_or_else(|| "-".to_owned(), byte_size),
+                text::size(backup.bytes),
+                backup.new_bytes.map_or_else(|| "-".to_owned(), text::size),
                 if backup.complete { "yes" } else { "no" }.to_owned(),
             ]);
         }
@@ -494,7 +497,7 @@ impl Render for ExpiryReport {
         let verb = if self.dry_run { "would delete" } else { "deleted" };
         let backups = count(self.backups.len(), "backup");
         let objects = count(self.objects.len(), "object");
-        writeln!(out, "{verb} {backups} and {objects} ({})", byte_size(self.bytes))?;
+        writeln!(out, "{verb} {backups} and {objects} ({})", text::size(self.bytes))?;
         if self.dry_run && self.needs_force {
             writeln!(out, "this is more than a quarter of the backups, so it needs --force")?;
         }
@@ -548,7 +551,7 @@ impl Render for PlanReport {
                 topic.topic.clone(),
                 topic.new_name.clone(),
                 topic.partitions.to_string(),
-                byte_size(topic.bytes),
+                text::size(topic.bytes),
                 if topic.exists { "yes" } else { "no" }.to_owned(),
             ]);
         }

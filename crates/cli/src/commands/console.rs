@@ -4,11 +4,8 @@ use std::{path::PathBuf, process::ExitCode, sync::Arc, time::Duration};
 
 use clap::Args;
 use console::ConsoleOptions;
-use runtime::{
-    StartError, Tasks,
-    http::{HostPattern, KnownHosts},
-    telemetry::LogOptions,
-};
+use http_server::{HostPattern, KnownHosts};
+use runtime::{StartError, Tasks, telemetry::LogOptions};
 use settings::services_json::SecurityConfig;
 use transport::Tls;
 
@@ -18,10 +15,8 @@ use crate::{
     security::anonymous_tls,
 };
 
-/// The default port.
 pub(super) const DEFAULT_PORT: u16 = 8080;
 
-/// Worker threads of the console's runtime.
 const WORKER_THREADS: usize = 2;
 
 /// How long to wait for open requests at shutdown.
@@ -68,7 +63,7 @@ impl ConsoleCommand {
         runtime::shutdown::watch_signals(&tasks)
             .map_err(|error| StartError::Failed(format!("cannot watch signals: {error}")))?;
         let options = ConsoleOptions {
-            listener: runtime::http::bind(&self.host, self.port).await?,
+            listener: runtime::listen::bind(&self.host, self.port).await?,
             hosts: KnownHosts::new([self.host.as_str()], &self.allowed_hosts),
             nodes: cluster.nodes,
             tls: cluster.tls,

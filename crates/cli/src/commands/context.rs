@@ -50,7 +50,6 @@ pub(crate) enum ContextCommand {
 }
 
 impl ContextCommand {
-    /// Runs the command.
     pub(crate) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         let mut contexts = Contexts::load()?;
         match self {

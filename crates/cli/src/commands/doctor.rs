@@ -15,7 +15,7 @@ use metadata_client::api;
 use runtime::clock;
 use serde::Serialize;
 
-use super::cluster_status::CollectedCluster;
+use super::cluster::status::CollectedCluster;
 use crate::{
     connection::ConnectionArgs,
     exit::{Exit, Failure},

@@ -21,7 +21,6 @@ pub(crate) struct MetadataNodeCommand {
 }
 
 impl MetadataNodeCommand {
-    /// Runs the node until it exits.
     pub(crate) fn run(self, connection: &ConnectionArgs) -> ExitCode {
         if let Err(failure) = refuse_directory_of_server(connection) {
             return failure.report();

@@ -25,7 +25,10 @@ use serde::Serialize;
 use settings::{SettingFamily, Unit, parse_size_bytes};
 use tokio::time::sleep;
 
-use super::{configs::complete_setting, time::parse_timeout, topic::parse_setting};
+use super::{
+    shared::{configs::complete_setting, time::parse_timeout},
+    topic::parse_setting,
+};
 use crate::{
     connection::ConnectionArgs,
     exit::{Exit, Failure},
@@ -170,12 +173,11 @@ pub(crate) struct PromoteArgs {
 }
 
 impl MirrorCommand {
-    /// Runs the command.
     pub(crate) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         let controllers = Controllers { metadata: connection.client()?, http: connection.http() };
         match self {
             Self::Start(args) => Box::pin(args.run(controllers, connection)).await,
-            Self::Run { name, source } => copy_here(&name, &source, &controllers).await,
+            Self::Run { name, source } => Box::pin(copy_here(&name, &source, &controllers)).await,
             Self::Status { name, source } => {
                 let names = match name {
                     Some(name) => vec![name],

@@ -74,7 +74,6 @@ impl ClientArgs {
 }
 
 impl QuotaCommand {
-    /// Runs the command.
     pub(crate) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         let client = connection.client()?;
         let call = match self {

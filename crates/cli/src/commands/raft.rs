@@ -9,13 +9,12 @@ use std::{
 use clap::Subcommand;
 use common::NodeId;
 use explain::ObservedNode;
-use futures_util::future::join_all;
 use http_api::{
     RaftLogEntry, RaftMember, RaftStatus,
     members::{AddMemberRequest, TransferLeaderRequest},
     query::RaftLogQuery,
 };
-use metadata_client::{HttpClient, api};
+use metadata_client::{HttpClient, api, survey};
 use runtime::StartError;
 use serde::Serialize;
 use serde_json::Value;
@@ -148,7 +147,6 @@ pub(crate) enum MembersCommand {
 }
 
 impl RaftCommand {
-    /// Runs the command.
     pub(crate) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         match self {
             Self::Status => {
@@ -223,13 +221,6 @@ pub(crate) struct NodeView {
 }
 
 impl NodeView {
-    async fn fetch(http: &HttpClient, node_id: Option<NodeId>, url: String) -> Self {
-        match api::raft_status().send(http, &url).await {
-            Ok(status) => Self { node_id: Some(status.node_id), url, status: Some(status), error: None },
-            Err(error) => Self { node_id, url, status: None, error: Some(error.to_string()) },
-        }
-    }
-
     /// The node's state, such as `LEADER` or `FOLLOWER`, or `NO RESPONSE`.
     pub(crate) fn state(&self) -> String {
         self.status.as_ref().map_or_else(|| "NO RESPONSE".to_owned(), |status| super::name_of(&status.state))
@@ -242,45 +233,22 @@ impl NodeView {
 pub(crate) struct QuorumView(pub(crate) Vec<NodeView>);
 
 impl QuorumView {
-    /// Requests the status of all members of the quorum.
-    ///
-    /// `urls` are the seed addresses. They may be defaults that no node uses, so the result lists
-    /// the members that a node reports instead. If no node responds, it lists all `urls`.
+    /// Requests the status of all members of the quorum. `urls` are seeds for [`survey::quorum`].
     pub(crate) async fn fetch(http: &HttpClient, urls: &[String]) -> Self {
-        let requests = urls.iter().map(|url| NodeView::fetch(http, None, url.clone()));
-        let found = Self(join_all(requests).await);
-        let members = found.newest().map(|(status, _)| status.members.clone()).unwrap_or_default();
-        if members.is_empty() {
-            return found;
-        }
-        let (mut nodes, silent): (Vec<NodeView>, Vec<NodeView>) =
-            found.0.into_iter().partition(|node| node.status.is_some());
-        let mut unknown = Vec::new();
-        for RaftMember { node_id, url, .. } in members {
-            if nodes.iter().any(|node| node.node_id == Some(node_id)) {
-                continue;
-            }
-            match silent.iter().find(|node| node.url == url) {
-                Some(node) => nodes.push(NodeView {
-                    node_id: Some(node_id),
-                    url,
-                    status: None,
-                    error: node.error.clone(),
-                }),
-                None => unknown.push(NodeView::fetch(http, Some(node_id), url)),
-            }
-        }
-        nodes.extend(join_all(unknown).await);
-        nodes.sort_by_key(|node| node.node_id);
-        // Two addresses can belong to the same node.
-        nodes.dedup_by_key(|node| node.node_id);
-        Self(nodes)
+        let nodes = survey::quorum(http, urls.iter().map(|url| (None, url.clone())).collect()).await;
+        let for_output = |node: survey::NodeView| NodeView {
+            node_id: node.id,
+            url: node.url,
+            error: node.response.as_ref().err().cloned(),
+            status: node.response.ok(),
+        };
+        Self(nodes.into_iter().map(for_output).collect())
     }
 
     /// The status and the URL of the leader, or of the node with the newest metadata.
     pub(crate) fn newest(&self) -> Option<(&RaftStatus, &str)> {
         let statuses = self.0.iter().filter_map(|node| Some((node.status.as_ref()?, node.url.as_str())));
-        statuses.max_by_key(|(status, _)| (status.is_leader, status.last_applied))
+        statuses.max_by_key(|(status, _)| (status.is_leader, status.current_term, status.last_applied))
     }
 
     /// The leader with the highest term, if any node claims to be the leader.

@@ -48,7 +48,6 @@ pub(crate) enum RoleCommand {
 }
 
 impl RoleCommand {
-    /// Runs the command.
     pub(crate) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         let client = connection.client()?;
         match self {

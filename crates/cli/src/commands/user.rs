@@ -95,7 +95,6 @@ pub(crate) enum TokenCommand {
 }
 
 impl UserCommand {
-    /// Runs the command.
     pub(crate) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         let client = connection.client()?;
         match self {
@@ -123,7 +122,6 @@ impl UserCommand {
 }
 
 impl TokenCommand {
-    /// Runs the command.
     pub(crate) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         let client = connection.client()?;
         match self {

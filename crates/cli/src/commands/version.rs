@@ -18,7 +18,6 @@ pub(crate) fn version_text() -> &'static str {
     &TEXT
 }
 
-/// Prints the version.
 pub(crate) fn run(connection: &ConnectionArgs) -> Result<(), Failure> {
     connection.output.emit(&Version::current())
 }

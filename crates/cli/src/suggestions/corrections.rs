@@ -7,7 +7,7 @@ use clap::CommandFactory as _;
 use settings::SettingFamily;
 
 use super::{is_name, is_valid, option_value, script_name};
-use crate::{args::CommandLine, commands::configs::convert_to_ms};
+use crate::{args::CommandLine, commands::shared::configs::convert_to_ms};
 
 /// Verbs with similar meanings. Each `dmq` noun supports only some of them.
 const SIMILAR_VERBS: [&[&str]; 5] = [

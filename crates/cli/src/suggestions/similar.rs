@@ -67,30 +67,11 @@ fn text(error: &clap::Error, kind: ContextKind) -> Option<String> {
 /// abbreviates it.
 fn is_typing_error(typed: &str, known: &str) -> bool {
     if RISKY_COMMANDS.contains(&known) {
-        return has_errors(typed.as_bytes(), known.as_bytes(), 1);
+        return strsim::osa_distance(typed, known) <= 1;
     }
     let errors = (known.len() / 4).clamp(1, ERRORS_MAX);
     let is_abbreviated = typed.len() >= 3 && known.starts_with(typed);
-    is_abbreviated || has_errors(typed.as_bytes(), known.as_bytes(), errors)
-}
-
-/// Whether at most `errors` letters are missing, added, wrong or transposed.
-fn has_errors(typed: &[u8], known: &[u8], errors: usize) -> bool {
-    let has_fewer = |typed, known| errors > 0 && has_errors(typed, known, errors - 1);
-    match (typed, known) {
-        ([], rest) | (rest, []) => rest.len() <= errors,
-        ([first, typed @ ..], [same, known @ ..]) if first == same => has_errors(typed, known, errors),
-        ([_, typed_rest @ ..], [_, known_rest @ ..]) => {
-            let is_exchanged = match (typed, known) {
-                ([a, b, typed @ ..], [c, d, known @ ..]) if a == d && b == c => has_fewer(typed, known),
-                _ => false,
-            };
-            is_exchanged
-                || has_fewer(typed_rest, known_rest)
-                || has_fewer(typed_rest, known)
-                || has_fewer(typed, known_rest)
-        }
-    }
+    is_abbreviated || strsim::osa_distance(typed, known) <= errors
 }
 
 #[cfg(test)]

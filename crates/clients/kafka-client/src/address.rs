@@ -12,7 +12,6 @@ const DEFAULT_PORT: u16 = 9092;
 pub struct Address {
     /// Host name or IP address, without brackets.
     pub host: String,
-    /// TCP port.
     pub port: u16,
 }
 

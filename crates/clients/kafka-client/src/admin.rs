@@ -23,7 +23,6 @@ const DELETE_BY_NAMES: i16 = 5;
 /// A topic to create.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct NewTopic {
-    /// The name of the topic.
     pub name: String,
     /// The number of partitions; `None` for the cluster's default.
     pub partitions: Option<i32>,

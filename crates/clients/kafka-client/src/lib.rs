@@ -43,7 +43,7 @@ pub use address::{Address, InvalidAddress};
 pub use admin::NewTopic;
 pub use cluster::{Cluster, ClusterError, ClusterOptions, Leader, LeaderHint};
 pub use connection::{
-    Connection, ConnectionOptions, PendingResponse, PendingWrite, RequestError, SharedConnection,
+    BrokerConnections, Connection, ConnectionOptions, PendingResponse, PendingWrite, RequestError,
 };
 pub use consumer::{ConsumeError, Consumer, ConsumerOptions, FetchedRecords, IsolationLevel, StartAt};
 pub use disk_usage::DiskUsage;

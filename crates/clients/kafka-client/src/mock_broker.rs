@@ -33,7 +33,6 @@ pub(crate) struct MockBroker {
 pub(crate) struct ReceivedRequest {
     pub(crate) header: RequestHeader,
     body: Bytes,
-    /// The address of the broker that received it.
     pub(crate) broker: Address,
 }
 

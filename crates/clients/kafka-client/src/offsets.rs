@@ -42,14 +42,11 @@ impl OffsetSpec {
 /// One partition of a topic.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TopicPartition {
-    /// The topic.
     pub topic: String,
-    /// The id of the partition in the topic.
     pub partition: PartitionId,
 }
 
 impl TopicPartition {
-    /// Combines a topic and a partition id.
     pub fn new(topic: impl Into<String>, partition: PartitionId) -> Self {
         Self { topic: topic.into(), partition }
     }

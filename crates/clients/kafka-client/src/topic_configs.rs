@@ -19,7 +19,6 @@ const TOPIC: i8 = 2;
 /// The settings that one broker applies to a topic. Brokers can have different defaults.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TopicConfigs {
-    /// The broker.
     pub broker: BrokerId,
     /// The values of each setting, the effective one first.
     pub values: BTreeMap<String, Vec<ConfigValue>>,
@@ -28,7 +27,6 @@ pub struct TopicConfigs {
 /// A value of a setting, and its source.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConfigValue {
-    /// The value.
     pub value: String,
     /// Where it is set.
     pub source: ConfigSource,

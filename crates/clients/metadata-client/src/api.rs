@@ -50,7 +50,6 @@ use http_api::{
     },
     would_refuse::WouldRefuse,
 };
-
 use serde_json::value::RawValue;
 
 use crate::call::Call;
@@ -81,13 +80,7 @@ pub fn cluster() -> Call<ClusterImage> {
     Call::read(paths::CLUSTER)
 }
 
-/// Returns the changes after `since`, or the full image if the change log does not reach that far
-/// back.
-pub fn cluster_since(since: MetadataVersion) -> Call<ClusterMetadata> {
-    cluster_update(Some(since))
-}
-
-/// Like [`cluster_since`], but requests the full image without a version.
+/// Requests the changes since a version, or the full image without one.
 pub fn cluster_update(since: Option<MetadataVersion>) -> Call<ClusterMetadata> {
     let query = ClusterQuery { since, ..ClusterQuery::default() };
     // The parser of an untagged enum first builds a tree that is many times as large as the JSON.
@@ -97,7 +90,7 @@ pub fn cluster_update(since: Option<MetadataVersion>) -> Call<ClusterMetadata> {
     })
 }
 
-/// Like [`cluster_since`], but includes every change acknowledged before the call. Requires a
+/// Requests the changes since a version, including all acknowledged before the call. Requires a
 /// quorum.
 pub fn latest_cluster_since(since: MetadataVersion) -> Call<ClusterMetadata> {
     let consistency = Consistency::Linearizable;
@@ -401,11 +394,6 @@ where
 /// Returns a consumer group with its members and offsets.
 pub fn group(id: &str) -> Call<GroupInfo> {
     Call::read(paths::group(id))
-}
-
-/// Lists the finished records that the offsets of a share group do not show.
-pub fn finished_records(id: &str) -> Call<Vec<FinishedRecords>> {
-    Call::read(paths::group_finished(id))
 }
 
 /// Lists the states of share groups that one broker stores.

@@ -30,7 +30,6 @@ pub enum Target {
 /// A call with a response of type `T`.
 #[derive(Debug, Clone)]
 pub struct Call<T> {
-    /// The HTTP method.
     pub method: Method,
     /// The path and the query.
     pub path: String,
@@ -69,10 +68,8 @@ pub enum CallError {
     /// No node knows a controller.
     #[error(transparent)]
     NoLeader(#[from] DiscoveryError),
-    /// The node is not the controller.
     #[error("{url} is not the controller{}", match .leader { Some(leader) => format!("; the controller is {}", leader.url), None => "; no controller is known".to_owned() })]
     NotController {
-        /// The URL of the node.
         url: String,
         /// The controller that the node knows, if any.
         leader: Option<LeaderHint>,
@@ -89,9 +86,7 @@ pub enum CallError {
     /// The response does not conform to this API.
     #[error("{url} returned an invalid response with status {status}: {detail}")]
     InvalidResponse {
-        /// The URL of the node.
         url: String,
-        /// The HTTP status.
         status: u16,
         /// The reason why the response is invalid.
         detail: String,
@@ -128,6 +123,13 @@ impl<T: DeserializeOwned> Call<T> {
             timeout: None,
             parse: parse_json,
         }
+    }
+}
+
+impl Call<Vec<u8>> {
+    /// Creates a read whose response is not JSON.
+    pub fn read_bytes(path: impl Into<String>) -> Self {
+        Self::read(path).parsed_by(|body| Ok(body.to_vec()))
     }
 }
 
@@ -215,11 +217,8 @@ impl<T> Call<T> {
         Self { parse, ..self }
     }
 
-    /// Parses the response to this call.
     pub(crate) fn parse(&self, response: &CallResponse) -> Result<T, CallError> {
-        // A 204 response has no body, so substitute `null`, the JSON form of `()`.
-        let body: &[u8] = if response.body.is_empty() { b"null" } else { &response.body };
-        (self.parse)(body).map_err(|error| invalid(&response.url, response.status, &error))
+        (self.parse)(&response.body).map_err(|error| invalid(&response.url, response.status, &error))
     }
 
     /// Returns the same call without its response type, for sending.
@@ -239,7 +238,8 @@ impl<T> Call<T> {
 }
 
 fn parse_json<T: DeserializeOwned>(json: &[u8]) -> serde_json::Result<T> {
-    serde_json::from_slice(json)
+    // A 204 response has no body, so substitute `null`, the JSON form of `()`.
+    serde_json::from_slice(if json.is_empty() { b"null" } else { json })
 }
 
 /// A call without the type of its response. This way, the code that sends and retries calls is
@@ -288,7 +288,7 @@ fn invalid(url: &str, status: u16, error: &serde_json::Error) -> CallError {
 }
 
 /// Separates successful responses from errors.
-fn interpret(url: &str, response: HttpResponse) -> Result<CallResponse, CallError> {
+pub(crate) fn interpret(url: &str, response: HttpResponse) -> Result<CallResponse, CallError> {
     let status = response.status.as_u16();
     if response.status.is_success() {
         return Ok(CallResponse { url: url.to_owned(), status, body: response.body });

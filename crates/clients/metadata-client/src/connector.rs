@@ -29,7 +29,6 @@ pub(crate) type ConnectionPool = Client<Connector, RequestBody>;
 /// A type-erased request body.
 pub(crate) type RequestBody = UnsyncBoxBody<Bytes, Box<dyn Error + Send + Sync>>;
 
-/// Creates an in-memory body.
 pub(crate) fn in_memory(body: Bytes) -> RequestBody {
     Full::new(body).map_err(|never| match never {}).boxed_unsync()
 }

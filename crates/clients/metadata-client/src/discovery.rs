@@ -29,7 +29,6 @@ const SETTLE_TIME: Duration = Duration::from_millis(50);
 /// The controller, as reported by a metadata node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Controller {
-    /// The id of the node.
     pub id: NodeId,
     /// The base URL of its REST API, without a trailing slash.
     pub url: String,

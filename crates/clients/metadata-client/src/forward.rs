@@ -24,18 +24,15 @@ pub type ForwardBody = RequestBody;
 /// A request for [`ForwardClient::send`].
 #[derive(Debug)]
 pub struct ForwardRequest {
-    /// The HTTP method.
     pub method: Method,
     /// The absolute URL.
     pub url: String,
     /// All headers except `host`.
     pub headers: HeaderMap,
-    /// The body.
     pub body: ForwardBody,
 }
 
 impl ForwardRequest {
-    /// Creates a request with a body that is in memory.
     pub fn new(method: Method, url: impl Into<String>, headers: HeaderMap, body: Bytes) -> Self {
         Self { method, url: url.into(), headers, body: in_memory(body) }
     }

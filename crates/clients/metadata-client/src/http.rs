@@ -73,7 +73,6 @@ pub(crate) const POOL_IDLE_TIMEOUT: Duration = Duration::from_secs(20);
 /// A request for [`HttpClient::send`].
 #[derive(Debug, Clone)]
 pub struct HttpRequest {
-    /// The HTTP method.
     pub method: Method,
     /// The absolute URL.
     pub url: String,
@@ -103,7 +102,6 @@ impl HttpRequest {
         request
     }
 
-    /// Sets the timeout.
     #[must_use]
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = Some(timeout);
@@ -119,9 +117,7 @@ pub(crate) fn to_json(value: &impl Serialize) -> Bytes {
 /// A response that has been read completely.
 #[derive(Debug, Clone)]
 pub struct HttpResponse {
-    /// The status.
     pub status: StatusCode,
-    /// The headers.
     pub headers: HeaderMap,
     /// The body, at most [`HttpOptions::body_bytes_max`] long.
     pub body: Bytes,
@@ -142,9 +138,7 @@ impl HttpResponse {
 /// A response whose body is still being received.
 #[derive(Debug)]
 pub struct OpenResponse {
-    /// The status.
     pub status: StatusCode,
-    /// The headers.
     pub headers: HeaderMap,
     body: Incoming,
     url: String,
@@ -163,48 +157,24 @@ impl OpenResponse {
 /// The reason why no response was received.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum HttpError {
-    /// The URL is invalid.
     #[error("`{url}` is not a valid URL: {detail}")]
-    InvalidUrl {
-        /// The URL.
-        url: String,
-        /// The reason.
-        detail: String,
-    },
+    InvalidUrl { url: String, detail: String },
     /// The connection failed, so the request was not received.
     #[error("cannot connect to {url}: {detail}")]
     Connect {
-        /// The URL.
         url: String,
         /// Whether the host refused the connection because no process listens on the port.
         refused: bool,
-        /// The operating system's error message.
         detail: String,
     },
     /// The response did not arrive in time. The request may have taken effect.
     #[error("no response from {url} within {timeout_ms} ms")]
-    Timeout {
-        /// The URL.
-        url: String,
-        /// The timeout.
-        timeout_ms: u64,
-    },
+    Timeout { url: String, timeout_ms: u64 },
     /// The connection was lost. The request may have taken effect.
     #[error("the connection to {url} was lost: {detail}")]
-    Broken {
-        /// The URL.
-        url: String,
-        /// The operating system's error message.
-        detail: String,
-    },
-    /// The response is too large.
+    Broken { url: String, detail: String },
     #[error("the response from {url} is larger than {bytes_max} bytes")]
-    BodyTooLarge {
-        /// The URL.
-        url: String,
-        /// The maximum size.
-        bytes_max: usize,
-    },
+    BodyTooLarge { url: String, bytes_max: usize },
 }
 
 impl HttpError {

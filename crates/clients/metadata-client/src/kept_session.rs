@@ -16,7 +16,6 @@ use crate::{CallError, MetadataClient, api};
 #[derive(Debug)]
 pub struct KeptSession<'a> {
     client: &'a MetadataClient,
-    /// The id of the session.
     pub id: SessionId,
     ttl: Duration,
     /// The session exists at least until this time.

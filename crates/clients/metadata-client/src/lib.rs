@@ -33,6 +33,8 @@ pub mod forward;
 pub mod http;
 mod kept_session;
 pub mod metadata;
+mod retry;
+pub mod survey;
 pub mod watch;
 
 pub use call::{Call, CallError, LeaderHint, Target, origin};
@@ -41,4 +43,5 @@ pub use forward::{ForwardBody, ForwardClient, ForwardRequest};
 pub use http::{HttpClient, HttpError, HttpOptions, HttpRequest, HttpResponse, OpenResponse};
 pub use kept_session::KeptSession;
 pub use metadata::{MetadataClient, MetadataClientOptions};
+pub use retry::RetryPolicy;
 pub use watch::{PeerLost, PeerWatch, PeerWatchOptions};

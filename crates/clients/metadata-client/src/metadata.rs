@@ -15,6 +15,7 @@ use http_api::{ErrorCode, Retry};
 use tokio::{sync::OnceCell, time::Instant};
 
 use crate::{
+    RetryPolicy,
     call::{Call, CallError, CallResponse, Target, UntypedCall},
     discovery::ControllerDiscovery,
     http::{HttpClient, HttpError},
@@ -109,12 +110,10 @@ impl MetadataClient {
         Self { reads_from_controller: self.discovery.nodes().len() > 1, ..self }
     }
 
-    /// Returns the underlying HTTP client.
     pub fn http(&self) -> &HttpClient {
         &self.http
     }
 
-    /// Returns the client used for controller discovery.
     pub fn discovery(&self) -> &ControllerDiscovery {
         &self.discovery
     }
@@ -131,11 +130,9 @@ impl MetadataClient {
         let response = self.call_untyped(call.untyped()).await?;
         call.parse(&response).map_err(|error| {
             // The response cannot be parsed, but a write may have taken effect.
-            if call.method == http::Method::GET {
-                error
-            } else {
-                CallError::OutcomeUnknown { detail: error.to_string() }
-            }
+            let mut policy = RetryPolicy::new(&call.method, call.is_repeatable());
+            policy.record(&error);
+            policy.final_error(error)
         })
     }
 
@@ -150,7 +147,7 @@ impl MetadataClient {
         let mut deadline = Instant::now() + self.options.retry_timeout;
         let mut pauses = 0;
         let mut immediate_retries = 0;
-        let mut may_have_effect = false;
+        let mut policy = RetryPolicy::new(&call.method, call.is_repeatable());
         // The last error other than a timeout. The deadline can cut an attempt short after
         // milliseconds, so earlier errors are more informative.
         let mut reason = None;
@@ -167,9 +164,9 @@ impl MetadataClient {
             if !matches!(error, CallError::NoResponse(HttpError::Timeout { .. })) {
                 reason = Some(error.clone());
             }
-            may_have_effect |= is_outcome_unknown(&call, &error);
+            policy.record(&error);
             let next = match self.next_step(&call, &error) {
-                _ if may_have_effect && !call.is_repeatable() => NextStep::Fail,
+                _ if !policy.allows_retry() => NextStep::Fail,
                 NextStep::RetryNow if immediate_retries == IMMEDIATE_RETRIES_MAX => NextStep::RetryLater,
                 next => next,
             };
@@ -180,11 +177,9 @@ impl MetadataClient {
                     pauses += 1;
                     tokio::time::sleep(BACK_OFF.jittered_pause(pauses, fastrand::f64())).await;
                 }
-                NextStep::Fail if is_rejection(&error) => return Err(error),
-                NextStep::Fail | NextStep::RetryLater if may_have_effect => {
-                    return Err(CallError::OutcomeUnknown { detail: error.to_string() });
+                NextStep::Fail | NextStep::RetryLater => {
+                    return Err(policy.final_error(reason.unwrap_or(error)));
                 }
-                NextStep::Fail | NextStep::RetryLater => return Err(reason.unwrap_or(error)),
             }
         }
     }
@@ -309,22 +304,4 @@ fn quota_pause(error: &CallError) -> Option<Duration> {
     }
     let pause = Duration::from_millis(problem.fields.get("retryAfterMs")?.as_u64()?);
     Some(pause.clamp(ATTEMPT_TIMEOUT_MIN, QUOTA_PAUSE_MAX))
-}
-
-/// Whether the call may have taken effect even though it returned an error.
-fn is_outcome_unknown(call: &UntypedCall, error: &CallError) -> bool {
-    if call.method == http::Method::GET {
-        return false;
-    }
-    match error {
-        CallError::NoResponse(error) => !error.was_not_received(),
-        CallError::OutcomeUnknown { .. } | CallError::InvalidResponse { .. } => true,
-        CallError::NotController { .. } | CallError::NoLeader(_) | CallError::Problem(_) => false,
-    }
-}
-
-/// Whether the controller has rejected the call. With an idempotency key, this also settles all
-/// earlier attempts.
-fn is_rejection(error: &CallError) -> bool {
-    matches!(error, CallError::Problem(problem) if problem.code.retry() == Retry::Never)
 }

@@ -68,28 +68,19 @@ impl Default for PeerWatchOptions {
 pub enum PeerLost {
     /// The host refuses connections, so the process has ended.
     #[error("{url} refuses connections: its process has ended")]
-    Refused {
-        /// The URL of the peer.
-        url: String,
-    },
+    Refused { url: String },
     /// Another process responds, so the watched process has ended.
     #[error("{url} now belongs to another process with incarnation {incarnation}")]
     Restarted {
-        /// The URL of the peer.
         url: String,
         /// The incarnation of the new process.
         incarnation: IncarnationId,
     },
-    /// The peer is shutting down.
     #[error("{url} is shutting down")]
-    Left {
-        /// The URL of the peer.
-        url: String,
-    },
+    Left { url: String },
     /// The peer does not respond. The host or the network failed, or the process hangs.
     #[error("{url} does not respond: {detail}")]
     Silent {
-        /// The URL of the peer.
         url: String,
         /// The last error.
         detail: String,
@@ -97,7 +88,6 @@ pub enum PeerLost {
     /// The response did not come from a server that can be watched.
     #[error("{url} cannot be watched: {detail}")]
     Unwatchable {
-        /// The URL of the peer.
         url: String,
         /// A description of the response.
         detail: String,
@@ -130,7 +120,6 @@ struct WatchStream {
 enum OpenError {
     /// There was no response. The next attempt may succeed.
     NoResponse(HttpError),
-    /// The peer is lost.
     Lost(PeerLost),
 }
 
@@ -147,7 +136,6 @@ enum StreamEnd {
 }
 
 impl PeerWatch {
-    /// Creates a watcher.
     pub fn new(options: PeerWatchOptions) -> Self {
         let connector = Connector {
             timeout: options.response_timeout,

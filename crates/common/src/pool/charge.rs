@@ -99,12 +99,10 @@ impl Charge {
         &self.pool
     }
 
-    /// Returns the owner that is charged.
     pub fn owner(&self) -> &Owner {
         &self.owner
     }
 
-    /// Returns the size, in bytes.
     pub fn bytes(&self) -> usize {
         self.bytes
     }

@@ -42,7 +42,6 @@ pub struct Shares {
 pub struct PoolUsage {
     /// The memory in use.
     pub bytes: usize,
-    /// The size of the pool.
     pub max_bytes: usize,
     /// The memory of the owner that holds the most.
     pub largest_share_bytes: usize,

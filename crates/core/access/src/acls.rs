@@ -108,12 +108,10 @@ impl<'a> AclRef<'a> {
 }
 
 impl Acls {
-    /// The number of ACLs.
     pub fn len(&self) -> usize {
         self.len
     }
 
-    /// Whether the list is empty.
     pub fn is_empty(&self) -> bool {
         self.len == 0
     }
@@ -180,7 +178,6 @@ impl Acls {
         true
     }
 
-    /// Whether an ACL exists.
     pub fn contains(&self, binding: &AclBinding) -> bool {
         let rules = self.by_principal.get(&binding.principal);
         let of_pattern = rules.and_then(|rules| rules.get(&binding.pattern()));

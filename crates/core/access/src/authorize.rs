@@ -36,7 +36,6 @@ impl Policy {
 /// A decision, and the reason for it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Decision<'a> {
-    /// Whether the operation is allowed.
     pub is_allowed: bool,
     /// The rule that determined the decision.
     pub reason: Reason<'a>,

@@ -21,17 +21,13 @@ pub const WILDCARD: &str = "*";
 pub const CLUSTER_NAME: &str = "kafka-cluster";
 
 kafka_enum! {
-    /// The type of a resource.
     ResourceType {
-        /// A topic.
         Topic = 2,
         /// A consumer group.
         Group = 3,
         /// The cluster. Its only name is `kafka-cluster`.
         Cluster = 4,
-        /// A transactional id.
         TransactionalId = 5,
-        /// A delegation token.
         DelegationToken = 6,
         /// A user, for delegation tokens.
         User = 7,
@@ -55,7 +51,6 @@ kafka_enum! {
     Permission {
         /// The operation is denied.
         Deny = 2,
-        /// The operation is allowed.
         Allow = 3,
     }
 }
@@ -66,9 +61,7 @@ kafka_enum! {
 pub enum AclPrincipal {
     /// All users, including those without credentials: `User:*`.
     Everyone,
-    /// One user.
     User(PrincipalName),
-    /// All users with a role.
     Role(RoleName),
     /// All users to whom a DENY forbids the same operation on this topic: `DeniedOn:payroll`. It
     /// protects the copies of the topic's records, and is valid only in a DENY for one topic.
@@ -91,7 +84,6 @@ impl SourceTopic {
         Self { principal: format!("{DENIED_ON}{name}").into() }
     }
 
-    /// Returns the name of the topic.
     pub fn name(&self) -> &str {
         self.principal.strip_prefix(DENIED_ON).unwrap_or_default()
     }
@@ -190,20 +182,10 @@ fn any_host() -> String {
 pub enum InvalidAcl {
     /// A string is empty or too long.
     #[error("the ACL's {field} is {bytes} bytes long; it must be 1 to {max} bytes")]
-    Length {
-        /// The field.
-        field: &'static str,
-        /// Its length.
-        bytes: usize,
-        /// The maximum length.
-        max: usize,
-    },
+    Length { field: &'static str, bytes: usize, max: usize },
     /// The cluster resource is not named `kafka-cluster`.
     #[error("the ACL names the cluster `{name}`; the only valid name is `{CLUSTER_NAME}`")]
-    ClusterName {
-        /// The name in the ACL.
-        name: String,
-    },
+    ClusterName { name: String },
     /// The principal `DeniedOn:` is used in another kind of ACL.
     #[error("`{DENIED_ON}` is valid only in a DENY for all hosts and for one topic; name a user or a role")]
     InheritedDenial,

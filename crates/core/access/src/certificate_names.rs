@@ -33,7 +33,6 @@ enum Case {
 /// The reason why the rules are not valid.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum InvalidRules {
-    /// A rule is malformed.
     #[error("`{rest}` is not a rule; expected DEFAULT or RULE:pattern/replacement/ with an optional L or U")]
     Syntax {
         /// The rest of the text, starting with the invalid rule.
@@ -41,12 +40,7 @@ pub enum InvalidRules {
     },
     /// A pattern is not a valid regular expression.
     #[error("the pattern `{pattern}` is invalid: {error}")]
-    Pattern {
-        /// The pattern.
-        pattern: String,
-        /// The error.
-        error: String,
-    },
+    Pattern { pattern: String, error: String },
 }
 
 impl std::str::FromStr for CertificateNames {

@@ -1,9 +1,6 @@
 //! Formats the distinguished names in certificates as text.
 
-use common::{
-    der::{SEQUENCE, read, read_any},
-    hex,
-};
+use der::{AnyRef, Decode as _, Tag, Tagged as _};
 
 /// OIDs with a keyword in RFC 2253, in DER. Java writes all others as numbers.
 const KEYWORDS: [(&[u8], &str); 9] = [
@@ -18,20 +15,17 @@ const KEYWORDS: [(&[u8], &str); 9] = [
     (&[0x09, 0x92, 0x26, 0x89, 0x93, 0xf2, 0x2c, 0x64, 1, 1], "UID"),
 ];
 
-const SET: u8 = 0x31;
-const OID: u8 = 0x06;
-const UTF8_STRING: u8 = 0x0c;
-const PRINTABLE_STRING: u8 = 0x13;
-const T61_STRING: u8 = 0x14;
-const IA5_STRING: u8 = 0x16;
-const GENERAL_STRING: u8 = 0x1b;
-const BMP_STRING: u8 = 0x1e;
+/// Returns the content of the first value if it has this tag, and the bytes after it.
+fn read(der: &[u8], tag: Tag) -> Option<(&[u8], &[u8])> {
+    let (value, rest) = AnyRef::from_der_partial(der).ok()?;
+    (value.tag() == tag).then(|| (value.value(), rest))
+}
 
 /// Formats the subject of a certificate as Kafka does, for example `CN=alice,O=example`, so that
 /// ACLs can be copied from Kafka. `der` is the encoded name (RFC 5280). Returns `None` if it is not
 /// valid.
 pub fn format_name(der: &[u8]) -> Option<String> {
-    let (sequence, rest) = read(der, SEQUENCE)?;
+    let (sequence, rest) = read(der, Tag::Sequence)?;
     if rest.is_empty() { format_parts(sequence) } else { None }
 }
 
@@ -40,7 +34,7 @@ pub fn format_parts(sequence: &[u8]) -> Option<String> {
     let mut parts = Vec::new();
     let mut remaining = sequence;
     while !remaining.is_empty() {
-        let (set, rest) = read(remaining, SET)?;
+        let (set, rest) = read(remaining, Tag::Set)?;
         parts.push(format_part(set)?);
         remaining = rest;
     }
@@ -53,8 +47,8 @@ pub fn format_parts(sequence: &[u8]) -> Option<String> {
 fn format_part(mut set: &[u8]) -> Option<String> {
     let mut attributes = Vec::new();
     while !set.is_empty() {
-        let (attribute, rest) = read(set, SEQUENCE)?;
-        let (oid, value) = read(attribute, OID)?;
+        let (attribute, rest) = read(set, Tag::Sequence)?;
+        let (oid, value) = read(attribute, Tag::ObjectIdentifier)?;
         attributes.push(match KEYWORDS.iter().find(|(known, _)| *known == oid) {
             Some((_, keyword)) => format!("{keyword}={}", format_value(value)?),
             None => format!("{}=#{}", dotted(oid)?, hex::encode(value)),
@@ -66,14 +60,13 @@ fn format_part(mut set: &[u8]) -> Option<String> {
 
 /// Formats the value of an attribute. As in Java, values of other types appear in hexadecimal.
 fn format_value(der: &[u8]) -> Option<String> {
-    let (tag, bytes, _) = read_any(der).filter(|(.., rest)| rest.is_empty())?;
-    let text = match tag {
-        UTF8_STRING | PRINTABLE_STRING | IA5_STRING | GENERAL_STRING => {
+    let text = match AnyRef::from_der(der).map(|value| (value.tag(), value.value())) {
+        Ok((Tag::Utf8String | Tag::PrintableString | Tag::Ia5String | Tag::GeneralString, bytes)) => {
             String::from_utf8(bytes.to_vec()).ok()?
         }
         // OpenSSL treats it as Latin-1.
-        T61_STRING => bytes.iter().copied().map(char::from).collect(),
-        BMP_STRING => {
+        Ok((Tag::TeletexString, bytes)) => bytes.iter().copied().map(char::from).collect(),
+        Ok((Tag::BmpString, bytes)) => {
             let (units, []) = bytes.as_chunks() else { return None };
             char::decode_utf16(units.iter().copied().map(u16::from_be_bytes))
                 .collect::<Result<_, _>>()
@@ -121,9 +114,8 @@ mod tests {
 
     use super::*;
 
-    fn decode(hex: &str) -> Vec<u8> {
-        let digits: Vec<_> = hex.chars().map(|digit| digit.to_digit(16).unwrap() as u8).collect();
-        digits.chunks(2).map(|pair| pair[0] << 4 | pair[1]).collect()
+    fn decode(digits: &str) -> Vec<u8> {
+        hex::decode(digits).unwrap()
     }
 
     /// The expected strings come from Java 17: `new X500Principal(..).getName()`.

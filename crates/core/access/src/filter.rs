@@ -74,7 +74,6 @@ impl AclFilter {
             && *self == Self { pattern_type: self.pattern_type, ..Self::default() }
     }
 
-    /// Whether the filter selects an ACL.
     pub fn matches(&self, acl: AclRef<'_>) -> bool {
         fn accepts<T: PartialEq>(filter: Option<T>, value: T) -> bool {
             filter.is_none_or(|wanted| wanted == value)

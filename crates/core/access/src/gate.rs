@@ -20,7 +20,6 @@ pub mod operations {
 
     /// An operation as a type.
     pub trait TypedOperation {
-        /// The operation.
         const OPERATION: Operation;
     }
 
@@ -45,10 +44,8 @@ use operations::TypedOperation;
 
 /// A resource that a request can refer to.
 pub trait Resource {
-    /// The type of the resource.
     const TYPE: ResourceType;
 
-    /// The name of the resource.
     fn name(&self) -> &str;
 }
 
@@ -156,12 +153,10 @@ impl<O: TypedOperation, R> Allowed<O, R> {
         Self { resource, operation: PhantomData }
     }
 
-    /// The resource that was checked.
     pub fn resource(&self) -> &R {
         &self.resource
     }
 
-    /// Returns the resource that was checked.
     pub fn into_resource(self) -> R {
         self.resource
     }
@@ -176,9 +171,7 @@ impl<O: TypedOperation, R: fmt::Debug> fmt::Debug for Allowed<O, R> {
 /// The sender of a request lacks a permission.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Denial {
-    /// The operation.
     pub operation: Operation,
-    /// The type of the resource.
     pub resource_type: ResourceType,
     /// The name in the request. The resource may not exist. `None` if permission on any resource of
     /// that type would suffice.

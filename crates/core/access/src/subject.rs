@@ -23,9 +23,7 @@ pub struct Subject {
 /// The user and role names that ACLs are matched against, and the user's address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Identity<'a> {
-    /// The name of the user.
     pub name: &'a PrincipalName,
-    /// The roles of the user.
     pub roles: &'a [RoleName],
     /// The address from which the user connects.
     pub host: IpAddr,

@@ -89,7 +89,6 @@ pub struct Users {
     /// The owner of each token, keyed by the token's digest.
     token_owners: CowMap<Vec<u8>, PrincipalName>,
     decoy_key: DecoyKey,
-    /// The number of users with a password.
     with_password: usize,
     /// The number of users whose secrets were removed.
     redacted: usize,
@@ -104,7 +103,6 @@ const SALT_LENGTH: usize = 16;
 const NEIGHBORS_MAX: usize = 16;
 
 impl Users {
-    /// The number of users.
     pub fn len(&self) -> usize {
         self.by_name.len()
     }
@@ -114,7 +112,6 @@ impl Users {
         self.by_name.is_empty()
     }
 
-    /// Returns the user with this name.
     pub fn get(&self, name: &PrincipalName) -> Option<&User> {
         self.by_name.get(name).map(Arc::as_ref)
     }
@@ -151,7 +148,6 @@ impl Users {
         is_valid.then(|| Principal::authenticated(owner.clone()))
     }
 
-    /// Returns the owner of the token with this digest.
     pub fn token_owner(&self, digest: &SecretBytes) -> Option<&PrincipalName> {
         self.token_owners.get(digest.expose())
     }
@@ -189,7 +185,6 @@ impl Users {
         self.redacted > 0 || (self.with_password > 0 && self.decoy_key.is_empty())
     }
 
-    /// Replaces the decoy key.
     pub fn set_decoy_key(&mut self, key: DecoyKey) {
         self.decoy_key = key;
     }

@@ -15,7 +15,6 @@ use crate::RoleName;
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct WorkOwner {
-    /// The user.
     pub principal: PrincipalName,
     /// The address of the request, for ACLs that name a host.
     pub address: IpAddr,

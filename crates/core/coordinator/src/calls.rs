@@ -6,7 +6,6 @@ macro_rules! calls {
         /// A request with its own reply type. A caller that sends requests through a queue gets the
         /// matching reply type back.
         pub trait Call: Into<Request> {
-            /// The reply type.
             type Reply: Send + 'static;
 
             /// Returns the reply, or `None` if it belongs to another kind of request.

@@ -18,9 +18,7 @@ pub struct Decision {
 /// The transaction that a batch of offsets belongs to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Transaction {
-    /// The producer of the transaction.
     pub producer_id: ProducerId,
-    /// The epoch of the producer.
     pub producer_epoch: i16,
 }
 

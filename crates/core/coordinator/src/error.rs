@@ -17,12 +17,7 @@ pub enum GroupError {
     UnknownMemberId,
     /// ILLEGAL_GENERATION (22): the member has to join again.
     #[error("generation {requested} is not the current generation {current}; rejoin the group")]
-    IllegalGeneration {
-        /// The value in the request.
-        requested: i32,
-        /// The current generation.
-        current: i32,
-    },
+    IllegalGeneration { requested: i32, current: i32 },
     /// REBALANCE_IN_PROGRESS (27): the member has to join again.
     #[error("the group is rebalancing; rejoin the group")]
     RebalanceInProgress,
@@ -32,7 +27,6 @@ pub enum GroupError {
     /// INVALID_SESSION_TIMEOUT (26).
     #[error("session timeout is {requested} ms; it must be {min} to {max} ms")]
     InvalidSessionTimeout {
-        /// The value in the request.
         requested: i32,
         /// `group.min.session.timeout.ms`.
         min: i32,
@@ -49,10 +43,7 @@ pub enum GroupError {
     FencedInstanceId,
     /// GROUP_MAX_SIZE_REACHED (81).
     #[error("the group is full; the maximum is {max} members")]
-    GroupMaxSizeReached {
-        /// The maximum.
-        max: usize,
-    },
+    GroupMaxSizeReached { max: usize },
     /// GROUP_MAX_SIZE_REACHED (81): the closest error that no client retries immediately.
     #[error(
         "this user's share of the memory for groups is exhausted; delete unused groups, or raise \
@@ -102,31 +93,18 @@ pub enum GroupError {
     /// FENCED_MEMBER_EPOCH (110): the member has to give up its partitions and join again
     /// (KIP-848).
     #[error("member epoch {requested} is not the current epoch {current}; rejoin the group")]
-    FencedMemberEpoch {
-        /// The value in the request.
-        requested: i32,
-        /// The current epoch of the member.
-        current: i32,
-    },
+    FencedMemberEpoch { requested: i32, current: i32 },
     /// STALE_MEMBER_EPOCH (113): the member has to retry with the epoch of the next heartbeat
     /// response (KIP-848).
     #[error("member epoch {requested} is not the current epoch {current}; retry after the next heartbeat")]
-    StaleMemberEpoch {
-        /// The value in the request.
-        requested: i32,
-        /// The current epoch of the member.
-        current: i32,
-    },
+    StaleMemberEpoch { requested: i32, current: i32 },
     /// UNRELEASED_INSTANCE_ID (111): another member with this instance id has not left the group
     /// (KIP-848).
     #[error("another member with this group.instance.id is still in the group")]
     UnreleasedInstanceId,
     /// UNSUPPORTED_ASSIGNOR (112).
     #[error("unknown assignor `{name}`; use `uniform` or `range`")]
-    UnsupportedAssignor {
-        /// The name in the request.
-        name: String,
-    },
+    UnsupportedAssignor { name: String },
     /// INVALID_REGULAR_EXPRESSION (128).
     #[error(transparent)]
     InvalidRegularExpression(#[from] InvalidRegularExpression),
@@ -135,10 +113,7 @@ pub enum GroupError {
     NeedsTopicSearch(Box<TopicSearch>),
     /// INVALID_REQUEST (42).
     #[error("{reason}")]
-    InvalidRequest {
-        /// The reason.
-        reason: &'static str,
-    },
+    InvalidRequest { reason: &'static str },
     /// UNSUPPORTED_VERSION (35): a consumer group member committed with a request version that has
     /// no member epoch.
     #[error("this request version does not support member epochs; use OffsetCommit v9 or later")]

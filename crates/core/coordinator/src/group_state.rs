@@ -23,7 +23,6 @@ pub enum GroupState {
 }
 
 impl GroupState {
-    /// All states.
     pub const ALL: [Self; 7] = [
         Self::Empty,
         Self::PreparingRebalance,
@@ -72,7 +71,6 @@ pub enum GroupType {
 }
 
 impl GroupType {
-    /// All types.
     pub const ALL: [Self; 3] = [Self::Classic, Self::Consumer, Self::Share];
 
     /// The name in Kafka's protocol.

@@ -19,34 +19,27 @@ use crate::{
 pub enum Record {
     /// OffsetCommit (0 and 1): the committed offset of a group for a partition.
     OffsetCommit {
-        /// The group id.
         group_id: GroupId,
-        /// The topic.
         topic: TopicName,
-        /// The partition.
         partition: i32,
         /// The offset. `None`: deleted.
         value: Option<OffsetCommitValue>,
     },
     /// GroupMetadata (2): the state of a classic group.
     GroupMetadata {
-        /// The group id.
         group_id: GroupId,
         /// The group. `None`: deleted.
         value: Option<GroupMetadataValue>,
     },
     /// ConsumerGroupMetadata (3): the epoch of a consumer group.
     ConsumerGroupMetadata {
-        /// The group id.
         group_id: GroupId,
         /// The group. `None`: deleted.
         value: Option<ConsumerGroupMetadataValue>,
     },
     /// ConsumerGroupMemberMetadata (5): the metadata that a member has sent.
     ConsumerGroupMemberMetadata {
-        /// The group id.
         group_id: GroupId,
-        /// The member id.
         member_id: MemberId,
         /// The metadata. `None`: the member has left.
         value: Option<ConsumerGroupMemberMetadataValue>,
@@ -54,34 +47,27 @@ pub enum Record {
     /// ConsumerGroupTargetAssignmentMetadata (6): the group epoch for which the target assignment
     /// was computed.
     ConsumerGroupTargetAssignmentMetadata {
-        /// The group id.
         group_id: GroupId,
         /// The epoch. `None`: the group has no target assignment.
         assignment_epoch: Option<i32>,
     },
     /// ConsumerGroupTargetAssignmentMember (7): the target assignment of a member.
     ConsumerGroupTargetAssignmentMember {
-        /// The group id.
         group_id: GroupId,
-        /// The member id.
         member_id: MemberId,
         /// The partitions. `None`: the member has no target assignment.
         partitions: Option<Vec<TopicPartitions>>,
     },
     /// ConsumerGroupCurrentMemberAssignment (8): the current assignment of a member.
     ConsumerGroupCurrentMemberAssignment {
-        /// The group id.
         group_id: GroupId,
-        /// The member id.
         member_id: MemberId,
         /// The assignment. `None`: the member has left.
         value: Option<CurrentMemberAssignmentValue>,
     },
     /// ConsumerGroupRegularExpression (16): the topics that match a subscribed regular expression.
     ConsumerGroupRegularExpression {
-        /// The group id.
         group_id: GroupId,
-        /// The expression.
         expression: String,
         /// The matching topics. `None`: no member uses the expression.
         value: Option<RegularExpressionValue>,
@@ -91,7 +77,6 @@ pub enum Record {
 }
 
 impl Record {
-    /// The group that the record belongs to.
     pub fn group_id(&self) -> &GroupId {
         match self {
             Self::OffsetCommit { group_id, .. }
@@ -132,7 +117,6 @@ pub struct OffsetCommitValue {
 pub struct GroupMetadataValue {
     /// `consumer`, `connect`, ...
     pub protocol_type: String,
-    /// The generation number.
     pub generation: i32,
     /// The protocol selected for the generation. `None` while the group has no members.
     pub protocol: Option<String>,
@@ -147,21 +131,15 @@ pub struct GroupMetadataValue {
 /// A member in a GroupMetadata record.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupMetadataMember {
-    /// The member id.
     pub member_id: MemberId,
     /// The instance id, if the member is static.
     pub group_instance_id: Option<InstanceId>,
-    /// The client id.
     pub client_id: String,
-    /// The client's address.
     pub client_host: String,
-    /// The rebalance timeout, in ms.
     pub rebalance_timeout_ms: i32,
-    /// The session timeout, in ms.
     pub session_timeout_ms: i32,
     /// The member's metadata for the generation's protocol.
     pub subscription: Bytes,
-    /// The member's assignment.
     pub assignment: Bytes,
     /// The user who is charged for the memory (not in Kafka).
     pub owner: Owner,
@@ -170,7 +148,6 @@ pub struct GroupMetadataMember {
 /// The value of a ConsumerGroupMetadata record.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConsumerGroupMetadataValue {
-    /// The group epoch.
     pub epoch: i32,
     /// A hash of all subscribed topics (tag 0). It changes when one of them changes.
     pub metadata_hash: i64,
@@ -181,11 +158,8 @@ pub struct ConsumerGroupMetadataValue {
 pub struct ConsumerGroupMemberMetadataValue {
     /// The instance id, if the member is static.
     pub instance_id: Option<InstanceId>,
-    /// The client's rack.
     pub rack_id: Option<String>,
-    /// The client id.
     pub client_id: String,
-    /// The client's address.
     pub client_host: String,
     /// The topics that the member subscribes to by name, in ascending order.
     pub subscribed_topic_names: Vec<String>,
@@ -204,7 +178,6 @@ pub struct ConsumerGroupMemberMetadataValue {
 /// Additional metadata for a consumer group member that uses the classic protocol.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClassicMemberMetadata {
-    /// The session timeout, in ms.
     pub session_timeout_ms: i32,
     /// The assignors that the member supports, in order of preference.
     pub supported_protocols: Vec<Protocol>,

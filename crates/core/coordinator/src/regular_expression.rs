@@ -26,9 +26,7 @@ const NESTING_MAX: u32 = 50;
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("invalid regular expression `{expression}`: {reason}")]
 pub struct InvalidRegularExpression {
-    /// The expression in the request.
     pub expression: String,
-    /// The reason.
     pub reason: String,
 }
 

@@ -10,7 +10,6 @@ use crate::{GroupId, MemberId, api::TopicPartitions};
 /// A record of a share group with its key and value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ShareRecord {
-    /// The group id.
     pub group_id: GroupId,
     /// The change. A value of `None` removes the entry.
     pub change: ShareGroupChange,
@@ -53,11 +52,8 @@ pub struct ShareGroupEpoch {
 /// The metadata of a member.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ShareMemberMetadata {
-    /// The client's rack.
     pub rack_id: Option<String>,
-    /// The client id.
     pub client_id: String,
-    /// The client's address.
     pub client_host: String,
     /// The topics that the member subscribes to, in ascending order.
     pub subscribed_topic_names: Vec<String>,
@@ -72,16 +68,13 @@ pub struct ShareCurrentAssignment {
     pub member_epoch: i32,
     /// The previous epoch, which is also accepted.
     pub previous_member_epoch: i32,
-    /// The partitions.
     pub partitions: Vec<TopicPartitions>,
 }
 
 /// Partitions of a topic that a share group has consumed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SharedTopic {
-    /// The topic id.
     pub topic_id: TopicId,
-    /// The name of the topic.
     pub name: TopicName,
     /// The partitions, in ascending order.
     pub partitions: Vec<i32>,

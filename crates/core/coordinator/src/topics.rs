@@ -7,9 +7,7 @@ use common::{CowMap, TopicId, TopicName};
 /// A topic.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TopicInfo {
-    /// The topic id.
     pub id: TopicId,
-    /// The number of partitions.
     pub partitions: i32,
 }
 
@@ -42,7 +40,6 @@ impl Topics {
         self.by_name.insert(name, info);
     }
 
-    /// Removes a topic.
     pub fn remove(&mut self, name: &str) {
         if let Some(info) = self.by_name.remove(name) {
             self.by_id.remove(&info.id);
@@ -63,12 +60,10 @@ impl Topics {
         self.get(name).map(|info| info.id).or_else(|| self.restorable.get(name).copied())
     }
 
-    /// Returns the topic with this name.
     pub fn get(&self, name: &str) -> Option<TopicInfo> {
         self.by_name.get(name).copied()
     }
 
-    /// Returns the name of a topic.
     pub fn name_of(&self, id: TopicId) -> Option<&TopicName> {
         self.by_id.get(&id)
     }
@@ -88,7 +83,6 @@ impl Topics {
         self.deleted.keys().any(|id| !later.deleted.contains_key(id))
     }
 
-    /// Whether the list is empty.
     pub(crate) fn is_empty(&self) -> bool {
         self.by_name.is_empty() && self.restorable.is_empty()
     }

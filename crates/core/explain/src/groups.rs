@@ -148,7 +148,6 @@ fn stuck_member<'a>(
     now_ms: u64,
 ) -> Option<(String, &'a GroupOffset)> {
     let stuck_ms = |offset: &GroupOffset| {
-        // Brokers of earlier releases return only the time of the last commit.
         let since = offset.unchanged_since.or(offset.committed_at)?;
         let age_ms = now_ms.saturating_sub(u64::try_from(since).ok()?);
         (offset.lag_ms? > LAG_MS_MAX && age_ms > LAG_MS_MAX.unsigned_abs()).then_some(age_ms)

@@ -47,7 +47,6 @@ pub enum ProblemKind {
     WritesRefused,
     /// Partitions have no leader. Value: their number.
     NoLeader,
-    /// A broker is offline.
     BrokerOffline,
     /// A broker is about to leave the cluster.
     BrokerDraining,
@@ -59,7 +58,6 @@ pub enum ProblemKind {
     DiskFull,
     /// One of a broker's data directories has failed.
     DiskFailed,
-    /// A broker's clock is wrong.
     ClockWrong,
     /// One of a broker's certificates expires soon.
     CertificateExpires,
@@ -96,7 +94,6 @@ impl Problem {
         }
     }
 
-    /// Turns the problem into a warning.
     pub(crate) fn into_warning(self) -> Self {
         Self { severity: Severity::Warning, ..self }
     }

@@ -59,7 +59,7 @@ impl TestCluster {
         let image: ClusterImage = serde_json::from_value(json!({
             "clusterId": self.cluster_id, "version": 1, "full": true, "controllerLeaderId": 1,
             "brokers": self.brokers, "brokerConfigs": {"cluster": self.cluster_configs},
-            "topics": self.topics, "totalPartitions": 1, "activeMetadataNodes": [],
+            "topics": self.topics, "totalPartitions": 1, "activeMetadataNodes": [], "featureLevel": 5,
         }))
         .unwrap();
         let nodes: Vec<ObservedNode<'_>> = self
@@ -263,7 +263,7 @@ fn full_disks_wrong_clocks_and_failed_checks_are_reported() {
     let kinds: Vec<ProblemKind> = problems.iter().map(|problem| problem.kind).collect();
     assert_eq!(kinds, [ClockWrong, BrokerImpaired, DiskFull, BrokerUnreachable]);
     assert_eq!(problems[0].text, "broker 101: detail of clock");
-    assert!(problems[2].text.starts_with("broker 102: the disk is almost full: 0 bytes of 100 GB are free"));
+    assert!(problems[2].text.starts_with("broker 102: the disk is almost full: 0 B of 100 GB are free"));
     assert_eq!(problems[3].severity, Severity::Warning);
     assert!(problems.iter().all(|problem| !problem.next.is_empty()));
 }
@@ -633,7 +633,7 @@ fn groups_that_keep_up_are_explained() {
     });
     assert!(share.starts_with("billing is a share group"), "{share}");
     let keeps_up = text(|group| group.offsets[0].lag_ms = Some(4_000));
-    assert_eq!(keeps_up, "billing is keeping up: its first unread record is 4 s old");
+    assert_eq!(keeps_up, "billing is keeping up: its first unread record is 4.0 s old");
     let complete = text(|group| {
         group.offsets.remove(0);
         group.lag = 0;

@@ -29,11 +29,12 @@ pub(crate) fn are(number: usize) -> &'static str {
     if number == 1 { "is" } else { "are" }
 }
 
-/// Formats a duration in its largest suitable unit.
+/// Formats a duration in its largest suitable unit, with one decimal place below 10 s.
 pub fn duration(ms: u64) -> String {
     let seconds = ms / 1_000;
     match seconds {
-        0..120 => format!("{seconds} s"),
+        0..10 => format!("{seconds}.{} s", ms % 1_000 / 100),
+        10..120 => format!("{seconds} s"),
         120..7_200 => format!("{} min", seconds / 60),
         7_200..172_800 => format!("{} h", seconds / 3_600),
         _ => format!("{} days", seconds / 86_400),
@@ -41,7 +42,7 @@ pub fn duration(ms: u64) -> String {
 }
 
 /// Formats a size in its largest suitable unit, with one decimal place for values below 10.
-pub(crate) fn size(bytes: u64) -> String {
+pub fn size(bytes: u64) -> String {
     const UNITS: [(u64, &str); 4] =
         [(1_000_000_000_000, "TB"), (1_000_000_000, "GB"), (1_000_000, "MB"), (1_000, "kB")];
     match UNITS.iter().find(|(unit, _)| bytes >= *unit) {
@@ -49,7 +50,7 @@ pub(crate) fn size(bytes: u64) -> String {
             format!("{}.{} {name}", bytes / unit, bytes % unit / (unit / 10))
         }
         Some((unit, name)) => format!("{} {name}", bytes / unit),
-        None => format!("{bytes} bytes"),
+        None => format!("{bytes} B"),
     }
 }
 
@@ -105,7 +106,7 @@ mod tests {
         let durations = [119_999, 120_000, 7_200_000, 172_800_000].map(duration);
         assert_eq!(durations, ["119 s", "2 min", "2 h", "2 days"]);
         let sizes = [999, 4_096, 42_000_000, 9_990_000_000, u64::MAX].map(size);
-        assert_eq!(sizes, ["999 bytes", "4.0 kB", "42 MB", "9.9 GB", "18446744 TB"]);
+        assert_eq!(sizes, ["999 B", "4.0 kB", "42 MB", "9.9 GB", "18446744 TB"]);
     }
 
     #[test]

@@ -43,7 +43,6 @@ const CHOICES_MAX: usize = 500;
 /// A broker and its free space.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BrokerCapacity {
-    /// The broker id.
     pub broker_id: BrokerId,
     /// The rack, if it is known.
     pub rack: Option<String>,
@@ -64,9 +63,7 @@ pub fn usable_bytes(free_bytes: Option<u64>) -> u64 {
 /// A partition with its size.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PartitionSize {
-    /// The topic name.
     pub topic_name: TopicName,
-    /// The partition id.
     pub partition: PartitionId,
     /// The replicas after the current move, with the preferred leader first.
     pub replicas: Vec<BrokerId>,
@@ -78,9 +75,7 @@ pub struct PartitionSize {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PlannedMove {
-    /// The topic name.
     pub topic_name: TopicName,
-    /// The partition id.
     pub partition: PartitionId,
     /// The replicas before the move.
     pub from: Vec<BrokerId>,
@@ -114,20 +109,11 @@ pub enum DrainError {
         "cannot move the replica of {topic_name}:{partition} from broker {broker_id}: all other live \
          brokers already have one"
     )]
-    TooFewBrokers {
-        /// The topic name.
-        topic_name: TopicName,
-        /// The partition id.
-        partition: PartitionId,
-        /// The broker to drain.
-        broker_id: BrokerId,
-    },
+    TooFewBrokers { topic_name: TopicName, partition: PartitionId, broker_id: BrokerId },
     /// No broker has enough free space for the replica.
     #[error("{topic_name}:{partition} needs {bytes} bytes; the other brokers have at most {free_bytes} left")]
     TooLittleSpace {
-        /// The topic name.
         topic_name: TopicName,
-        /// The partition id.
         partition: PartitionId,
         /// The size of the replica.
         bytes: u64,

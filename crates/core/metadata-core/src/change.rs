@@ -18,13 +18,11 @@ pub struct Change {
     pub seq: u32,
     /// The controller's wall-clock time, in Unix milliseconds.
     pub time_ms: u64,
-    /// The author of the command.
     pub author: Arc<str>,
     /// The client's idempotency key.
     pub request_id: Option<RequestId>,
     /// The previous value of what `event` changed. `null` in JSON if there was none.
     pub before: PreviousValue,
-    /// The event.
     pub event: Arc<Event>,
 }
 
@@ -43,9 +41,7 @@ pub enum PreviousValue {
     DeletedTopic(DeletedTopic),
     /// All settings of a topic, a group, a broker or the cluster.
     Configs(BTreeMap<String, String>),
-    /// The credentials of a user.
     User(Arc<User>),
-    /// All quotas of an entity.
     Quotas(QuotaLimits),
     /// The number of partitions of a topic.
     NumPartitions(usize),
@@ -53,11 +49,9 @@ pub enum PreviousValue {
     Partitions(Vec<Partition>),
     /// The previous registration of a broker, or a removed broker.
     Broker(Box<Broker>),
-    /// The status of a broker.
     Status(BrokerStatus),
     /// The first free producer id.
     NextProducerId(i64),
-    /// The feature level.
     FeatureLevel(u16),
 }
 

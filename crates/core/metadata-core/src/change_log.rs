@@ -111,7 +111,6 @@ impl ChangeLog {
         self.entries.len()
     }
 
-    /// Whether the log is empty.
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }

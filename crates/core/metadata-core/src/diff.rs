@@ -32,7 +32,6 @@ pub struct Differences {
 }
 
 impl Differences {
-    /// The maximum number of differences.
     pub const MAX: usize = 10_000;
 
     /// The number of JSON values after which no further difference is added. A deleted topic is one
@@ -228,7 +227,7 @@ mod tests {
 
     #[test]
     fn only_changed_values_are_returned() {
-        let level = Event::FeatureLevelChanged { level: 5 };
+        let level = Event::FeatureLevelChanged { level: 6 };
         let earlier = state(3, &[topic("a", "1", 1), topic("b", "1", 1)]);
         let later = state(4, &[topic("a", "2", 2), level]);
         let found = earlier.differences(&later).unwrap().found;
@@ -236,7 +235,7 @@ mod tests {
             found.iter().map(|it| (it.subject.as_str(), it.path.as_str(), &it.before, &it.after)).collect();
         let removed = &found.last().unwrap().before;
         let expected = [
-            ("cluster", "featureLevel", &json!(1), &json!(5)),
+            ("cluster", "featureLevel", &json!(5), &json!(6)),
             ("topic:a", "configs.retention.ms", &json!("1"), &json!("2")),
             ("topic:a", "partitions.0.leader", &json!(1), &json!(2)),
             ("topic:b", "", removed, &Value::Null),

@@ -108,20 +108,17 @@ pub(crate) fn topic(topic: &Topic) -> u64 {
     configs.fold(start, |hash, (name, value)| hash.bytes(name.as_bytes()).bytes(value.as_bytes())).finish()
 }
 
-/// The hash of a partition.
 pub(crate) fn partition(topic_id: TopicId, partition: &Partition) -> u64 {
     let digest = partition_without_restoration(topic_id, partition);
     let digest = partition.tier_recovery.as_ref().map_or(digest, |recovery| {
         let epochs = Digest::new(14).word(digest).int(recovery.first_epoch.0).int(recovery.end_epoch.0);
         epochs.int(recovery.log_start.map_or(-1, |start| start.0)).finish()
     });
-    // Hash this field only if it is set, to match older builds without restored topics.
     partition.restored_in.map_or(digest, |epoch| Digest::new(12).word(digest).int(epoch.0).finish())
 }
 
 fn partition_without_restoration(topic_id: TopicId, partition: &Partition) -> u64 {
     let digest = partition_without_tier(topic_id, partition);
-    // Hash the tier only if there is one, to match older builds without tiers.
     let Some(tier) = partition.tier.as_deref() else { return digest };
     let (upper, lower) = tier.manifest.as_u64_pair();
     Digest::new(10)
@@ -160,16 +157,13 @@ fn partition_without_tier(topic_id: TopicId, partition: &Partition) -> u64 {
     lists.fold(hash, list).finish()
 }
 
-/// The hash of a broker.
 pub(crate) fn broker(broker: &Broker) -> u64 {
     let digest = broker_without_storage(broker);
-    // Hash this flag only if it is set, to match older builds without object stores.
     if broker.remote_storage { Digest::new(11).word(digest).finish() } else { digest }
 }
 
 fn broker_without_storage(broker: &Broker) -> u64 {
     let digest = broker_without_listeners(broker);
-    // Hash the listeners only if there are any, to match older builds without listeners.
     if broker.listeners.is_empty() {
         return digest;
     }
@@ -199,8 +193,6 @@ fn broker_without_listeners(broker: &Broker) -> u64 {
         .word(rack.is_some().into())
         .bytes(rack.unwrap_or_default().as_bytes())
         .word(status);
-    // Hash the stamp only if there is one. The previous release does not support stamps, and no
-    // broker has one while such nodes exist.
     let hash = broker.directory_stamp.map_or(hash, |stamp| hash.bytes(stamp.0.as_bytes()));
     let hash = broker.capacity.map_or(hash, |it| {
         hash.word(it.memory_bytes as u64).word(it.replica_bytes as u64).word(it.user_replicas as u64)
@@ -212,7 +204,6 @@ fn broker_without_listeners(broker: &Broker) -> u64 {
     let id = directory.map(|id| id.0.into_bytes());
     let hash =
         hash.bytes(id.as_ref().map_or(&[], <[u8; 16]>::as_slice)).int(lost.map_or(-1, |epoch| epoch.0));
-    // The digest of a broker without a key must be the same as in earlier releases.
     match &broker.public_key {
         Some(key) => hash.bytes(key.as_bytes()).finish(),
         None => hash.finish(),

@@ -35,7 +35,6 @@ pub(crate) struct ElectionCandidates<'a> {
 }
 
 impl ElectionRules {
-    /// Returns the election rules for a topic.
     pub(crate) fn of(state: &State, topic: &Topic) -> Self {
         Self::new(&topic.configs, state.broker_configs.cluster_wide())
     }

@@ -18,19 +18,15 @@ use utoipa::ToSchema;
 pub enum CommandOutcome {
     /// The topic after it was created or altered.
     Topic {
-        /// The topic.
         topic: Arc<Topic>,
     },
-    /// The topic was deleted.
     TopicDeleted,
     /// The broker after its registration.
     Broker {
-        /// The broker.
         broker: Broker,
     },
     /// The command succeeded and has no other result.
     Done {
-        /// Whether the command changed anything.
         changed: bool,
     },
     /// One result per ISR change, in request order.
@@ -38,7 +34,6 @@ pub enum CommandOutcome {
         /// The partition after the change, or the rejection.
         results: Vec<PartitionResult>,
     },
-    /// The results of elections.
     Elections {
         /// The number of partitions with a new leader.
         elected: usize,
@@ -51,11 +46,9 @@ pub enum CommandOutcome {
         /// The partition after the change, or the rejection.
         results: Vec<PartitionResult>,
     },
-    /// A block of producer ids.
     ProducerIds {
         /// The first id of the block.
         first: i64,
-        /// The number of ids.
         count: i32,
     },
 }
@@ -64,9 +57,7 @@ pub enum CommandOutcome {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PartitionResult {
-    /// The topic name.
     pub topic_name: TopicName,
-    /// The partition id.
     pub partition: PartitionId,
     /// The partition after the change, or the rejection.
     pub result: Result<Partition, Rejection>,
@@ -76,11 +67,8 @@ pub struct PartitionResult {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ElectionResult {
-    /// The topic name.
     pub topic_name: TopicName,
-    /// The partition id.
     pub partition: PartitionId,
-    /// The result.
     pub result: Election,
     /// The leader after the election.
     pub leader: Option<BrokerId>,
@@ -106,132 +94,67 @@ pub enum Election {
 pub enum Rejection {
     /// The topic name is invalid or collides with another name.
     #[error("{detail}")]
-    InvalidTopicName {
-        /// A description of the error.
-        detail: String,
-    },
+    InvalidTopicName { detail: String },
     /// The number of partitions is out of range or lower than the current count.
     #[error("{detail}")]
-    InvalidPartitions {
-        /// A description of the error.
-        detail: String,
-    },
+    InvalidPartitions { detail: String },
     /// The replication factor is out of range or exceeds the number of available brokers.
     #[error("{detail}")]
-    InvalidReplicationFactor {
-        /// A description of the error.
-        detail: String,
-    },
-    /// The replica assignment is invalid.
+    InvalidReplicationFactor { detail: String },
     #[error("{detail}")]
-    InvalidAssignment {
-        /// A description of the error.
-        detail: String,
-    },
+    InvalidAssignment { detail: String },
     /// The setting is unknown or its value is invalid.
     #[error("{detail}")]
-    InvalidConfig {
-        /// The setting.
-        name: String,
-        /// A description of the error.
-        detail: String,
-    },
-    /// The group id is invalid.
+    InvalidConfig { name: String, detail: String },
     #[error("{detail}")]
-    InvalidGroupId {
-        /// A description of the error.
-        detail: String,
-    },
-    /// The topic already exists.
+    InvalidGroupId { detail: String },
     #[error("topic `{topic_name}` already exists")]
-    TopicAlreadyExists {
-        /// The topic name.
-        topic_name: TopicName,
-    },
-    /// The topic does not exist.
+    TopicAlreadyExists { topic_name: TopicName },
     #[error("topic `{topic_name}` does not exist")]
-    UnknownTopic {
-        /// The topic name.
-        topic_name: TopicName,
-    },
+    UnknownTopic { topic_name: TopicName },
     /// The partition does not exist.
     #[error("topic `{topic_name}` has no partition {partition}")]
-    UnknownPartition {
-        /// The topic name.
-        topic_name: TopicName,
-        /// The partition id.
-        partition: PartitionId,
-    },
-    /// Clients cannot change internal topics.
+    UnknownPartition { topic_name: TopicName, partition: PartitionId },
     #[error(
         "topic `{topic_name}` is internal and cannot be {action} by clients; brokers manage it, so use another topic"
     )]
     InternalTopic {
-        /// The topic name.
         topic_name: TopicName,
         /// The rejected action: `created`, `altered` or `deleted`.
         action: String,
     },
-    /// The topic has `deletion.protection=true`.
     #[error(
         "topic `{topic_name}` has `deletion.protection=true`; set it to `false` to delete the topic or its \
          records"
     )]
-    TopicDeletionDisabled {
-        /// The topic name.
-        topic_name: TopicName,
-    },
-    /// The broker is not registered.
+    TopicDeletionDisabled { topic_name: TopicName },
     #[error("broker {broker_id} is not registered")]
-    UnknownBroker {
-        /// The broker id.
-        broker_id: BrokerId,
-    },
-    /// Another live process uses this broker id.
+    UnknownBroker { broker_id: BrokerId },
     #[error("broker id {broker_id} is in use by another live process (epoch {broker_epoch})")]
     DuplicateBrokerId {
-        /// The broker id.
         broker_id: BrokerId,
         /// The epoch of the other process.
         broker_epoch: BrokerEpoch,
     },
     /// The sender's registration has been superseded.
     #[error("broker {broker_id}: epoch {given} is not the current epoch {current}")]
-    StaleBrokerEpoch {
-        /// The broker id.
-        broker_id: BrokerId,
-        /// The epoch in the request.
-        given: BrokerEpoch,
-        /// The current epoch.
-        current: BrokerEpoch,
-    },
+    StaleBrokerEpoch { broker_id: BrokerId, given: BrokerEpoch, current: BrokerEpoch },
     /// The broker has replicas and cannot be removed.
     #[error("broker {broker_id} still has {replicas} replicas; move them to other brokers first")]
-    BrokerHoldsReplicas {
-        /// The broker id.
-        broker_id: BrokerId,
-        /// The number of replicas.
-        replicas: usize,
-    },
+    BrokerHoldsReplicas { broker_id: BrokerId, replicas: usize },
     /// A deleted topic cannot be restored without the broker.
     #[error(
         "broker {broker_id} has the last complete replica of the deleted topic `{topic_name}`; restore the \
          topic and drain the broker again, or run `dmq topic delete {topic_id} --purge`"
     )]
     BrokerHoldsDeletedTopic {
-        /// The broker id.
         broker_id: BrokerId,
         /// The name that the topic had.
         topic_name: TopicName,
-        /// The topic id.
         topic_id: TopicId,
     },
-    /// A field of the registration is invalid.
     #[error("{detail}")]
-    InvalidRegistration {
-        /// A description of the error.
-        detail: String,
-    },
+    InvalidRegistration { detail: String },
     /// The sender does not lead the partition, uses an old leader epoch, or refers to an earlier
     /// topic with the same name.
     #[error("{detail}")]
@@ -248,10 +171,7 @@ pub enum Rejection {
     /// The new ISR is invalid: it omits the leader, lists a broker twice, or includes a broker that
     /// has no replica.
     #[error("{detail}")]
-    InvalidIsr {
-        /// A description of the error.
-        detail: String,
-    },
+    InvalidIsr { detail: String },
     /// A member of the new ISR is fenced, is draining, or belongs to a different incarnation
     /// (KIP-841, KIP-903).
     #[error("{detail}")]
@@ -261,24 +181,12 @@ pub enum Rejection {
     },
     /// A move cannot be canceled, because the partition is not being reassigned.
     #[error("topic `{topic_name}` partition {partition} is not being reassigned")]
-    NoReassignmentInProgress {
-        /// The topic name.
-        topic_name: TopicName,
-        /// The partition id.
-        partition: PartitionId,
-    },
-    /// The ACL is invalid.
+    NoReassignmentInProgress { topic_name: TopicName, partition: PartitionId },
     #[error("{detail}")]
-    InvalidAcl {
-        /// A description of the error.
-        detail: String,
-    },
+    InvalidAcl { detail: String },
     /// The password or token is invalid.
     #[error("{detail}")]
-    InvalidCredential {
-        /// A description of the error.
-        detail: String,
-    },
+    InvalidCredential { detail: String },
     /// The user does not exist, or does not have this password or token.
     #[error("{detail}")]
     UnknownCredential {
@@ -291,24 +199,12 @@ pub enum Rejection {
         /// A description that names the user and the token.
         detail: String,
     },
-    /// The quota is invalid.
     #[error("{detail}")]
-    InvalidQuota {
-        /// A description of the error.
-        detail: String,
-    },
-    /// The feature level cannot be set.
+    InvalidQuota { detail: String },
     #[error("{detail}")]
-    InvalidFeatureLevel {
-        /// A description of the error.
-        detail: String,
-    },
-    /// The idempotency key was already used for another request.
+    InvalidFeatureLevel { detail: String },
     #[error("idempotency key {request_id} was already used for another request; use a new key")]
-    IdempotencyKeyReused {
-        /// The idempotency key.
-        request_id: uuid::Uuid,
-    },
+    IdempotencyKeyReused { request_id: uuid::Uuid },
     /// The change would exceed a limit of the cluster.
     #[error("{what}: {value} exceeds the maximum of {bound}")]
     LimitExceeded {
@@ -316,7 +212,6 @@ pub enum Rejection {
         what: String,
         /// The quantity that the change would result in.
         value: u64,
-        /// The maximum.
         bound: u64,
     },
 }

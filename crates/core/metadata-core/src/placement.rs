@@ -18,7 +18,6 @@ use common::BrokerId;
 /// A broker that may get replicas.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Candidate<'a> {
-    /// The broker id.
     pub broker_id: BrokerId,
     /// The rack, if it is known.
     pub rack: Option<&'a str>,

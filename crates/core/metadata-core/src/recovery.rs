@@ -68,7 +68,6 @@ pub struct StoredLog {
 /// The logs of a broker.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BrokerLogs {
-    /// The id of the broker.
     pub broker_id: BrokerId,
     /// The host of its REST API.
     pub host: String,

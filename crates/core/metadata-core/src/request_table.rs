@@ -47,7 +47,6 @@ pub(crate) trait AppliedRequest: Clone + PartialEq {
 
     fn set_time_ms(&mut self, time_ms: u64);
 
-    /// The size of the result.
     fn size(&self) -> usize;
 
     fn owner(&self) -> &Owner;

@@ -27,15 +27,11 @@ pub enum Record {
     Header {
         /// The format version ([`SNAPSHOT_FORMAT`]) of the writer.
         format: u16,
-        /// The cluster id.
         cluster_id: ClusterId,
-        /// The metadata version of the state.
         version: MetadataVersion,
-        /// The feature level.
         feature_level: u16,
         /// The first free producer id.
         next_producer_id: i64,
-        /// The number of broker records.
         brokers: usize,
         /// The number of records with broker settings.
         #[serde(default, skip_serializing_if = "is_zero")]
@@ -43,36 +39,24 @@ pub enum Record {
         /// The number of records with group settings.
         #[serde(default, skip_serializing_if = "is_zero")]
         group_configs: usize,
-        /// The number of ACL records.
         #[serde(default, skip_serializing_if = "is_zero")]
         acls: usize,
-        /// The number of user records.
         #[serde(default, skip_serializing_if = "is_zero")]
         users: usize,
-        /// The number of records with quotas.
         #[serde(default, skip_serializing_if = "is_zero")]
         quotas: usize,
-        /// The number of topic records.
         topics: usize,
-        /// The number of deleted-topic records.
         #[serde(default, skip_serializing_if = "is_zero")]
         deleted_topics: usize,
-        /// The number of request records.
         requests: usize,
-        /// The digest of the state.
         digest: u64,
     },
-    /// The id of the quorum.
     Quorum {
-        /// The id.
         quorum_id: QuorumId,
     },
-    /// A broker.
     Broker {
-        /// The broker.
         broker: Broker,
     },
-    /// Broker settings.
     BrokerConfigs {
         /// The broker id, or `None` for the cluster-wide settings.
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -80,52 +64,37 @@ pub enum Record {
         /// The settings by name.
         configs: BTreeMap<String, String>,
     },
-    /// The settings of a group.
     GroupConfigs {
-        /// The group id.
         group_id: String,
         /// The settings by name.
         configs: BTreeMap<String, String>,
     },
-    /// An ACL.
     Acl {
-        /// The ACL.
         acl: AclBinding,
     },
-    /// A user.
     User {
-        /// The name of the user.
         name: PrincipalName,
-        /// The credentials of the user.
         user: User,
     },
     /// The secret for logins of unknown users.
     DecoyKey {
-        /// The secret.
         secret: DecoyKey,
     },
-    /// The quotas of an entity.
     Quotas {
         /// The clients to which the quotas apply.
         entity: QuotaEntity,
-        /// The quotas.
         limits: QuotaLimits,
     },
-    /// A topic with its partitions.
     Topic {
-        /// The topic.
         topic: Arc<Topic>,
     },
     /// A deleted topic that can be restored.
     DeletedTopic {
-        /// The topic.
         deleted: DeletedTopic,
     },
     /// The owner of an object that does not belong to the cluster. It follows that object.
     Owner {
-        /// The object.
         object: crate::OwnedObject,
-        /// Its owner.
         owner: Owner,
     },
     /// A remembered request. The oldest comes first.
@@ -140,9 +109,7 @@ pub enum Record {
         owner: Owner,
         /// When the request was applied, in Unix milliseconds on the controller's wall clock.
         time_ms: u64,
-        /// The command's fingerprint.
         fingerprint: u64,
-        /// The request's result.
         result: Result<CommandOutcome, Rejection>,
     },
 }
@@ -160,8 +127,6 @@ impl Record {
     }
 }
 
-/// Used to omit zero counts, because older builds do not recognize these fields and never write
-/// such records.
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde requires this signature")]
 fn is_zero(count: &usize) -> bool {
     *count == 0
@@ -178,10 +143,8 @@ pub enum SnapshotError<E> {
     Misplaced {
         /// The position of the record, from 0.
         position: usize,
-        /// The expected record.
         expected: &'static str,
     },
-    /// The snapshot has an unknown format version.
     #[error("snapshot format is {found}; this build only reads {SNAPSHOT_FORMAT}")]
     UnknownFormat {
         /// The format version in the header.

@@ -8,7 +8,6 @@ use crate::{EpochEnd, PartitionMetadata, Positions, ReplicaLog, ReplicaSettings,
 /// below `fetch_offset`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FetchPosition {
-    /// The leader to fetch from.
     pub leader: BrokerId,
     /// Its leader epoch (`current_leader_epoch`).
     pub leader_epoch: LeaderEpoch,
@@ -17,9 +16,7 @@ pub struct FetchPosition {
     /// The leader epoch of the follower's last record (`last_fetched_epoch`). `None` if its log is
     /// empty.
     pub last_fetched_epoch: Option<LeaderEpoch>,
-    /// The start of the follower's log.
     pub log_start: Offset,
-    /// The high watermark that the follower knows.
     pub high_watermark: Offset,
 }
 
@@ -29,17 +26,13 @@ pub struct FetchPosition {
 pub enum LeaderResponse {
     /// Records starting at the fetch offset, possibly none.
     Records {
-        /// The leader's high watermark.
         high_watermark: Offset,
-        /// The start of the leader's log.
         log_start: Offset,
     },
     /// The logs diverge. Contains the leader's largest epoch that is not above the follower's last
     /// one, and that epoch's end offset.
     Diverged(EpochEnd),
-    /// OFFSET_OUT_OF_RANGE.
     OutOfRange {
-        /// The start of the leader's log.
         log_start: Offset,
     },
 }
@@ -126,7 +119,6 @@ impl Follower {
         before != (self.leader, self.leader_epoch)
     }
 
-    /// Applies new settings.
     pub fn set_settings(&mut self, settings: ReplicaSettings) {
         self.settings = settings;
     }
@@ -213,7 +205,6 @@ impl Follower {
         self.leader
     }
 
-    /// The current leader epoch.
     pub fn leader_epoch(&self) -> LeaderEpoch {
         self.leader_epoch
     }
@@ -228,7 +219,6 @@ impl Follower {
         self.high_watermark
     }
 
-    /// Returns the replica's log positions.
     pub fn positions(&self, log: &impl ReplicaLog) -> Positions {
         Positions::of(log, self.high_watermark)
     }

@@ -87,7 +87,6 @@ impl Replica {
         partition.leader == Some(me) && partition.partition_epoch >= self.partition_epoch() && !leads_already
     }
 
-    /// The current leader epoch.
     pub fn leader_epoch(&self) -> LeaderEpoch {
         match self {
             Self::Leader(leader) => leader.leader_epoch(),
@@ -103,7 +102,6 @@ impl Replica {
         }
     }
 
-    /// The high watermark that this replica knows.
     pub fn high_watermark(&self) -> Offset {
         match self {
             Self::Leader(leader) => leader.high_watermark(),
@@ -111,7 +109,6 @@ impl Replica {
         }
     }
 
-    /// Returns the replica's log positions.
     pub fn positions(&self, log: &impl ReplicaLog) -> Positions {
         Positions::of(log, self.high_watermark())
     }

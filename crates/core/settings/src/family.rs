@@ -71,7 +71,7 @@ impl SettingFamily {
         let mut similar: Vec<(usize, &'static str)> = self
             .settings()
             .into_iter()
-            .map(|setting| (edit_distance(&name, setting.name), setting.name))
+            .map(|setting| (strsim::levenshtein(&name, setting.name), setting.name))
             .filter(|(distance, known)| {
                 let is_longer = known.strip_prefix(name.as_str()).is_some_and(|rest| rest.starts_with('.'));
                 is_longer || *distance <= distance_max
@@ -82,26 +82,6 @@ impl SettingFamily {
         let suggestions = if is_exact { 1 } else { SUGGESTIONS_MAX };
         similar.into_iter().map(|(_, name)| name).take(suggestions).collect()
     }
-}
-
-/// The Levenshtein distance: how many characters to insert, remove or replace.
-fn edit_distance(from: &str, to: &str) -> usize {
-    // The distance from the processed part of `from` to each prefix of `to`.
-    let mut distances: Vec<usize> = (0..=to.chars().count()).collect();
-    for (row, old) in from.chars().enumerate() {
-        let (mut diagonal, mut left) = (row, row + 1);
-        let mut columns = distances.iter_mut();
-        if let Some(first) = columns.next() {
-            *first = left;
-        }
-        for (distance, new) in columns.zip(to.chars()) {
-            let replaced = diagonal + usize::from(old != new);
-            diagonal = *distance;
-            left = replaced.min(left + 1).min(diagonal + 1);
-            *distance = left;
-        }
-    }
-    distances.last().copied().unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -141,12 +121,5 @@ mod tests {
         }
         assert!(topic("colour").is_empty() && topic("").is_empty());
         assert!(topic(&"x".repeat(10_000)).is_empty());
-    }
-
-    #[test]
-    fn distances_count_changed_characters() {
-        for (from, to, distance) in [("", "", 0), ("", "abc", 3), ("abc", "", 3), ("kitten", "sitting", 3)] {
-            assert_eq!(edit_distance(from, to), distance, "{from} {to}");
-        }
     }
 }

@@ -28,26 +28,11 @@ pub enum ValueKind {
     /// `true` or `false`.
     Boolean,
     /// A 32-bit integer.
-    Int {
-        /// The minimum.
-        min: i32,
-        /// The maximum.
-        max: i32,
-    },
+    Int { min: i32, max: i32 },
     /// A 64-bit integer.
-    Long {
-        /// The minimum.
-        min: i64,
-        /// The maximum.
-        max: i64,
-    },
+    Long { min: i64, max: i64 },
     /// A floating-point number.
-    Double {
-        /// The minimum.
-        min: f64,
-        /// The maximum.
-        max: f64,
-    },
+    Double { min: f64, max: f64 },
     /// One of these words.
     OneOf(&'static [&'static str]),
     /// A comma-separated list of these words. It may be empty (KIP-1161).
@@ -63,7 +48,6 @@ pub enum ValueKind {
     OffsetReset,
     /// Only one value, which describes how this system always behaves.
     Fixed {
-        /// The value.
         value: &'static str,
         /// The reason, phrased to complete the error message.
         why: &'static str,
@@ -71,7 +55,6 @@ pub enum ValueKind {
     /// An upper bound that this system always meets. Any integer from 0 to `max` is accepted,
     /// because the system satisfies all of them.
     AlwaysMet {
-        /// The maximum.
         max: i64,
         /// The reason, phrased to complete the error message.
         why: &'static str,

@@ -29,12 +29,10 @@ impl<T> Clone for SettingKey<T> {
 impl<T> Copy for SettingKey<T> {}
 
 impl<T: SettingValue> SettingKey<T> {
-    /// Creates the key of a setting.
     pub(crate) const fn new(setting: Setting) -> Self {
         Self { setting, value: PhantomData }
     }
 
-    /// Returns the name of the setting.
     pub fn name(self) -> &'static str {
         self.setting.name
     }

@@ -36,9 +36,7 @@ const UNLIMITED: [&str; 2] = ["forever", "unlimited"];
 /// The unit of the numbers that a setting stores.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Unit {
-    /// Milliseconds.
     Milliseconds,
-    /// Minutes.
     Minutes,
     /// Bytes, or bytes per second.
     Bytes,

@@ -50,11 +50,9 @@ impl DeliveryState {
 /// Consecutive records in the same state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct StateBatch {
-    /// The first offset.
     pub first: Offset,
     /// The last offset, inclusive.
     pub last: Offset,
-    /// The state.
     pub state: DeliveryState,
     /// The number of times the records were delivered.
     pub delivery_count: i16,

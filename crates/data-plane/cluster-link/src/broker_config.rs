@@ -5,7 +5,6 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use common::{BrokerId, Topic};
-use metadata_core::State;
 use runtime::budget::memory_headroom;
 use settings::{
     Configs, SettingKey, SettingValue, TopicConfig,
@@ -45,7 +44,6 @@ impl BrokerConfig {
         Ok(Self { values })
     }
 
-    /// Returns the value of a setting.
     pub fn get<T: SettingValue>(&self, key: SettingKey<T>) -> T {
         key.read(self.values.get(key.name()).map(String::as_str))
     }
@@ -129,12 +127,16 @@ pub struct LiveConfig {
 }
 
 impl LiveConfig {
+    /// The metadata from which the settings come.
+    pub fn image(&self) -> &SharedImage {
+        &self.image
+    }
+
     /// Creates the settings of a broker from its command line and its metadata image.
     pub fn new(broker_id: BrokerId, startup: BrokerConfig, image: SharedImage) -> Self {
         Self { broker_id, startup, image }
     }
 
-    /// Returns the current value of a setting.
     pub fn get<T: SettingValue>(&self, key: SettingKey<T>) -> T {
         let name = key.name();
         self.image.read(|state| {
@@ -163,14 +165,8 @@ impl LiveConfig {
         &self.startup
     }
 
-    /// The id of this broker.
     pub fn broker_id(&self) -> BrokerId {
         self.broker_id
-    }
-
-    /// The feature level of the cluster.
-    pub fn feature_level(&self) -> u16 {
-        self.image.read(State::feature_level)
     }
 
     /// Returns the values that topics currently inherit.
@@ -217,9 +213,7 @@ mod tests {
     use common::{ClusterId, MetadataVersion};
     use http_api::{ClusterMetadata, Delta, DeltaSet};
     use metadata_core::Event;
-    use settings::broker_config::settings;
-
-    use settings::RateLimit;
+    use settings::{RateLimit, broker_config::settings};
 
     use super::*;
     use crate::image::MetadataImage;
@@ -332,7 +326,7 @@ mod tests {
     }
 
     fn check_table(what: &str, made: &str) {
-        let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/configuration.md");
+        let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/reference/configuration.md");
         let text = std::fs::read_to_string(page).unwrap();
         let mark = |at| format!("<!-- {what} settings: {at} -->\n");
         let (before, rest) = text.split_once(&mark("begin")).expect("the page has both markers");

@@ -17,14 +17,11 @@ use common::{
 };
 use futures_util::{FutureExt, StreamExt, stream::FuturesUnordered};
 use http_api::{
-    ClusterMetadata, ErrorCode, MetadataPush, RegisterBrokerRequest, RegisterBrokerResponse,
+    ClusterMetadata, MetadataPush, RegisterBrokerRequest, RegisterBrokerResponse,
     suspicions::{Reporter, SuspicionRequest},
 };
 use metadata_client::{CallError, ControllerDiscovery, HttpClient, api};
-use metadata_core::{
-    State,
-    command::{BROKER_KEYS_LEVEL, LISTENERS_LEVEL, SHARES_LEVEL, TIERED_STORAGE_LEVEL},
-};
+use metadata_core::State;
 use runtime::{TaskKind, Tasks, blocking, lock::abort_if_poisoned};
 use tokio::{
     sync::{Notify, watch},
@@ -144,7 +141,6 @@ impl ControllerLink {
         self.shared.quorum_id.get().copied()
     }
 
-    /// Returns the status of the link.
     pub fn status(&self) -> LinkStatus {
         self.machine().status()
     }
@@ -177,15 +173,10 @@ impl ControllerLink {
 /// The task that runs a link, with its dependencies.
 #[derive(Debug, Clone)]
 pub struct ControllerLinkTask {
-    /// The link to run.
     pub link: ControllerLink,
-    /// The HTTP client for all requests.
     pub http: HttpClient,
-    /// Finds the controller.
     pub discovery: ControllerDiscovery,
-    /// The settings of the link.
     pub config: LinkConfig,
-    /// The registration of the broker.
     pub registration: RegisterBrokerRequest,
     /// The directory stamps in the registration.
     pub stamps: DirectoryStamps,
@@ -193,7 +184,6 @@ pub struct ControllerLinkTask {
     pub data_dirs: Arc<[PathBuf]>,
     /// The image to which pulled metadata is applied.
     pub image: SharedImage,
-    /// The metrics of the link.
     pub metrics: LinkMetrics,
 }
 
@@ -255,27 +245,16 @@ impl ControllerLinkTask {
         (job.id, result)
     }
 
-    /// Registers with the controller at `url`. If an older controller rejects the newer fields, the
-    /// request is retried without them.
     async fn register(&self, url: &str) -> Result<RegisterBrokerResponse, CallError> {
         let timeout = self.config.session_timeout / 2;
-        let send = async |request| {
-            let call = api::register_broker(request).sent_by(self.link.controller_proof());
-            call.send_within(&self.http, url, timeout).await
-        };
         let mut registration = self.registration.clone();
         let new_stamp = *abort_if_poisoned(self.link.shared.new_stamp.lock());
         if let Some(stamp) = new_stamp {
             registration.directory_stamps.truncate(DIRECTORY_STAMPS_MAX - 1);
             registration.directory_stamps.push(stamp);
         }
-        let mut answer = send(&registration).await;
-        for earlier in &registration.for_earlier_versions() {
-            if answer.as_ref().is_err_and(|error| error.code() == Some(ErrorCode::InvalidRequest)) {
-                answer = send(earlier).await;
-            }
-        }
-        let response = answer?;
+        let call = api::register_broker(&registration).sent_by(self.link.controller_proof());
+        let response = call.send_within(&self.http, url, timeout).await?;
         if response.data_lost {
             tracing::warn!(
                 event = "link.data_lost",
@@ -319,11 +298,9 @@ impl ControllerLinkTask {
         self.http.require_position(self.image.position());
         self.store_quorum_id().await;
         let version = self.image.version();
-        let (led_partitions, is_outdated) = self.image.read(|state| {
-            (state.leader_partitions(self.config.broker_id), self.is_registration_outdated(state))
-        });
+        let led_partitions = self.image.read(|state| state.leader_partitions(self.config.broker_id));
         tracing::debug!(event = "metadata.pulled", ?kind, %version, "applied metadata");
-        Ok((kind, PulledMetadata { version, led_partitions, is_registration_outdated: is_outdated }))
+        Ok((kind, PulledMetadata { version, led_partitions }))
     }
 
     /// Binds the data directories to the quorum of the metadata. After a failure, the next pull
@@ -338,20 +315,6 @@ impl ControllerLinkTask {
             let stored = blocking::run(move || quorum_file::store(&data_dirs, quorum_id)).await;
             is_stored.store(stored, Ordering::Relaxed);
         }
-    }
-
-    /// Whether this process registered before the feature level was raised. Its registration then
-    /// lacks the key, the listeners, the object store or the capacity.
-    fn is_registration_outdated(&self, state: &State) -> bool {
-        let own = state.broker(self.config.broker_id);
-        let Some(own) = own.filter(|broker| broker.incarnation_id == self.registration.incarnation_id) else {
-            return false;
-        };
-        let level = state.feature_level();
-        level >= BROKER_KEYS_LEVEL && own.public_key.is_none()
-            || level >= LISTENERS_LEVEL && own.listeners.is_empty() && !self.registration.listeners.is_empty()
-            || level >= TIERED_STORAGE_LEVEL && own.remote_storage != self.registration.remote_storage
-            || level >= SHARES_LEVEL && own.capacity != self.registration.capacity
     }
 }
 
@@ -379,11 +342,8 @@ async fn sleep_until(origin: Instant, time: Option<Time>) {
 /// breaks.
 #[derive(Debug, Clone)]
 pub struct SuspicionReporter {
-    /// The id of this broker.
     pub broker_id: BrokerId,
-    /// The link to the controller.
     pub link: ControllerLink,
-    /// The HTTP client for the request.
     pub http: HttpClient,
     /// Runs the request in the background.
     pub tasks: Tasks,

@@ -18,7 +18,6 @@ use std::{
 use common::{DirectoryStamp, limits::DIRECTORY_STAMPS_MAX};
 use runtime::atomic_file;
 
-/// The name of the file in the data directory.
 const FILE_NAME: &str = "directory-stamps";
 const FORMAT_VERSION: u32 = 1;
 

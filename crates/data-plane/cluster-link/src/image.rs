@@ -23,7 +23,6 @@ use crate::changes::{ChangeFeed, Changes, Feeds};
 /// The reason why pulled metadata was not applied.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum ImageError {
-    /// The metadata belongs to another cluster.
     #[error("received metadata of cluster `{received}`, but this broker belongs to cluster `{own}`")]
     WrongCluster {
         /// The cluster that the metadata came from.
@@ -39,7 +38,6 @@ pub enum ImageError {
         from: MetadataVersion,
         /// The version after the deltas.
         to: MetadataVersion,
-        /// This broker's metadata version.
         own: MetadataVersion,
     },
     /// The full image is older than this one.
@@ -47,7 +45,6 @@ pub enum ImageError {
     Older {
         /// The version of the full image.
         received: MetadataVersion,
-        /// This broker's metadata version.
         own: MetadataVersion,
     },
 }
@@ -93,7 +90,6 @@ impl MetadataImage {
         }
     }
 
-    /// Returns the metadata version.
     pub fn version(&self) -> MetadataVersion {
         abort_if_poisoned(self.inner.read()).version
     }

@@ -18,6 +18,7 @@ pub mod controller_link;
 pub mod directory_stamps;
 pub mod image;
 pub mod image_file;
+pub mod inherited_denials;
 pub mod key_file;
 pub mod metrics;
 pub mod peer_time;

@@ -28,11 +28,9 @@ pub struct LinkMetrics {
 /// The result of a pull.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PullKind {
-    /// A full image.
     Full,
     /// Deltas, possibly none.
     Delta,
-    /// The pull failed.
     Failed,
 }
 
@@ -63,7 +61,6 @@ impl LinkMetrics {
         self.discoveries.get_or_create(&result_label(ok)).inc();
     }
 
-    /// Records a pull.
     pub fn pull(&self, kind: PullKind, duration: Duration) {
         let name = match kind {
             PullKind::Full => "full",
@@ -81,7 +78,6 @@ impl LinkMetrics {
         self.pushes.get_or_create(&[("applied", if applied { "true" } else { "false" })]).inc();
     }
 
-    /// Registers the metrics for `/metrics`.
     pub fn register(&self, registry: &mut Registry) {
         registry.register("dmq_broker_heartbeats", "Heartbeats sent, by result", self.heartbeats.clone());
         registry.register_with_unit(

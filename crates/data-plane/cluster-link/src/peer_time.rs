@@ -30,7 +30,6 @@ pub(crate) enum PeerTime {
 /// The other brokers of the cluster.
 #[derive(Debug)]
 pub struct PeerClocks {
-    /// The id of this broker.
     pub broker_id: BrokerId,
     /// The metadata that lists the others.
     pub image: SharedImage,

@@ -23,10 +23,8 @@ pub(crate) trait StateMachine: Debug + Sized + Send + 'static {
     /// outdated.
     const EXPIRES_BY_SETTINGS: bool = true;
 
-    /// A request.
     type Request: Debug + Send + 'static;
 
-    /// The reply to a request.
     type Reply: Debug + Send + 'static;
 
     /// Work for other tasks of this broker, such as the markers of a transaction. It begins after
@@ -43,7 +41,6 @@ pub(crate) trait StateMachine: Debug + Sized + Send + 'static {
     /// Limits that all state machines of this kind on a broker share.
     type Budget: Clone + Send + Sync + 'static;
 
-    /// Creates an empty state machine.
     fn new(config: Self::Config, budget: Self::Budget) -> Self;
 
     /// Applies a committed record. `transaction` is its producer if it belongs to a transaction.

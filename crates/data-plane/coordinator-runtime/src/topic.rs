@@ -31,16 +31,13 @@ const CATCH_UP_WAIT: Duration = Duration::from_secs(3);
 /// The number of partitions of `__jobs`. All jobs of a queue are in one partition.
 const JOBS_PARTITIONS: i32 = 12;
 
-/// The segment size of `__jobs`, in bytes.
 const JOBS_SEGMENT_BYTES: i32 = 100 << 20;
 
 /// The name of an internal topic, and the options for creating it. They do not change while a
 /// broker runs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TopicOptions {
-    /// The name.
     pub name: &'static str,
-    /// The number of partitions.
     pub partitions: i32,
     /// The replication factor. It is capped at the number of brokers.
     pub replication_factor: i16,
@@ -49,7 +46,6 @@ pub struct TopicOptions {
     pub min_insync_replicas: Option<i16>,
     /// The number of brokers in `services.json`.
     pub configured_brokers: usize,
-    /// The segment size, in bytes.
     pub segment_bytes: i32,
 }
 
@@ -125,13 +121,11 @@ pub(crate) fn record_bytes_max(config: &LiveConfig, image: &SharedImage, topic: 
 /// The reason why the topic is not available.
 #[derive(Debug, Error)]
 pub enum CoordinatorTopicError {
-    /// This broker is not registered yet.
     #[error("this broker is not registered with a controller yet")]
     NotRegistered,
     /// The controller rejected the request, usually because too few brokers are registered.
     #[error("cannot create the internal topic: {0}")]
     Refused(#[from] CallError),
-    /// The topic is not ready yet.
     #[error("the coordinator's internal topic is being created; retry")]
     NotReady,
 }
@@ -164,14 +158,8 @@ impl CoordinatorTopic {
         Self { shared: Arc::new(Shared { creator, options, image, creating: Mutex::new(()) }) }
     }
 
-    /// Returns the name of the topic.
     pub fn name(&self) -> &'static str {
         self.shared.options.name
-    }
-
-    /// Returns the feature level of the cluster.
-    pub(crate) fn feature_level(&self) -> u16 {
-        self.shared.image.read(|state| state.feature_level())
     }
 
     /// Returns the partition of a group or transactional id. `None` if the topic does not exist.

@@ -7,12 +7,13 @@ use std::{
     time::Duration,
 };
 
+use auth::{ClientSession, ConnectionIdentity};
 use bytes::Bytes;
 use common::ListenerName;
+use record_service::clients::ConnectionInfo;
 use replica_manager::replication::FollowerHandshake;
 use runtime::{
-    ClientSession, ConnectionIdentity, StopSignal, budget::Class, client_session::CREDENTIAL_CHECK_INTERVAL,
-    connections::record_request, cpu,
+    StopSignal, budget::Class, connections::record_request, cpu, security::CREDENTIAL_CHECK_INTERVAL,
 };
 use tokio::{
     sync::{mpsc, watch},
@@ -23,7 +24,6 @@ use transport::{AcceptError, Socket, Stream, accept_on};
 use super::{
     Server,
     api::{self, Client},
-    clients::ConnectionInfo,
     followers, http_clients,
     memory::Accounts,
     quotas::ConnectionPause,
@@ -77,7 +77,7 @@ pub(super) async fn serve(
         let _ = stop.or(sleep(delay)).await;
         return;
     }
-    let _listed = server.open_connections.add(&client.connection);
+    let _listed = server.activity.open_connections.add(&client.connection);
     let (sessions, current) = watch::channel(Arc::clone(&client.session));
     let Some(follower) = serve_requests(&mut stream, &server, client, sessions, &stop).await else { return };
     let reason = tokio::select! {
@@ -162,7 +162,7 @@ fn identify(
         connection: Arc::new(ConnectionInfo::new(&session)),
         session,
         name: stream.peer_name().cloned().map(Arc::new),
-        share: Arc::new(server.share_groups.connect()),
+        share: Arc::new(server.shares.connect()),
         memory: Arc::default(),
         follower: OnceLock::new(),
         stop: stop.clone(),

@@ -3,38 +3,16 @@
 //! Clients use the code to decide whether to retry, find another leader or fail. Each kind of error
 //! therefore has its own `match`. Only the one for REST API errors has a wildcard arm.
 
+use cluster_link::producer_ids::ProducerIdError;
 use commit_log::{ProducerError, RejectedBatch};
 use coordinator::{GroupError, transactions::TransactionError};
+use coordinator_runtime::CoordinatorError;
 use http_api::{ErrorCode as Code, Problem};
 use kafka_wire::ErrorCode;
 use metadata_client::CallError;
 use metadata_core::Rejection;
-use record_batch::{BatchError, InvalidBatch};
-use share::StateError;
-
-use cluster_link::producer_ids::ProducerIdError;
-use coordinator_runtime::CoordinatorError;
 use replica_manager::partition::PartitionError;
-
-/// Returns the code for a partition error.
-pub(super) fn from_partition_error(error: &PartitionError) -> ErrorCode {
-    match error {
-        PartitionError::Unknown => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
-        PartitionError::NotLeader => ErrorCode::NOT_LEADER_OR_FOLLOWER,
-        PartitionError::FencedLeaderEpoch { .. } => ErrorCode::FENCED_LEADER_EPOCH,
-        PartitionError::UnknownLeaderEpoch { .. } => ErrorCode::UNKNOWN_LEADER_EPOCH,
-        PartitionError::StaleBrokerEpoch => ErrorCode::STALE_BROKER_EPOCH,
-        PartitionError::OffsetOutOfRange { .. } => ErrorCode::OFFSET_OUT_OF_RANGE,
-        PartitionError::ReadOnly | PartitionError::NotReadOnly => ErrorCode::POLICY_VIOLATION,
-        PartitionError::DeletionDisabled => ErrorCode::TOPIC_DELETION_DISABLED,
-        PartitionError::OffsetNotAvailable => ErrorCode::OFFSET_NOT_AVAILABLE,
-        PartitionError::NotEnoughReplicas { .. } => ErrorCode::NOT_ENOUGH_REPLICAS,
-        PartitionError::NotEnoughReplicasAfterAppend => ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND,
-        PartitionError::TimedOut => ErrorCode::REQUEST_TIMED_OUT,
-        PartitionError::Refused(refused) => from_refused_batch(refused),
-        PartitionError::Storage(_) | PartitionError::NothingAppended(_) => ErrorCode::KAFKA_STORAGE_ERROR,
-    }
-}
+use share::StateError;
 
 /// Returns the code for a coordinator that cannot process requests.
 pub(super) fn from_coordinator_error(error: CoordinatorError) -> ErrorCode {
@@ -45,7 +23,9 @@ pub(super) fn from_coordinator_error(error: CoordinatorError) -> ErrorCode {
         CoordinatorError::Producer(
             ProducerError::Unverified { .. } | ProducerError::TransactionEnding { .. },
         ) => ErrorCode::COORDINATOR_LOAD_IN_PROGRESS,
-        CoordinatorError::Producer(refused) => from_producer_error(refused),
+        CoordinatorError::Producer(refused) => {
+            PartitionError::Refused(RejectedBatch::Producer(refused)).code()
+        }
     }
 }
 
@@ -107,38 +87,6 @@ pub(super) fn from_group_error(error: &GroupError) -> ErrorCode {
         GroupError::NeedsTopicSearch(_) => ErrorCode::COORDINATOR_LOAD_IN_PROGRESS,
         GroupError::InvalidRequest { .. } => ErrorCode::INVALID_REQUEST,
         GroupError::UnsupportedVersion => ErrorCode::UNSUPPORTED_VERSION,
-    }
-}
-
-fn from_refused_batch(refused: &RejectedBatch) -> ErrorCode {
-    match refused {
-        RejectedBatch::Invalid(invalid) => match invalid {
-            InvalidBatch::Corrupt(BatchError::UnsupportedMagic(_)) => {
-                ErrorCode::UNSUPPORTED_FOR_MESSAGE_FORMAT
-            }
-            InvalidBatch::Corrupt(BatchError::UnknownCodec(_)) => ErrorCode::UNSUPPORTED_COMPRESSION_TYPE,
-            InvalidBatch::Corrupt(_) => ErrorCode::CORRUPT_MESSAGE,
-            InvalidBatch::TooLarge { .. } | InvalidBatch::DecompressedTooLarge { .. } => {
-                ErrorCode::MESSAGE_TOO_LARGE
-            }
-            InvalidBatch::Malformed(_) | InvalidBatch::NullKeys(_) => ErrorCode::INVALID_RECORD,
-            InvalidBatch::Timestamp { .. } => ErrorCode::INVALID_TIMESTAMP,
-        },
-        RejectedBatch::Producer(refused) => from_producer_error(*refused),
-        RejectedBatch::OldEpoch { .. } => ErrorCode::NOT_LEADER_OR_FOLLOWER,
-    }
-}
-
-fn from_producer_error(refused: ProducerError) -> ErrorCode {
-    match refused {
-        ProducerError::Fenced { .. } | ProducerError::LateMarker { .. } => ErrorCode::INVALID_PRODUCER_EPOCH,
-        ProducerError::OutOfOrder { .. } => ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER,
-        ProducerError::OutsideTransaction { .. } => ErrorCode::INVALID_TXN_STATE,
-        ProducerError::CoordinatorFenced { .. } => ErrorCode::TRANSACTION_COORDINATOR_FENCED,
-        // All clients retry the batch after this code.
-        ProducerError::Unverified { .. }
-        | ProducerError::TransactionEnding { .. }
-        | ProducerError::EarlierBatchRefused { .. } => ErrorCode::NOT_ENOUGH_REPLICAS,
     }
 }
 

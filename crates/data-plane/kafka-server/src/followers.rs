@@ -3,7 +3,7 @@
 //! A fetch with a replica id turns its connection into a replication stream (ADR 0009), which
 //! moves high watermarks and affects the ISR. The fetch must therefore come
 //! from that broker's current registration. The sender proves this with the registration's key
-//! (`ReplicaState.Proof`). Scripts and brokers from earlier releases register without a key. Their
+//! (`ReplicaState.Proof`). Scripts register without a key. Their
 //! fetches need no proof, but the epoch must match the registration.
 //!
 //! If TLS is required, the connection's certificate must also name the broker.
@@ -17,6 +17,7 @@ use std::{
     time::Duration,
 };
 
+use cluster_link::{controller_link::ControllerLink, image::SharedImage};
 use common::{
     Audience, BrokerEpoch, BrokerId, BrokerProof, BrokerPublicKey, ClusterMember, NodeName, PartitionId,
     TopicId, VerifiedProofs,
@@ -34,8 +35,6 @@ use runtime::{
 };
 use tokio::{sync::oneshot, time::timeout};
 use transport::Stream;
-
-use cluster_link::{controller_link::ControllerLink, image::SharedImage};
 
 use crate::Server;
 

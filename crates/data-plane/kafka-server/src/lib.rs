@@ -16,14 +16,12 @@
 //! - Every broker accepts metadata changes and forwards them to the controller.
 
 mod api;
-mod clients;
 mod connection;
 mod cost;
 mod errors;
 mod fetch_sessions;
 mod followers;
 mod http_clients;
-mod inherited_denials;
 mod limits;
 mod listener;
 mod memory;
@@ -33,18 +31,9 @@ mod reader;
 mod rights;
 mod sasl;
 mod server;
-mod share_groups;
 mod topic_counter;
-mod traces;
 mod writer;
 
-pub use clients::{ClientConnections, ClientIdentity};
-pub use inherited_denials::InheritedDenials;
 pub use limits::KafkaLimits;
 pub use listener::{BoundListener, bind, serve};
-pub use server::{Coordinators, KafkaSettings, Server};
-pub use share_groups::{
-    DeadLetterOrigin, LeasedRecords, MissingStart, RecordWaiter, SHARE_MEMORY_EXHAUSTED, ShareReader,
-    SharedPartition, start_dead_letter_recovery,
-};
-pub use traces::{BatchTrace, RecentBatches};
+pub use server::{KafkaSettings, Server, Services};

@@ -48,7 +48,7 @@ pub struct KafkaLimits {
 
 impl KafkaLimits {
     /// Returns the memory for REST bodies, in bytes. It holds both the bodies and their results.
-    pub(crate) fn rest_body_bytes_max(&self) -> usize {
+    pub fn rest_body_bytes_max(&self) -> usize {
         self.processing_bytes_max.saturating_mul(2)
     }
 

@@ -10,10 +10,10 @@ use std::{io, net::SocketAddr, sync::Arc};
 use common::{Broker, ListenerName};
 use futures_util::future::join_all;
 use metadata_core::State;
-use runtime::{TaskKind, Tasks, accept_connections, connections::ConnectionSlot, http::BindError};
+use runtime::{TaskKind, Tasks, accept_connections, connections::ConnectionSlot, listen::BindError};
 use transport::{Listener, ReservedPort, Socket};
 
-use super::{Server, api, connection, quotas};
+use super::{Server, api, connection};
 
 /// The maximum number of connections waiting to be accepted, per address.
 const BACKLOG: u32 = 1024;
@@ -27,7 +27,6 @@ pub struct BoundListener {
 }
 
 impl BoundListener {
-    /// Returns the port.
     pub fn port(&self) -> u16 {
         self.port
     }
@@ -47,7 +46,7 @@ pub async fn bind(name: ListenerName, host: &str, port: u16) -> Result<BoundList
 async fn bind_all(host: &str, port: u16) -> Result<Vec<ReservedPort>, BindError> {
     let mut ports: Vec<ReservedPort> = Vec::new();
     let mut bound: Vec<SocketAddr> = Vec::new();
-    for address in runtime::http::resolve(host, port).await? {
+    for address in runtime::listen::resolve(host, port).await? {
         let address = SocketAddr::new(address.ip(), bound.first().map_or(port, SocketAddr::port));
         if bound.contains(&address) {
             continue;
@@ -80,22 +79,20 @@ pub fn serve(tasks: &Tasks, listeners: Vec<BoundListener>, server: &Arc<Server>)
     if listeners.is_empty() {
         server.set_open();
     }
-    quotas::follow_changes(tasks, server);
-    for (position, listener) in listeners.into_iter().enumerate() {
-        serve_listener(tasks, listener, position == 0, Arc::clone(server));
+
+    for listener in listeners {
+        serve_listener(tasks, listener, Arc::clone(server));
     }
 }
 
-fn serve_listener(tasks: &Tasks, listener: BoundListener, is_first: bool, server: Arc<Server>) {
+fn serve_listener(tasks: &Tasks, listener: BoundListener, server: Arc<Server>) {
     let connections = tasks.clone();
     let BoundListener { name, port, ports } = listener;
     tasks.spawn(TaskKind::Listener, "kafka.listener", move |stop| async move {
         let broker_id = server.settings.broker_id;
-        // Below feature level 4, the metadata contains only the first listener, without its name.
         let is_registered = |state: &State| {
             let has_name = |broker: &Broker| broker.listeners.iter().any(|listener| listener.name == name);
-            api::is_listed(state, broker_id, &name)
-                && (is_first || state.broker(broker_id).is_some_and(has_name))
+            api::is_listed(state, broker_id, &name) && state.broker(broker_id).is_some_and(has_name)
         };
         let registered = server.image.wait_for(|state| is_registered(state).then_some(()));
         if stop.or(registered).await.is_none() {

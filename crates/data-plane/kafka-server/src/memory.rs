@@ -14,8 +14,8 @@ use std::{
     time::Duration,
 };
 
+use auth::ClientSession;
 use runtime::{
-    ClientSession,
     budget::{Account, Budget, Class, KeyedSemaphore, LongWork, Owner, PoolCollector},
     lock::abort_if_poisoned,
 };
@@ -26,9 +26,6 @@ use crate::KafkaLimits;
 /// Requests and responses up to this size count as the memory of their connection, unless they are
 /// pipelined. Heartbeats and logins therefore never wait for a budget.
 pub(crate) const UNRESERVED_BYTES: usize = 4 << 10;
-
-/// The minimum reservation for the first read from disk, which returns a batch of unknown size.
-pub(crate) const FIRST_BATCH_BYTES: usize = 1 << 20;
 
 /// The responses of unknown size that are built for one owner at a time. With two, one request that
 /// waits for a slow coordinator delays no other.
@@ -43,26 +40,25 @@ pub(crate) struct ServerMemory {
     requests: Budget,
     processing: Budget,
     pub(crate) responses: Budget,
-    pub(crate) rest_bodies: Budget,
-    pub(crate) long_work: LongWork,
+
+    pub(crate) long_work: Arc<LongWork>,
     /// The turns to build a response of unknown size. Their holders wait for no budget.
     pub(crate) descriptions: KeyedSemaphore<Owner>,
 }
 
 impl ServerMemory {
-    pub(crate) fn new(limits: &KafkaLimits) -> Self {
+    pub(crate) fn new(limits: &KafkaLimits, responses: Budget, long_work: Arc<LongWork>) -> Self {
         Self {
             requests: Budget::new("kafka_requests", limits.queued_bytes_max),
             processing: Budget::new("kafka_processing", limits.processing_bytes_max),
-            responses: Budget::new("kafka_responses", limits.sending_bytes_max),
-            rest_bodies: Budget::new("rest_bodies", limits.rest_body_bytes_max()),
-            long_work: LongWork::default(),
+            responses,
+            long_work,
             descriptions: KeyedSemaphore::new(DESCRIPTIONS_PER_OWNER),
         }
     }
 
     pub(crate) fn report_pools(&self, pools: &mut PoolCollector) {
-        for budget in [&self.requests, &self.processing, &self.responses, &self.rest_bodies] {
+        for budget in [&self.requests, &self.processing, &self.responses] {
             pools.add_budget(budget);
         }
     }

@@ -60,7 +60,6 @@ impl KafkaMetrics {
         self.connections_aborted.inc();
     }
 
-    /// Registers the metrics for `/metrics`.
     pub(super) fn register(&self, registry: &mut Registry) {
         registry.register_with_unit(
             "dmq_request_duration",

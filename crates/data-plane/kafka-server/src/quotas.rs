@@ -16,24 +16,10 @@ use std::{
 };
 
 use access::quota::QuotaKey;
-use runtime::{ClientSession, LimitedKeys, QuotaLimiter, TaskKind, Tasks, quotas::percent_of_a_thread};
+use auth::{ClientSession, LimitedKeys, QuotaLimiter, quotas::percent_of_a_thread};
 use tokio::time::{Instant, sleep_until};
 
 use super::Server;
-
-/// Starts a task that applies quota changes.
-pub(super) fn follow_changes(tasks: &Tasks, server: &Arc<Server>) {
-    let (server, feed) = (Arc::clone(server), server.image.subscribe());
-    tasks.spawn(TaskKind::Coordinator, "kafka.quotas", move |stop| async move {
-        loop {
-            let quotas = server.image.read(|state| state.access().quotas().clone());
-            server.quotas().update(&quotas);
-            if stop.or(feed.next()).await.is_none() {
-                return;
-            }
-        }
-    });
-}
 
 /// The time until which the broker reads no requests from a connection.
 #[derive(Debug, Default)]

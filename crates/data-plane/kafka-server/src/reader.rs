@@ -32,7 +32,6 @@ pub(super) struct Request {
 /// Why a connection stops reading requests.
 #[derive(Debug)]
 pub(super) enum ConnectionEnd {
-    /// The client closed the connection.
     Closed,
     /// The connection was idle for too long.
     Idle,
@@ -176,7 +175,12 @@ mod tests {
             // Any wait in the middle of a request exceeds this timeout.
             stall_timeout: Duration::ZERO,
         };
-        let accounts = ServerMemory::new(&KafkaLimits::default()).accounts(Owner::Cluster, Class::Ordinary);
+        let accounts = ServerMemory::new(
+            &KafkaLimits::default(),
+            runtime::budget::Budget::new("responses", 1 << 20),
+            Default::default(),
+        )
+        .accounts(Owner::Cluster, Class::Ordinary);
         for _ in 0..2 {
             client.write_all(b"\0\0\0\x02hi").await.unwrap();
             requests.wait_for_data().await.unwrap();

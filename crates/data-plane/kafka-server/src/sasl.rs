@@ -18,6 +18,10 @@ use access::{
     PlainLogin,
     scram::{Exchange, ScramMechanism},
 };
+use auth::{
+    Authorizer, ClientSession, Login,
+    oidc::{BearerMessage, bearer::INVALID_TOKEN},
+};
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use kafka_wire::{
@@ -28,8 +32,7 @@ use kafka_wire::{
         SaslHandshakeResponse,
     },
 };
-use oidc::{BearerMessage, bearer::INVALID_TOKEN};
-use runtime::{Authorizer, ClientSession, Login, clock};
+use runtime::clock;
 use tokio::time::Instant;
 use uuid::Uuid;
 
@@ -102,9 +105,7 @@ pub(crate) struct SaslReply {
 pub(crate) enum SaslEffect {
     /// The login continues.
     Continue,
-    /// The client has logged in.
     LoggedIn {
-        /// The session of the user.
         session: Arc<ClientSession>,
         /// The time after which the client must log in again. `None`: never.
         lifetime: Option<Duration>,
@@ -374,8 +375,8 @@ fn respond<R: kafka_wire::Response>(
 #[cfg(test)]
 mod tests {
     use access::{ApiToken, TokenCredential, User, Users, token::TokenKey};
+    use auth::AccessRules;
     use common::ListenerName;
-    use runtime::AccessRules;
     use settings::services_json::{OidcConfig, SecurityConfig};
 
     use super::*;

@@ -9,6 +9,7 @@ use std::{
     },
 };
 
+use cluster_link::image::SharedImage;
 use prometheus_client::{
     encoding::{EncodeMetric, MetricEncoder},
     metrics::{
@@ -18,8 +19,6 @@ use prometheus_client::{
     },
 };
 use runtime::worst_cases::{WorstCases, severity};
-
-use cluster_link::image::SharedImage;
 
 /// Maximum number of topics with their own time series. The busiest topics get one.
 const TOPICS_MAX: usize = 1_000;
@@ -114,15 +113,14 @@ impl EncodeMetric for TopicCounter {
 
 #[cfg(test)]
 mod tests {
+    use cluster_link::image::MetadataImage;
     use common::{ClusterId, Topic, TopicId, TopicName};
     use http_api::{ClusterMetadata, Delta, DeltaSet};
     use metadata_core::Event;
     use prometheus_client::{encoding::text::encode, registry::Registry};
 
     use super::*;
-    use cluster_link::image::MetadataImage;
 
-    /// Applies events to the image.
     fn apply(image: &SharedImage, events: impl IntoIterator<Item = Event>) {
         let from_version = image.version();
         let mut version = from_version;

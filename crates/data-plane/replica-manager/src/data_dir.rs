@@ -31,17 +31,11 @@ pub const LOCK_FILE: &str = ".lock";
 const CHECK_FILE: &str = "disk-check";
 /// The format version of [`META_PROPERTIES`].
 const FORMAT_VERSION: u32 = 1;
-/// The format version written to the first data directory if there are several. The content is the
-/// same, but releases that support only one directory reject this version. Otherwise, they would
-/// recreate the replicas in the other directories as empty logs.
-const FORMAT_VERSION_OF_SEVERAL: u32 = 2;
 
 /// The content of [`META_PROPERTIES`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DirectoryIdentity {
-    /// The cluster that the data belongs to.
     pub cluster_id: ClusterId,
-    /// The broker that the data belongs to.
     pub broker_id: BrokerId,
     /// The directory's id, generated when the directory is created.
     pub directory_id: DirectoryId,
@@ -60,16 +54,11 @@ pub enum DataDirError {
         /// The underlying I/O error.
         source: io::Error,
     },
-    /// Another process uses the directory.
     #[error("data directory {path} is in use by another process; each broker needs its own directory")]
-    InUse {
-        /// The directory.
-        path: PathBuf,
-    },
+    InUse { path: PathBuf },
     /// The directory belongs to another broker or cluster.
     #[error("data directory {path} has {name} `{found}`, but this broker has `{expected}`")]
     Foreign {
-        /// The directory.
         path: PathBuf,
         /// The id that differs: `cluster.id` or `node.id`.
         name: &'static str,
@@ -78,22 +67,17 @@ pub enum DataDirError {
         /// The id of this broker.
         expected: String,
     },
-    /// The directory has Apache Kafka's identity file.
     #[error(
         "data directory {path} belongs to Apache Kafka, whose files this broker cannot use; choose an empty \
          directory, and copy the topics with `dmq mirror start`"
     )]
-    OfKafka {
-        /// The directory.
-        path: PathBuf,
-    },
+    OfKafka { path: PathBuf },
     /// The directory contains replicas but no identity file.
     #[error(
         "data directory {path} holds `{entry}` but no {META_PROPERTIES}, so its owner is unknown. \
          Restore the file or move the data away"
     )]
     Unidentified {
-        /// The directory.
         path: PathBuf,
         /// A replica in the directory.
         entry: String,
@@ -104,7 +88,6 @@ pub enum DataDirError {
          {first}"
     )]
     FormerFirst {
-        /// The directory.
         path: PathBuf,
         /// The directory that is the first one in the configuration.
         first: PathBuf,
@@ -115,7 +98,6 @@ pub enum DataDirError {
     /// [`META_PROPERTIES`] is incomplete.
     #[error("{path}: `{name}` is missing or invalid")]
     Incomplete {
-        /// The file.
         path: PathBuf,
         /// The id that is missing or invalid.
         name: &'static str,
@@ -163,7 +145,6 @@ const MIN_FREE_FRACTION: u64 = 20;
 /// The space on the file system of a data directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DiskSpace {
-    /// The total size in bytes.
     pub total_bytes: u64,
     /// The space that this process can still use, in bytes.
     pub free_bytes: u64,
@@ -218,7 +199,7 @@ impl DataDir {
         }
         runtime::private_directory::create(path).map_err(|source| fail(path, "create it", source))?;
         let lock = lock(path)?;
-        let identity = match read_identity(&file)? {
+        let identity = match atomic_file::read(&file, FORMAT_VERSION)? {
             Some(text) => DirectoryIdentity::parse(&file, &text)?,
             None => {
                 refuse_unidentified_data(path)?;
@@ -240,12 +221,10 @@ impl DataDir {
         Ok(Self { path: path.to_owned(), identity, _lock: lock })
     }
 
-    /// Returns the path of the directory.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Returns the identity of the directory.
     pub fn identity(&self) -> &DirectoryIdentity {
         &self.identity
     }
@@ -287,43 +266,17 @@ impl DirectoryIdentity {
     }
 }
 
-/// Returns the content of [`META_PROPERTIES`] in either format.
-fn read_identity(file: &Path) -> Result<Option<Vec<u8>>, ReadError> {
-    match atomic_file::read(file, FORMAT_VERSION) {
-        Err(ReadError::Version { found: FORMAT_VERSION_OF_SEVERAL, .. }) => {
-            atomic_file::read(file, FORMAT_VERSION_OF_SEVERAL)
-        }
-        result => result,
-    }
-}
-
 /// Whether Apache Kafka wrote this identity file. Only its files have a `version` property.
 fn is_of_kafka(file: &Path) -> bool {
-    matches!(read_identity(file), Err(ReadError::Damaged { .. }))
+    matches!(atomic_file::read(file, FORMAT_VERSION), Err(ReadError::Damaged { .. }))
         && fs::read_to_string(file).is_ok_and(|text| text.lines().any(|line| line.starts_with("version=")))
-}
-
-/// Sets the format version of `first`, so that releases that support only one data directory reject
-/// it if `has_others` is set and accept it otherwise.
-pub(crate) fn set_has_others(first: &Path, has_others: bool) -> Result<(), DataDirError> {
-    let file = first.join(META_PROPERTIES);
-    let (before, after) = if has_others {
-        (FORMAT_VERSION, FORMAT_VERSION_OF_SEVERAL)
-    } else {
-        (FORMAT_VERSION_OF_SEVERAL, FORMAT_VERSION)
-    };
-    match atomic_file::read(&file, before) {
-        Ok(Some(identity)) => Ok(atomic_file::write(&file, after, &identity)?),
-        Ok(None) | Err(ReadError::Version { .. }) => Ok(()),
-        Err(error) => Err(error.into()),
-    }
 }
 
 /// Checks the disk of an active data directory by reading its identity and, if `writes` is set,
 /// durably writing a file. Blocks.
 pub(crate) fn check_disk(path: &Path, writes: bool) -> Result<(), DataDirError> {
     let file = path.join(META_PROPERTIES);
-    if read_identity(&file)?.is_none() {
+    if atomic_file::read(&file, FORMAT_VERSION)?.is_none() {
         return Err(fail(&file, "read it", io::ErrorKind::NotFound.into()));
     }
     if writes {

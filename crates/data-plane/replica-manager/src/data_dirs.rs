@@ -22,17 +22,16 @@ use common::{BrokerId, ClusterId, DirectoryId, DirectoryStamp};
 use runtime::atomic_file;
 use uuid::Uuid;
 
-use crate::data_dir::{DataDir, DataDirError, set_has_others};
+use crate::data_dir::{DataDir, DataDirError};
 
-/// The name of the file with the ids.
 const FILE_NAME: &str = "data-directories";
 
 const FORMAT_VERSION: u32 = 1;
 
-/// The key of the revision in the file. Earlier releases ignore it.
+/// The key of the revision in the file.
 const REVISION: &str = "revision";
 
-/// The key of the directory stamp in the file. Earlier releases ignore it.
+/// The key of the directory stamp in the file.
 const STAMP: &str = "stamp";
 
 /// The revision increment for a startup that changes the file. It is large because a directory that
@@ -152,7 +151,6 @@ impl DataDirs {
         Ok(Self { first, others: available, first_position, offline, known })
     }
 
-    /// Returns the first directory.
     pub fn first(&self) -> &DataDir {
         &self.first
     }
@@ -347,14 +345,7 @@ impl KnownDirs {
 
     fn write_to_first(&mut self) -> Result<(), DataDirError> {
         let content = self.next_content();
-        let has_others = !self.states.is_empty();
-        if has_others {
-            set_has_others(&self.first, true)?;
-        }
         atomic_file::write(&self.first.join(FILE_NAME), FORMAT_VERSION, content.as_bytes())?;
-        if !has_others {
-            set_has_others(&self.first, false)?;
-        }
         Ok(())
     }
 

@@ -9,5 +9,6 @@
 pub mod data_dir;
 pub mod data_dirs;
 pub mod directories;
+pub mod disk_health;
 pub mod partition;
 pub mod replication;

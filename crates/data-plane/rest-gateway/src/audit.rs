@@ -2,15 +2,13 @@
 
 use std::sync::Arc;
 
+use auth::ClientSession;
 use axum::{Extension, Json, extract::State};
 use http_api::{
     ErrorCode, Problem,
     audit::{AppendAuditRequest, AppendAuditResponse},
 };
-use runtime::{
-    ClientSession,
-    http::{JsonBody, ProblemResponse},
-};
+use http_server::{JsonBody, ProblemResponse};
 
 use super::context::Context;
 

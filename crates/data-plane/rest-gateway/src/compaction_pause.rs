@@ -7,7 +7,7 @@ use http_api::{
     Problem,
     backups::{PAUSE_MS_MAX, PauseCompactionRequest, PauseCompactionResponse},
 };
-use runtime::http::JsonBody;
+use http_server::JsonBody;
 
 use super::context::Context;
 

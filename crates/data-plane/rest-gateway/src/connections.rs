@@ -9,7 +9,7 @@ use http_api::{
     headers, paths,
     records::ClientInfo,
 };
-use runtime::http::{NoQueryParams, ProblemResponse};
+use http_server::{NoQueryParams, ProblemResponse};
 
 use super::{context::Context, records::describe_client};
 
@@ -32,13 +32,15 @@ pub(super) async fn list(
     _: NoQueryParams,
     request_headers: HeaderMap,
 ) -> Result<Json<ConnectedClients>, ProblemResponse> {
-    let own = context.kafka.clients().into_iter().map(|(client, connections)| ConnectedClient {
-        client: describe_client(&client),
-        brokers: vec![context.broker_id],
-        connections: connections.count,
-        plain_connections: connections.plain_count,
-        since: connections.since_ms,
-        last_request_at: connections.last_request_ms,
+    let own = context.activity.open_connections.clients().into_iter().map(|(client, connections)| {
+        ConnectedClient {
+            client: describe_client(&client),
+            brokers: vec![context.broker_id],
+            connections: connections.count,
+            plain_connections: connections.plain_count,
+            since: connections.since_ms,
+            last_request_at: connections.last_request_ms,
+        }
     });
     let mut found: Vec<ConnectedClient> = own.collect();
     let mut missing_brokers = Vec::new();
@@ -47,7 +49,7 @@ pub(super) async fn list(
             let online = state.brokers().filter(|broker| broker.status == BrokerStatus::Online);
             online.map(|broker| broker.broker_id).collect()
         });
-        let (responses, missing) = context.records.ask_all(online, paths::CONNECTIONS).await;
+        let (responses, missing) = context.records.peers.ask_all(online, paths::CONNECTIONS).await;
         found.extend(responses.into_iter().flat_map(|(_, response): (_, ConnectedClients)| response.clients));
         missing_brokers = missing;
     }

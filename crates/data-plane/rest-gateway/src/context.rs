@@ -2,55 +2,63 @@
 
 use std::{sync::Arc, time::Duration};
 
+use auth::{Authorizer, QuotaLimiter};
 use cluster_link::{controller_link::ControllerLink, image::SharedImage};
 use common::{BrokerId, ClusterId, IncarnationId};
 use coordinator_runtime::{AuditLog, Groups, Transactions};
+use queue_service::QueueService;
+use record_service::{ClientActivity, RecordService};
 use replica_manager::{directories::DirectoryMonitor, partition::Partitions};
-use runtime::{Tasks, metrics::Metrics};
+use runtime::{
+    Tasks,
+    budget::{Budget, LongWork},
+    metrics::Metrics,
+};
+use share_manager::ShareManager;
 
 use super::{
     groups::{ListLimits, ReportedGroups, WaitQueues},
-    jobs::JobGateway,
     kv::KvGateway,
     metrics::GatewayMetrics,
-    records::RecordGateway,
 };
 
 /// The state of the broker and the services that the handlers use.
 #[derive(Debug)]
 pub struct Context {
-    /// Id of this broker.
     pub broker_id: BrokerId,
     /// Identifies this run of the process.
     pub incarnation_id: IncarnationId,
-    /// Id of the cluster.
     pub cluster_id: ClusterId,
     /// The controller considers this broker dead if it sends no heartbeat for this long.
     pub session_timeout: Duration,
-    /// The link to the controller.
     pub link: ControllerLink,
-    /// The metadata image.
     pub image: SharedImage,
-    /// The replica directories.
     pub directories: DirectoryMonitor,
     /// The replicas on this broker.
     pub partitions: Partitions,
-    /// The Kafka server.
-    pub kafka: Arc<kafka_server::Server>,
-    /// All metrics of this process.
+    pub authorizer: Arc<Authorizer>,
+    pub quotas: Arc<QuotaLimiter>,
+    pub shares: Arc<ShareManager>,
+    pub activity: Arc<ClientActivity>,
+    /// The memory for the bodies of requests and for their results.
+    pub body_memory: Budget,
+    pub body_memory_bytes: usize,
+    /// The threads for expensive requests. The Kafka server uses them too.
+    pub long_work: Arc<LongWork>,
+    /// Builds large responses to workers.
+    pub job_responses: LongWork,
     pub metrics: Metrics,
     /// The groups that this broker coordinates.
     pub groups: Groups,
-    /// Limits the concurrent lists of groups.
     pub group_lists: ListLimits,
     /// The transactions that this broker coordinates.
     pub transactions: Transactions,
     /// The job queues that this broker owns.
-    pub jobs: JobGateway,
+    pub jobs: Arc<QueueService>,
     /// Metrics of the REST API.
     pub gateway_metrics: GatewayMetrics,
     /// Writes and reads records.
-    pub records: RecordGateway,
+    pub records: Arc<RecordService>,
     /// Forwards requests to the key-value store.
     pub kv: KvGateway,
     /// The audit log, if this broker leads it.

@@ -13,6 +13,7 @@ use std::{
 };
 
 use access::WorkOwner;
+use auth::ClientSession;
 use axum::{
     BoxError,
     body::Body,
@@ -27,13 +28,13 @@ use common::{
 use coordinator_runtime::CoordinatorTopic;
 use futures_util::{future::BoxFuture, stream};
 use http_api::{ErrorCode, ForwardedUser, Problem, headers};
-use metadata_client::{HttpClient, HttpError, HttpRequest, OpenResponse, http::HttpResponse};
-use runtime::ClientSession;
+use metadata_client::{HttpError, OpenResponse, RetryPolicy, http::HttpResponse};
+use record_service::{Peers, problems};
 use serde::Serialize;
 use settings::{services_json::AuthorizationMode, topic_config::is_read_only};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::{context::Context, groups, jobs};
+use crate::{context::Context, groups};
 
 /// How long to retry while the coordinator changes or loads its state.
 pub(crate) const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(5);
@@ -81,7 +82,7 @@ impl<'a> Resource<'a> {
     fn unknown(self) -> Problem {
         match self {
             Self::Group(id) => groups::unknown_group(id),
-            Self::Queue(name) => jobs::unknown_queue(name.as_str()),
+            Self::Queue(name) => queue_service::problems::unknown_queue(name.as_str()),
         }
     }
 }
@@ -167,7 +168,6 @@ impl<'a> CoordinatorRequest<'a> {
         self
     }
 
-    /// Sets a JSON body.
     pub(crate) fn with_json<B: Serialize + Sync>(self, body: &'a B) -> Self {
         // Serializing the API's own types cannot fail.
         self.with_body(move || serde_json::to_vec(body).unwrap_or_default().into())
@@ -249,7 +249,7 @@ impl<'a> CoordinatorRequest<'a> {
     }
 
     async fn forward(&self, coordinator: BrokerId) -> Result<Response, Problem> {
-        let mut request = request(self.context, coordinator, self.method.clone(), &self.path, self.headers)?;
+        let mut request = Peers::request(self.method.clone(), &self.path, self.headers);
         // Without authorization, the header is not set yet, but quotas and shares need the user.
         let client = self.session.filter(|session| session.node().is_none());
         let user = client.map(|session| session.to_forwarded_user().to_string());
@@ -260,7 +260,7 @@ impl<'a> CoordinatorRequest<'a> {
         request.body = self.body.as_ref().map(|body| body());
         let wait = self.deadline.saturating_duration_since(Instant::now());
         let request = request.timeout(COORDINATOR_TIMEOUT + wait);
-        let response = self.context.records.exchange(coordinator, request, HttpClient::open).await;
+        let response = self.context.records.peers.open(coordinator, request).await;
         let response = response.map_err(|error| self.no_response(coordinator, &error))?;
         if response.status != StatusCode::SERVICE_UNAVAILABLE {
             return Ok(relay(response));
@@ -270,15 +270,13 @@ impl<'a> CoordinatorRequest<'a> {
     }
 
     fn no_response(&self, coordinator: BrokerId, error: &HttpError) -> Problem {
-        if let HttpError::InvalidUrl { detail, .. } = error {
-            return invalid_url(coordinator, detail);
-        }
-        let detail = unreachable(coordinator, error);
-        match self.resource {
-            Resource::Group(id) if self.is_non_idempotent && !error.was_not_received() => {
-                groups::outcome_unknown(id, &detail)
-            }
-            _ => not_available(detail),
+        let problem = problems::no_response(ErrorCode::CoordinatorNotAvailable, coordinator, error);
+        let mut policy = RetryPolicy::new(&self.method, !self.is_non_idempotent);
+        policy.record_no_response(error);
+        if policy.allows_retry() {
+            problem
+        } else {
+            groups::outcome_unknown(self.resource.id(), &problem.detail)
         }
     }
 }
@@ -286,7 +284,7 @@ impl<'a> CoordinatorRequest<'a> {
 /// Returns the user who has sent a request, as the owner of what it creates. `None` for a node.
 pub(crate) fn work_owner(context: &Context, received: &Parts) -> Option<WorkOwner> {
     // Without authorization, brokers may have no certificates, and any client can act as any user.
-    let is_trusted = context.kafka.authorizer().mode() == AuthorizationMode::Off
+    let is_trusted = context.authorizer.mode() == AuthorizationMode::Off
         && received.headers.contains_key(headers::FORWARDED_BY);
     let header = received.headers.get(headers::ON_BEHALF_OF).filter(|_| is_trusted);
     let forwarded = header.and_then(|user| ForwardedUser::parse(user.as_bytes()));
@@ -344,7 +342,6 @@ where
     }
 }
 
-/// Reads the problem in a response.
 async fn read_problem(mut response: OpenResponse) -> Option<Problem> {
     let mut body = BytesMut::new();
     while let Some(chunk) = response.next_chunk().await.ok()? {
@@ -356,23 +353,6 @@ async fn read_problem(mut response: OpenResponse) -> Option<Problem> {
     serde_json::from_slice(&body).ok()
 }
 
-/// Creates a request to another broker, which must not forward it again. `received` holds the
-/// client's request headers. The other broker also checks the user's permissions.
-pub(crate) fn request(
-    context: &Context,
-    broker: BrokerId,
-    method: Method,
-    path: &str,
-    received: &HeaderMap,
-) -> Result<HttpRequest, Problem> {
-    let request = context.records.request_to(broker, method, path);
-    let mut request = request.ok_or_else(|| not_available(format!("broker {broker} is not registered")))?;
-    if let Some(user) = received.get(headers::ON_BEHALF_OF) {
-        request.headers.push((HeaderName::from_static(headers::ON_BEHALF_OF), user.clone()));
-    }
-    Ok(request)
-}
-
 /// Sends a GET request to another coordinator, on behalf of the user identified by the `received`
 /// headers.
 pub(crate) async fn get(
@@ -381,9 +361,9 @@ pub(crate) async fn get(
     path: &str,
     received: &HeaderMap,
 ) -> Result<HttpResponse, Problem> {
-    let request = request(context, coordinator, Method::GET, path, received)?.timeout(COORDINATOR_TIMEOUT);
-    let failed = |error| not_available(unreachable(coordinator, &error));
-    context.records.exchange(coordinator, request, HttpClient::send).await.map_err(failed)
+    let request = Peers::request(Method::GET, path, received).timeout(COORDINATOR_TIMEOUT);
+    let failed = |error| problems::no_response(ErrorCode::CoordinatorNotAvailable, coordinator, &error);
+    context.records.peers.send(coordinator, request).await.map_err(failed)
 }
 
 /// Streams the response to the client as it is received.
@@ -425,17 +405,6 @@ pub(crate) fn add_load_error(context: &Context, partition: Option<PartitionId>, 
         }
         _ => problem,
     }
-}
-
-/// Returns the problem for a request whose URL is too long with the address of another broker.
-pub(crate) fn invalid_url(broker: BrokerId, reason: &str) -> Problem {
-    let detail =
-        format!("the URL cannot be forwarded to broker {broker}: {reason}; shorten its path or query");
-    Problem::new(ErrorCode::InvalidParameter, detail)
-}
-
-fn unreachable(coordinator: BrokerId, error: &HttpError) -> String {
-    format!("the request to the coordinator (broker {coordinator}) failed: {error}")
 }
 
 /// Returns the problem for a coordinator that cannot respond. The request can be retried.

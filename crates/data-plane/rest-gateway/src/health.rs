@@ -1,8 +1,12 @@
 //! `GET /readyz`, `GET /metrics`, `GET /openapi.json`.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, atomic::Ordering},
+};
 
 use access::{ResourceType, binding::CLUSTER_NAME};
+use auth::Permissions;
 use axum::{
     Json,
     extract::{RawQuery, State},
@@ -15,20 +19,16 @@ use common::{
     topic_name::{CONSUMER_OFFSETS_TOPIC, JOBS_TOPIC, SHARE_GROUP_STATE_TOPIC, TRANSACTION_STATE_TOPIC},
 };
 use coordinator_runtime::{Groups, JobQueues, MemoryUsage, ShareGroupStates, Transactions};
-use futures_util::future::join_all;
 use http_api::{Check, Readiness};
 use replica_manager::{
-    data_dir::DiskSpace,
     directories::{DirectoryStatus, LogDir},
+    disk_health::check_disks,
     partition::{Partition, Partitions},
 };
-use runtime::{Permissions, clock, metrics};
+use runtime::{clock, metrics};
 use settings::broker_config;
 
 use super::context::Context;
-
-/// How long to wait for the file system. A failed disk may not respond at all.
-const DISK_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Check whether this broker is ready
 ///
@@ -51,7 +51,7 @@ pub(super) async fn readyz(
 ) -> Response {
     let verbose =
         query.is_some_and(|query| query.split('&').any(|part| part == "verbose" || part == "verbose=true"));
-    let disk = disk(&context.partitions).await;
+    let disk = check_disks(&context.partitions).await;
     let link = context.link.status();
     let mut checks = vec![
         controller(&link),
@@ -63,7 +63,7 @@ pub(super) async fn readyz(
         disk,
         groups(&context.groups),
         transactions(&context.transactions, &context.partitions),
-        share_groups(context.kafka.share_states()),
+        share_groups(&context.shares.share_states),
         jobs(&context.jobs.queues),
         clients(&context),
         wall_clock(context.partitions.services().wall_clock().state()),
@@ -192,7 +192,7 @@ fn logs(partitions: &Partitions) -> Check {
             false,
             format!("{} logs accept no records; for example {name}: {error}", failed.len()),
         ),
-        None => check("logs", true, damage(partitions)),
+        None => damage(partitions),
     }
 }
 
@@ -204,39 +204,13 @@ fn failed_data_dirs(partitions: &Partitions) -> Vec<Check> {
     partitions.services().log_dirs().all().into_iter().filter_map(failed).collect()
 }
 
-/// Checks the free space of all data directories. Returns the worst result.
-pub(crate) async fn disk(partitions: &Partitions) -> Check {
-    let dirs = partitions.services().log_dirs().all();
-    let has_several = dirs.len() > 1;
-    let available = dirs.into_iter().filter(|dir| dir.error.is_none());
-    let checks = join_all(available.map(|dir| async move {
-        let found = disk_of(&dir, partitions).await;
-        let detail =
-            if has_several { format!("{}: {}", dir.path.display(), found.detail) } else { found.detail };
-        Check { detail, ..found }
-    }));
-    let worst = checks.await.into_iter().max_by_key(|check| check.degraded);
-    worst.unwrap_or_else(|| check(explain::disk::CHECK, true, "there is no data directory"))
-}
-
-async fn disk_of(dir: &LogDir, partitions: &Partitions) -> Check {
-    match tokio::time::timeout(DISK_TIMEOUT, DiskSpace::query(&dir.path)).await {
-        Ok(Ok(space)) => {
-            let needed = partitions.services().min_free_bytes(space);
-            explain::disk::check(space.free_bytes, space.total_bytes, needed)
-        }
-        Ok(Err(error)) => check(explain::disk::CHECK, true, format!("the free space is unknown: {error}")),
-        Err(_) => check(explain::disk::CHECK, true, "the free space is unknown: the disk is not responding"),
-    }
-}
-
 /// Describes damaged logs. Damage does not fail the check, because the broker can still serve
 /// clients during the repair.
-fn damage(partitions: &Partitions) -> String {
+fn damage(partitions: &Partitions) -> Check {
     let damaged =
         |partition: &Arc<Partition>| Some((partition.name().to_string(), partition.describe_damage()?));
     let damaged: Vec<_> = partitions.active().iter().filter_map(damaged).collect();
-    match damaged.iter().min() {
+    let detail = match damaged.iter().min() {
         Some((name, damage)) => {
             format!(
                 "all open logs accept records; {} have damaged records, for example {name}: {damage}",
@@ -244,7 +218,8 @@ fn damage(partitions: &Partitions) -> String {
             )
         }
         None => "all open logs accept records".to_owned(),
-    }
+    };
+    Check { degraded: !damaged.is_empty(), ..check("logs", true, detail) }
 }
 
 /// Checks the group coordinator. The check passes even if new groups are refused, because the
@@ -310,8 +285,8 @@ fn coordinators(
 }
 
 fn clients(context: &Context) -> Check {
-    if context.kafka.is_open() {
-        check("clients", true, format!("{} Kafka connections are open", context.kafka.connection_count()))
+    if context.activity.is_open.load(Ordering::Acquire) {
+        check("clients", true, format!("{} Kafka connections are open", context.activity.pool.count()))
     } else {
         check("clients", false, "Kafka clients cannot connect until the metadata lists this broker")
     }

@@ -4,9 +4,10 @@
 //! Every metadata node accepts every request. Reads go to any of them, and writes to the controller
 //! if it is known. If a node does not respond or refuses the request with the status 503, the
 //! request is retried on another node. This is safe, because each write has an idempotency key. A
-//! [circuit breaker](crate::breaker) skips nodes that keep failing.
+//! circuit breaker skips nodes that keep failing.
 
 use std::{
+    borrow::Cow,
     sync::{
         Arc,
         atomic::{AtomicUsize, Ordering},
@@ -14,6 +15,7 @@ use std::{
     time::Duration,
 };
 
+use auth::{ClientSession, Permissions};
 use axum::{
     extract::{Request, State},
     http::{HeaderName, HeaderValue, Method, StatusCode, request::Parts},
@@ -22,17 +24,15 @@ use axum::{
 use bytes::Bytes;
 use cluster_link::controller_link::ControllerLink;
 use http_api::{ErrorCode, Problem, headers, kv::WAIT_MS_MAX, paths};
-use metadata_client::{HttpClient, HttpError, HttpRequest, OpenResponse};
-use runtime::{
-    ClientSession, Permissions,
-    connections::current_client,
-    http::{BodyReader, ProblemResponse},
-};
+use http_server::{BodyReader, ProblemResponse};
+use metadata_client::{HttpClient, HttpError, HttpRequest, OpenResponse, RetryPolicy};
+use record_service::breaker::CircuitBreakers;
+use runtime::connections::current_client;
 use serde::Deserialize;
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use crate::{breaker::CircuitBreakers, context::Context, forward::relay_until};
+use crate::{context::Context, forward::relay_until};
 
 /// Maximum size of a request body in bytes: enough for a full batch, including whitespace.
 const BODY_BYTES_MAX: usize = 1 << 20;
@@ -118,8 +118,8 @@ impl KvGateway {
         let deadline = Instant::now() + RESPONSE_TIMEOUT + wait;
         let is_read = matches!(request.method, Method::GET | Method::HEAD);
         let (client, _) = current_client();
-        let mut may_have_effect = false;
-        let mut failure = None;
+        let mut policy = RetryPolicy::new(&request.method, true);
+        let mut failure = Cow::from("all of them failed recently");
         loop {
             let mut refusal = None;
             for node in self.candidates(is_read) {
@@ -151,8 +151,8 @@ impl KvGateway {
                     }
                     Err(error) => {
                         self.breakers.record_failure(node, &client, Instant::now());
-                        may_have_effect |= !is_read && !error.was_not_received();
-                        failure = Some(error);
+                        policy.record_no_response(&error);
+                        failure = error.to_string().into();
                     }
                 }
                 if Instant::now() >= deadline {
@@ -160,22 +160,18 @@ impl KvGateway {
                 }
             }
             // A refusal does not prove that an earlier attempt had no effect.
-            if let Some(response) = refusal.filter(|_| !may_have_effect) {
+            if let Some(response) = refusal.filter(|_| !policy.is_outcome_unknown()) {
                 return Ok(response);
             }
             if Instant::now() + RETRY_PAUSE >= deadline {
-                return Err(no_response(may_have_effect, failure));
+                return Err(policy.final_problem(
+                    ErrorCode::QuorumUnavailable,
+                    &format!("no metadata node responded: {failure}"),
+                ));
             }
             tokio::time::sleep(RETRY_PAUSE).await;
         }
     }
-}
-
-/// Returns the problem for a request to which no metadata node has responded.
-fn no_response(may_have_effect: bool, failure: Option<HttpError>) -> Problem {
-    let reason = failure.map_or_else(|| "all of them failed recently".to_owned(), |error| error.to_string());
-    let code = if may_have_effect { ErrorCode::CommitUnknown } else { ErrorCode::QuorumUnavailable };
-    Problem::new(code, format!("no metadata node responded: {reason}"))
 }
 
 /// Forwards a request to a metadata node, which processes it on the user's behalf. The node cannot
@@ -186,8 +182,7 @@ pub(crate) async fn forward(
     request: Request,
 ) -> Result<Response, ProblemResponse> {
     let (parts, body) = request.into_parts();
-    let (body, _memory) =
-        BodyReader::new(context.kafka.body_memory(), &parts).read(body, BODY_BYTES_MAX).await?;
+    let (body, _memory) = BodyReader::new(&context.body_memory, &parts).read(body, BODY_BYTES_MAX).await?;
     let wait = Duration::from_millis(wait_ms(&parts, &body).min(WAIT_MS_MAX));
     let request = prepare(&context, &parts, body)?;
     let response = context.kv.send(request, wait).await?;
@@ -247,20 +242,18 @@ mod tests {
     use axum::Router;
     use cluster_link::{metrics::LinkMetrics, state_machine::LinkConfig};
     use common::{BrokerId, BrokerKey};
+    use http_server::{HttpLimits, KnownHosts};
     use metadata_client::HttpOptions;
-    use runtime::{
-        Tasks,
-        http::{HttpLimits, KnownHosts},
-    };
+    use runtime::Tasks;
 
     use super::*;
 
     /// Starts a metadata node that responds to all requests with this status. Returns its URL.
     async fn start_node(tasks: &Tasks, status: StatusCode) -> String {
-        let listener = runtime::http::bind("127.0.0.1", 0).await.unwrap();
+        let listener = runtime::listen::bind("127.0.0.1", 0).await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
         let router = Router::new().fallback(move || async move { status });
-        runtime::http::serve(tasks, listener, router, HttpLimits::default(), KnownHosts::default());
+        http_server::serve(tasks, listener, router, HttpLimits::default(), KnownHosts::default());
         url
     }
 
@@ -294,15 +287,6 @@ mod tests {
                 let response = gateway.send(request, Duration::ZERO).await.unwrap();
                 assert_eq!(response.status, expected, "{method}");
             }
-        }
-    }
-
-    #[test]
-    fn only_a_write_that_a_node_may_have_received_is_uncertain() {
-        for (may_have_effect, code) in
-            [(true, ErrorCode::CommitUnknown), (false, ErrorCode::QuorumUnavailable)]
-        {
-            assert_eq!(no_response(may_have_effect, None).code, code);
         }
     }
 }

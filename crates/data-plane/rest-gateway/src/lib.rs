@@ -14,7 +14,7 @@
 //! | `/api/v1/kv/...`: the key-value store, at the metadata nodes | `kv` |
 //! | `GET /api/v1/connections` | `connections` |
 //! | `GET /api/v1/logs` | `logs` |
-//! | `GET /livez` | `runtime::http` |
+//! | `GET /livez` | `http_server` |
 //!
 //! `quotas` limits clients to their quotas.
 //!
@@ -23,7 +23,6 @@
 //! other brokers return 5xx statuses.
 
 mod audit;
-mod breaker;
 mod compaction_pause;
 mod connections;
 mod context;
@@ -45,10 +44,7 @@ mod status;
 mod would_refuse;
 
 pub use context::Context;
-pub use groups::{ListLimits, ReportedGroups, start_group_expiry};
-pub use holds::start_hold_collection;
-pub use jobs::{JobGateway, job_owner_rules, start_delay_topics};
+pub use groups::{ListLimits, ReportedGroups};
 pub use kv::KvGateway;
 pub use metrics::GatewayMetrics;
-pub use records::RecordGateway;
 pub use router::router;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::Json;
 use http_api::logs::{LogLine, LogsQuery};
-use runtime::http::{ProblemResponse, QueryParams};
+use http_server::{ProblemResponse, QueryParams};
 
 /// Get the recent log lines of this broker
 ///

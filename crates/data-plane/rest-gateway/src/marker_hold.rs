@@ -7,7 +7,7 @@ use http_api::{
     Problem,
     backups::{HOLD_MS_MAX, HoldMarkersRequest, HoldMarkersResponse},
 };
-use runtime::http::JsonBody;
+use http_server::JsonBody;
 
 use super::context::Context;
 

@@ -53,7 +53,6 @@ pub struct GatewayMetrics {
 }
 
 impl GatewayMetrics {
-    /// Registers the metrics for `/metrics`.
     pub fn register(&self, registry: &mut Registry) {
         self.requests.register(registry);
         self.groups.register(registry);

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::{Json, extract::State};
 use http_api::{ErrorCode, MetadataPush, Problem, PushAck};
-use runtime::http::{JsonBody, ProblemResponse};
+use http_server::{JsonBody, ProblemResponse};
 
 use super::context::Context;
 

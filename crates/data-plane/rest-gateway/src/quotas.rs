@@ -10,6 +10,10 @@
 use std::{sync::Arc, time::Duration};
 
 use access::quota::QuotaKey;
+use auth::{
+    ClientSession,
+    quotas::{BROKER_CLIENT_IDS, exhausted},
+};
 use axum::{
     extract::{MatchedPath, Request, State},
     http::{HeaderValue, Method, header},
@@ -17,12 +21,10 @@ use axum::{
     response::{IntoResponse as _, Response},
 };
 use http_api::{headers, paths};
+use http_server::{ProblemResponse, kv_quota_keys, run_within_quotas};
 use runtime::{
-    ClientSession,
     budget::Class,
     connections::{begin_rating, current_client},
-    http::{ProblemResponse, kv_quota_keys, run_within_quotas},
-    quotas::{BROKER_CLIENT_IDS, exhausted},
 };
 
 use super::context::Context;
@@ -105,10 +107,10 @@ impl Client {
         if !begin_rating() || current_client().1 == Class::Administrator {
             return Ok(());
         }
-        self.context.kafka.quotas().connect(&self.session, &self.id)
+        self.context.quotas.connect(&self.session, &self.id)
     }
 
     fn charge(&self, key: QuotaKey, units: f64) -> Duration {
-        self.context.kafka.quotas().charge(key, &self.session, &self.id, units)
+        self.context.quotas.charge(key, &self.session, &self.id, units)
     }
 }

@@ -11,8 +11,9 @@ use axum::{
 };
 use cluster_link::{image_file::StoredImage, refusal_file};
 use http_api::{ErrorCode, Problem, paths, storage::StoredLogList};
+use http_server::ProblemResponse;
 use replica_manager::directories::{StoredLogs, stored_logs};
-use runtime::{blocking, http::ProblemResponse};
+use runtime::blocking;
 
 use super::context::Context;
 

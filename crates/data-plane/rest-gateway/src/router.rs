@@ -11,14 +11,12 @@ use axum::{
     routing::any,
 };
 use http_api::{ErrorCode, Problem, ProcessRole, headers, paths, unknown_path_hint};
-use runtime::{
-    http::{
-        JsonBytesMax, LongReads, ProblemResponse, RouteTable, authorize, has_large_body, is_long_read,
-        limit_reads, method_not_allowed, only_if, path_not_found, reserve_json_bodies,
-    },
-    routes,
+use http_server::{
+    JsonBytesMax, LongReads, ProblemResponse, authorize, has_large_body, is_long_read, limit_reads,
+    method_not_allowed, only_if, path_not_found, reserve_json_bodies, with_document,
 };
 use utoipa::OpenApi;
+use utoipa_axum::{router::OpenApiRouter, routes};
 
 use super::{
     audit, compaction_pause, connections, context::Context, groups, health, holds, jobs, kv, logs,
@@ -50,9 +48,9 @@ const KV_ROUTES: [&str; 8] = [
 ))]
 struct Description;
 
-/// Creates the router with all routes. `livez` contains the route from `runtime::http`.
+/// Creates the router with all routes. `livez` contains the route from `http_server`.
 pub fn router(context: Arc<Context>, livez: Router) -> Router {
-    let routes = RouteTable::<Arc<Context>>::default()
+    let routes = OpenApiRouter::with_openapi(Description::openapi())
         .routes(routes!(push::push))
         .routes(routes!(audit::append))
         .routes(routes!(status::status))
@@ -84,21 +82,22 @@ pub fn router(context: Arc<Context>, livez: Router) -> Router {
         .routes(routes!(groups::redrive))
         .routes(routes!(groups::list_blocked))
         .routes(routes!(groups::list_finished))
-        .routes(routes!(groups::list_share_states))
-        .into_router(Description::openapi);
-    let routes = KV_ROUTES.into_iter().fold(routes, |routes, path| routes.route(path, any(kv::forward)));
+        .routes(routes!(groups::list_share_states));
+    let routes = KV_ROUTES
+        .into_iter()
+        .fold(with_document(routes), |routes, path| routes.route(path, any(kv::forward)));
     let requests = context.gateway_metrics.requests.clone();
-    let authorizer = Arc::clone(context.kafka.authorizer());
+    let authorizer = Arc::clone(&context.authorizer);
     let limited = Arc::clone(&context);
     // Adding each layer separately would make axum allocate more per request.
     let of_known_routes = (
         from_fn_with_state(authorizer, authorize),
         only_if(
-            move |_| !limited.kafka.quotas().limited_keys().is_empty(),
+            move |_| !limited.quotas.limited_keys().is_empty(),
             from_fn_with_state(Arc::clone(&context), quotas::limit),
         ),
         only_if(is_long_read, from_fn_with_state(Arc::new(LongReads::default()), limit_reads)),
-        only_if(has_large_body, from_fn_with_state(context.kafka.body_memory().clone(), reserve_json_bodies)),
+        only_if(has_large_body, from_fn_with_state(context.body_memory.clone(), reserve_json_bodies)),
     );
     let of_all_requests = (
         Extension(JsonBytesMax(BODY_BYTES_MAX)),

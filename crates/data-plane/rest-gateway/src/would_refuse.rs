@@ -18,5 +18,5 @@ use super::context::Context;
     responses((status = 200, description = "The missing permissions", body = WouldRefuse)),
 )]
 pub(super) async fn list(State(context): State<Arc<Context>>) -> Json<WouldRefuse> {
-    Json(context.kafka.authorizer().would_refuse())
+    Json(context.authorizer.would_refuse())
 }

@@ -18,7 +18,6 @@ use crate::{Target, mutate::mutate};
 /// Maximum number of inputs in the corpus. With more, each would be used too rarely.
 const CORPUS_MAX: usize = 2_048;
 
-/// Maximum size of an input.
 const INPUT_BYTES_MAX: usize = 64 * 1024;
 
 /// Maximum duration of one execution. It is generous to allow for busy machines, so it catches only
@@ -37,9 +36,7 @@ pub enum Budget {
 /// The result of a run.
 #[derive(Debug, Clone, Copy)]
 pub struct Report {
-    /// Number of executions.
     pub executions: u64,
-    /// Duration of the run.
     pub elapsed: Duration,
     /// Number of different fingerprints.
     pub fingerprints: usize,
@@ -50,7 +47,6 @@ pub struct Report {
 /// An input that caused a panic or exceeded a limit.
 #[derive(Debug, Clone)]
 pub struct Failure {
-    /// The input.
     pub input: Vec<u8>,
     /// The panic message or the exceeded limit.
     pub reason: String,

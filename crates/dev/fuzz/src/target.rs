@@ -22,7 +22,6 @@ pub struct Target {
 /// Resource limits for one execution.
 #[derive(Debug, Clone, Copy)]
 pub struct Limits {
-    /// Heap bytes for each byte of input.
     pub heap_per_input_byte: usize,
     /// A fixed heap allowance on top of the per-byte limit.
     pub heap_bytes: usize,
@@ -32,7 +31,6 @@ impl Limits {
     /// The limits for data that is decoded before its sender is authenticated.
     pub const DECODE: Self = Self { heap_per_input_byte: 4, heap_bytes: 1 << 20 };
 
-    /// The limit for an input of this length.
     pub fn heap_for(&self, input_bytes: usize) -> usize {
         self.heap_per_input_byte.saturating_mul(input_bytes).saturating_add(self.heap_bytes)
     }

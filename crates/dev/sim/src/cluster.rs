@@ -17,7 +17,6 @@ const PORT: u16 = 9091;
 /// The port on which each broker serves Kafka clients.
 pub(crate) const KAFKA_PORT: u16 = 9092;
 
-/// Returns the address of the server with this id.
 pub(crate) fn address(id: u16) -> Ipv4Addr {
     Ipv4Addr::from_bits(Ipv4Addr::new(10, 0, 0, 0).to_bits() + u32::from(id))
 }
@@ -27,7 +26,6 @@ pub(crate) fn url(id: u16) -> String {
     format!("http://{}:{PORT}", address(id))
 }
 
-/// Returns the Kafka addresses of these brokers.
 pub(crate) fn kafka_addresses(brokers: &[u16]) -> Vec<Address> {
     brokers.iter().map(|id| Address::new(address(*id).to_string(), KAFKA_PORT)).collect()
 }

@@ -25,7 +25,6 @@ use crate::{
 /// The directory for plans that fail.
 const PLANS: &str = "target/sim";
 
-/// The duration of a search in seconds.
 const SEARCH_SECONDS: u64 = 100;
 
 /// The duration of the nightly search, in seconds. The mutants take additional time.

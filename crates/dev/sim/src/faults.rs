@@ -135,7 +135,6 @@ pub(crate) const TRIGGERED_FAULTS: &[MakeFault] = &[
     |random, _| Fault::SeparateFromServers { for_ms: random.u64(500..=4_000) },
 ];
 
-/// Returns one fault of a kind.
 pub(crate) fn sample_fault(make: &MakeFault) -> Fault {
     make(&mut Rng::with_seed(0), &[])
 }

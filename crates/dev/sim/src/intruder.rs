@@ -14,7 +14,6 @@ use crate::cluster::url;
 /// The longest pause between two requests.
 const PAUSE_MS: u64 = 500;
 
-/// The timeout for a request.
 const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A metadata node that does not exist.

@@ -9,7 +9,6 @@ use crate::{
     workload::{History, Phase},
 };
 
-/// The name of the queue.
 const QUEUE: &str = "jobs";
 
 /// The time limit for all jobs to finish. It expires before the simulation's own limit, so that a

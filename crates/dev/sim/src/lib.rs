@@ -1,4 +1,4 @@
-//! Runs a cluster with simulated time, network and disks. See `docs/simulation.md`.
+//! Runs a cluster with simulated time, network and disks. See `docs/develop/simulation.md`.
 //!
 //! - [`run_command`] is `cargo xtask sim`, which derives clients and faults from a seed.
 //! - [`scenario()`] runs a test whose script controls a [`SimCluster`].
@@ -108,7 +108,6 @@ struct Args {
     child: Option<PathBuf>,
 }
 
-/// Returns the mutant with this name.
 fn parse_mutant(name: &str) -> Result<Mutant, String> {
     let mutant = Mutant::ALL.into_iter().find(|mutant| format!("{mutant:?}") == name);
     mutant.ok_or_else(|| format!("unknown mutant; expected one of {:?}", Mutant::ALL))

@@ -45,7 +45,6 @@ pub(crate) struct Process {
 #[derive(Default)]
 struct ProcessReport {
     probe: Option<NodeProbe>,
-    /// The result of a process that has ended.
     ended: Option<Result<(), String>>,
 }
 

@@ -127,7 +127,6 @@ impl Plan {
         (1..=self.nodes).filter(|id| Some(*id) != self.replaced_node).chain(self.spare_node())
     }
 
-    /// Returns the ids of the brokers.
     pub(crate) fn broker_ids(&self) -> RangeInclusive<u16> {
         101..=self.brokers.saturating_add(100)
     }
@@ -253,7 +252,7 @@ impl Plan {
         // completing.
         let shortest_pause_ms = if are_brokers_steady { 500 } else { 100 };
         let pause_ms = random.choice([shortest_pause_ms, 1_000, 4_000]).unwrap_or(1_000);
-        // Give the cluster time to elect a leader, which raises the feature level.
+        // Give the cluster time to elect a leader.
         let mut at_ms = 2_000 + random.u64(0..=pause_ms);
         while at_ms < self.duration_ms {
             if let Some(make) = random.choice(&kinds) {

@@ -14,7 +14,6 @@ use crate::{
     workload::{History, Phase},
 };
 
-/// The topic that receives the records.
 pub(crate) const TOPIC: &str = "records";
 
 /// The number of partitions of each topic.

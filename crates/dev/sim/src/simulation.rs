@@ -92,7 +92,6 @@ pub(crate) struct Simulation<'a> {
     effective_faults: usize,
 }
 
-/// Creates the machines of all servers.
 fn machines(
     plan: &Plan,
     directory: &Path,

@@ -19,7 +19,6 @@ pub(crate) struct Speed {
 }
 
 impl Speed {
-    /// Adds a run.
     pub(crate) fn add(&mut self, report: &Report) {
         self.runs += 1;
         self.simulated_ms += report.simulated_ms;

@@ -66,7 +66,6 @@ struct Number {
 pub(crate) struct Progress {
     /// The number of acknowledged writes of each writer.
     pub(crate) writes: BTreeMap<u16, u64>,
-    /// The number of reads.
     pub(crate) reads: u64,
     /// The number of records that were acknowledged before the repair.
     pub(crate) records_during_faults: usize,
@@ -89,12 +88,10 @@ impl History {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Begins the next phase.
     pub(crate) fn begin(&self, phase: Phase) {
         self.phase.send_replace(phase);
     }
 
-    /// Waits for a phase.
     pub(crate) async fn wait_for(&self, phase: Phase) {
         let mut phases = self.phase.subscribe();
         // The sender exists as long as this history.

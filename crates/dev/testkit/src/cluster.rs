@@ -136,7 +136,6 @@ impl Cluster {
         Self { local, observer, client, directory: Some(directory) }
     }
 
-    /// The processes of the cluster.
     pub fn local(&mut self) -> &mut LocalCluster {
         &mut self.local
     }
@@ -164,7 +163,6 @@ impl Cluster {
         names.map(str::to_owned).collect()
     }
 
-    /// The configuration of the cluster.
     pub fn config(&self) -> &ClusterConfig {
         self.local.config()
     }

@@ -4,20 +4,14 @@
 #![expect(clippy::unwrap_used, reason = "an error in a test helper fails the test")]
 
 use std::{
-    io::{self, BufRead as _, BufReader, Write as _},
-    net::{TcpListener, TcpStream},
     sync::{Arc, Mutex, PoisonError},
-    time::{Duration, SystemTime, UNIX_EPOCH},
+    time::{SystemTime, UNIX_EPOCH},
 };
 
-use certificates::{CertificateAuthority, DAY};
-use common::{BrokerId, ClusterId, ClusterMember, NodeName};
-use oidc::testing::SigningKey;
-use rustls::{
-    ServerConfig, ServerConnection, StreamOwned,
-    pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject as _},
-};
+use auth::oidc::testing::SigningKey;
 use serde_json::{Value, json};
+
+use crate::web_server::{PROXIED_HOST, WebServer};
 
 /// The audience of all tokens.
 pub const AUDIENCE: &str = "dmq";
@@ -25,34 +19,33 @@ pub const AUDIENCE: &str = "dmq";
 /// The validity period of a token.
 const TOKEN_SECONDS: u64 = 300;
 
-/// The time limit for a request.
-const TIMEOUT: Duration = Duration::from_secs(5);
-
 /// See the [module](self).
 #[derive(Debug)]
 pub struct IdentityProvider {
     url: String,
-    ca: String,
+    server: WebServer,
     key: Arc<Mutex<SigningKey>>,
 }
 
 impl IdentityProvider {
     /// Starts the provider on a free port.
     pub fn start() -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let url = format!("https://localhost:{}", listener.local_addr().unwrap().port());
-        let authority = CertificateAuthority::create(DAY).unwrap();
-        let config = server_config(&authority);
         let key = Arc::new(Mutex::new(SigningKey::p256("key-1")));
-        let (issuer, published) = (url.clone(), Arc::clone(&key));
-        let serve = move || {
-            for socket in listener.incoming() {
-                // Ignore errors: clients that do not trust the CA disconnect.
-                let _ = socket.and_then(|socket| respond(socket, &config, &issuer, &published));
+        let published = Arc::clone(&key);
+        let server = WebServer::start(move |request| match request.path() {
+            "/.well-known/openid-configuration" => {
+                let issuer = format!("https://{}", request.header("host").unwrap_or_default());
+                (200, json!({"issuer": issuer, "jwks_uri": format!("{issuer}/keys")}).to_string())
             }
-        };
-        std::thread::Builder::new().name("identity-provider".to_owned()).spawn(serve).unwrap();
-        Self { url, ca: authority.certificate().to_owned(), key }
+            "/keys" => (200, json!({"keys": [published.lock().unwrap().public_key()]}).to_string()),
+            _ => (404, String::new()),
+        });
+        Self { url: server.url(), server, key }
+    }
+
+    /// Starts a provider that clients reach only through [`WebServer::proxy_url`].
+    pub fn start_behind_proxy() -> Self {
+        Self { url: format!("https://{PROXIED_HOST}:1"), ..Self::start() }
     }
 
     /// The URL, which is the issuer of all tokens.
@@ -60,9 +53,8 @@ impl IdentityProvider {
         &self.url
     }
 
-    /// The certificate of the CA that signed the provider's certificate, in PEM format.
-    pub fn ca_certificate(&self) -> &str {
-        &self.ca
+    pub fn server(&self) -> &WebServer {
+        &self.server
     }
 
     /// Returns a valid token for a user. `changes` adds or replaces claims.
@@ -79,51 +71,4 @@ impl IdentityProvider {
     pub fn replace_key(&self, id: &str) {
         *self.key.lock().unwrap_or_else(PoisonError::into_inner) = SigningKey::rsa(id);
     }
-}
-
-fn server_config(authority: &CertificateAuthority) -> Arc<ServerConfig> {
-    let member = ClusterMember::Broker(BrokerId(0));
-    let name = NodeName { cluster_id: ClusterId("identity-provider".to_owned()), member };
-    let issued = authority.issue(&name, &["localhost".to_owned()], DAY).unwrap();
-    let certificate = CertificateDer::from_pem_slice(issued.certificate.as_bytes()).unwrap();
-    let key = PrivateKeyDer::from_pem_slice(issued.key.as_bytes()).unwrap();
-    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
-    let config = ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions().unwrap();
-    Arc::new(config.with_no_client_auth().with_single_cert(vec![certificate], key).unwrap())
-}
-
-/// Reads the headers of a request and returns its first line.
-fn read_request(stream: &mut impl io::Read) -> io::Result<String> {
-    let mut lines = BufReader::new(stream).lines();
-    let request = lines.next().unwrap_or_else(|| Err(io::ErrorKind::UnexpectedEof.into()))?;
-    while lines.next().transpose()?.is_some_and(|line| !line.is_empty()) {}
-    Ok(request)
-}
-
-/// Responds to one request and closes the connection.
-fn respond(
-    socket: TcpStream,
-    config: &Arc<ServerConfig>,
-    issuer: &str,
-    key: &Mutex<SigningKey>,
-) -> io::Result<()> {
-    socket.set_read_timeout(Some(TIMEOUT))?;
-    let connection = ServerConnection::new(Arc::clone(config)).map_err(io::Error::other)?;
-    let mut stream = StreamOwned::new(connection, socket);
-    let request = read_request(&mut stream)?;
-    let (status, body) = match request.split(' ').nth(1) {
-        Some("/.well-known/openid-configuration") => {
-            ("200 OK", json!({"issuer": issuer, "jwks_uri": format!("{issuer}/keys")}))
-        }
-        Some("/keys") => {
-            let key = key.lock().unwrap_or_else(PoisonError::into_inner).public_key();
-            ("200 OK", json!({"keys": [key]}))
-        }
-        _ => ("404 Not Found", Value::Null),
-    };
-    let body = body.to_string();
-    let length = body.len();
-    write!(stream, "HTTP/1.1 {status}\r\ncontent-length: {length}\r\nconnection: close\r\n\r\n{body}")?;
-    stream.conn.send_close_notify();
-    stream.flush()
 }

@@ -14,6 +14,7 @@ mod simulated_storage;
 pub mod span_collector;
 pub mod sql;
 pub mod volume;
+pub mod web_server;
 
 pub use binary::dmq;
 pub use cluster::{Cluster, DEADLINE, Storage, eventually, wait_until, within_one_term};

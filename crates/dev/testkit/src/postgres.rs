@@ -4,17 +4,23 @@
 //! It uses the binaries of the distribution's package. If they are missing, tests fail with a
 //! message that names the package. They are never skipped.
 
-use std::fs;
-use std::io::{self, Read as _, Seek as _, SeekFrom};
-use std::net::TcpListener;
-use std::os::unix::fs::{PermissionsExt as _, chown};
-use std::os::unix::process::CommandExt as _;
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::sync::OnceLock;
-use std::sync::atomic::{AtomicU32, Ordering};
-use std::thread;
-use std::time::{Duration, Instant};
+use std::{
+    fs,
+    io::{self, Read as _, Seek as _, SeekFrom},
+    net::TcpListener,
+    os::unix::{
+        fs::{PermissionsExt as _, chown},
+        process::CommandExt as _,
+    },
+    path::{Path, PathBuf},
+    process::{Child, Command, Stdio},
+    sync::{
+        OnceLock,
+        atomic::{AtomicU32, Ordering},
+    },
+    thread,
+    time::{Duration, Instant},
+};
 
 use nix::unistd::{Uid, User};
 
@@ -39,7 +45,6 @@ const READY_TIMEOUT: Duration = Duration::from_secs(60);
 /// An error that occurred while starting or using the server.
 #[derive(Debug, thiserror::Error)]
 pub enum PostgresError {
-    /// The package is not installed.
     #[error(
         "Postgres is not installed: looked for initdb, postgres and psql in $PG_BIN, in /usr/lib/postgresql/*/bin and on the \
          PATH; install it with `apt-get install postgresql`"
@@ -48,15 +53,12 @@ pub enum PostgresError {
     /// Postgres refuses to run as root, and the system has no other suitable user.
     #[error("Postgres cannot run as root; create an unprivileged user named `postgres`")]
     NoUser,
-    /// A command failed.
     #[error("{command} failed: {output}")]
     Command {
         /// Name of the program.
         command: String,
-        /// Its output.
         output: String,
     },
-    /// The server did not become ready.
     #[error("Postgres did not become ready within {} s; its log: {log}", READY_TIMEOUT.as_secs())]
     NotReady {
         /// The end of its log.
@@ -67,7 +69,6 @@ pub enum PostgresError {
     Io {
         /// The failed operation.
         what: String,
-        /// The error of the operating system.
         error: io::Error,
     },
 }
@@ -169,7 +170,6 @@ impl PostgresServer {
         }
     }
 
-    /// The end of the server's log.
     pub fn log_tail(&self) -> String {
         let mut text = Vec::new();
         if let Ok(mut file) = fs::File::open(self.dir.join("postgres.log")) {
@@ -191,7 +191,6 @@ impl PostgresServer {
         format!("postgres://postgres@{socket}:{}/{database}", self.port)
     }
 
-    /// The URL of a database over TCP.
     pub fn tcp_url(&self, database: &str) -> String {
         format!("postgres://postgres@127.0.0.1:{}/{database}", self.port)
     }

@@ -20,7 +20,7 @@ use nix::{
 };
 
 /// The directory in which `cargo xtask verify` installs the server.
-const INSTALLED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../target/tools/minio/bin/minio");
+const INSTALLED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../target/tools/minio/bin/minio");
 
 /// The only bucket. The server uses the directories in its data directory as buckets.
 const BUCKET: &str = "tests";
@@ -50,15 +50,10 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 /// An error that occurred while starting the server.
 #[derive(Debug, thiserror::Error)]
 pub enum S3ServerError {
-    /// The program is not installed.
     #[error("MinIO is not installed; `cargo xtask verify` installs it")]
     NotInstalled,
-    /// The server did not become ready.
     #[error("MinIO did not become ready within {} s; its log: {log}", READY_TIMEOUT.as_secs())]
-    NotReady {
-        /// Its log.
-        log: String,
-    },
+    NotReady { log: String },
     /// A file or a process cannot be created.
     #[error("MinIO cannot be started: {0}")]
     Io(#[from] io::Error),

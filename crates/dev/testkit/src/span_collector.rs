@@ -1,115 +1,89 @@
 //! A collector of OpenTelemetry spans on this machine. It stops with the test process.
 
-#![expect(clippy::unwrap_used, reason = "an error in a test helper fails the test")]
+use std::sync::{Arc, Mutex, PoisonError};
 
-use std::{
-    io::{self, BufRead as _, BufReader, Read as _, Write as _},
-    net::{TcpListener, TcpStream},
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
+use opentelemetry_proto::tonic::{
+    collector::trace::v1::ExportTraceServiceRequest,
+    common::v1::{KeyValue, any_value::Value},
+    trace::v1::{ResourceSpans, Span},
 };
+use prost::Message as _;
 
-use serde_json::Value;
-
-/// The time limit for a request.
-const TIMEOUT: Duration = Duration::from_secs(5);
-
-const RESPONSE: &[u8] =
-    b"HTTP/1.1 200 OK\r\ncontent-type: application/json\r\ncontent-length: 2\r\nconnection: close\r\n\r\n{}";
+use crate::web_server::WebServer;
 
 /// See the [module](self).
 #[derive(Debug)]
 pub struct SpanCollector {
-    url: String,
-    requests: Arc<Mutex<Vec<Value>>>,
+    server: WebServer,
+    spans: Arc<Mutex<Vec<ReceivedSpan>>>,
 }
 
-/// A span, as the collector has received it.
+/// A span, as the collector has received it. Its ids are hexadecimal.
 #[derive(Debug, Clone)]
 pub struct ReceivedSpan {
-    /// The process, for example `broker-101`.
+    /// For example `broker-101`.
     pub process: String,
-    /// The span in OTLP's JSON encoding.
-    pub json: Value,
+    pub trace_id: String,
+    pub id: String,
+    pub parent_id: String,
+    pub message: Span,
 }
 
 impl SpanCollector {
-    /// Starts the collector on a free port.
-    pub fn start() -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let url = format!("http://{}", listener.local_addr().unwrap());
-        let requests = Arc::new(Mutex::new(Vec::new()));
-        let received = Arc::clone(&requests);
-        let serve = move || {
-            for socket in listener.incoming() {
-                // Ignore errors: a process can exit in the middle of a request.
-                if let Ok(request) = socket.and_then(receive) {
-                    received.lock().unwrap_or_else(PoisonError::into_inner).push(request);
-                }
+    /// Starts the collector on a free port. It refuses requests that lack the header line `login`.
+    pub fn start(login: Option<&'static str>) -> Self {
+        let spans = Arc::new(Mutex::new(Vec::new()));
+        let received = Arc::clone(&spans);
+        let server = WebServer::start(move |request| {
+            if login.is_some_and(|login| !request.head.iter().any(|line| line == login)) {
+                return (401, String::new());
             }
-        };
-        std::thread::Builder::new().name("span-collector".to_owned()).spawn(serve).unwrap();
-        Self { url, requests }
+            let Ok(request) = ExportTraceServiceRequest::decode(&*request.body) else {
+                return (400, String::new());
+            };
+            let spans = request.resource_spans.into_iter().flat_map(spans_of);
+            received.lock().unwrap_or_else(PoisonError::into_inner).extend(spans);
+            (200, String::new())
+        });
+        Self { server, spans }
     }
 
-    /// The value of `OTEL_EXPORTER_OTLP_ENDPOINT`.
-    pub fn url(&self) -> &str {
-        &self.url
+    pub fn server(&self) -> &WebServer {
+        &self.server
     }
 
     /// Returns all spans that have arrived.
     pub fn spans(&self) -> Vec<ReceivedSpan> {
-        let requests = self.requests.lock().unwrap_or_else(PoisonError::into_inner);
-        requests.iter().flat_map(spans_of).collect()
+        self.spans.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }
 
 impl ReceivedSpan {
-    /// Returns a string field.
-    pub fn field(&self, name: &str) -> &str {
-        self.json.get(name).and_then(Value::as_str).unwrap_or_default()
+    pub fn name(&self) -> &str {
+        &self.message.name
     }
 
-    /// Returns an attribute. Numbers are returned as strings.
-    pub fn attribute(&self, key: &str) -> &str {
-        attribute(&self.json, key)
+    /// Returns an attribute as text, which is empty if the attribute is missing.
+    pub fn attribute(&self, key: &str) -> String {
+        attribute(&self.message.attributes, key)
     }
 }
 
-fn attribute<'a>(object: &'a Value, key: &str) -> &'a str {
-    let attributes = object.get("attributes").and_then(Value::as_array);
-    let found = attributes.into_iter().flatten().find(|it| it.get("key").is_some_and(|it| it == key));
-    let value = found.and_then(|it| it.get("value")?.as_object()?.values().next());
-    value.and_then(Value::as_str).unwrap_or_default()
-}
-
-/// Returns the spans of a request. Each process sends one resource with one scope.
-fn spans_of(request: &Value) -> Vec<ReceivedSpan> {
-    let resource = request.pointer("/resourceSpans/0/resource").unwrap_or(&Value::Null);
-    let process = attribute(resource, "service.instance.id");
-    let spans = request.pointer("/resourceSpans/0/scopeSpans/0/spans").and_then(Value::as_array);
-    let received = |span: &Value| ReceivedSpan { process: process.to_owned(), json: span.clone() };
-    spans.into_iter().flatten().map(received).collect()
-}
-
-/// Reads a request, responds to it and closes the connection.
-fn receive(socket: TcpStream) -> io::Result<Value> {
-    socket.set_read_timeout(Some(TIMEOUT))?;
-    let mut reader = BufReader::new(&socket);
-    let mut length = 0;
-    loop {
-        let mut line = String::new();
-        if reader.read_line(&mut line)? == 0 {
-            return Err(io::ErrorKind::UnexpectedEof.into());
-        }
-        match line.trim().to_ascii_lowercase().split_once(": ") {
-            Some(("content-length", value)) => length = value.parse().map_err(io::Error::other)?,
-            None if line.trim().is_empty() => break,
-            _ => {}
-        }
+fn attribute(attributes: &[KeyValue], key: &str) -> String {
+    match attributes.iter().find(|it| it.key == key).and_then(|it| it.value.clone()?.value) {
+        Some(Value::StringValue(text)) => text,
+        Some(Value::IntValue(number)) => number.to_string(),
+        _ => String::new(),
     }
-    let mut body = Vec::new();
-    reader.take(length).read_to_end(&mut body)?;
-    (&socket).write_all(RESPONSE)?;
-    Ok(serde_json::from_slice(&body)?)
+}
+
+fn spans_of(process: ResourceSpans) -> impl Iterator<Item = ReceivedSpan> {
+    let name = attribute(&process.resource.unwrap_or_default().attributes, "service.instance.id");
+    process.scope_spans.into_iter().flat_map(|scope| scope.spans).map(move |message| ReceivedSpan {
+        process: name.clone(),
+        trace_id: hex::encode(&message.trace_id),
+        id: hex::encode(&message.span_id),
+        parent_id: hex::encode(&message.parent_span_id),
+        message,
+    })
 }

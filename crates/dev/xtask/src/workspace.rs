@@ -18,13 +18,11 @@ pub struct Workspace {
 
 /// A crate of the workspace.
 pub struct CrateInfo {
-    /// Its directory.
     pub dir: PathBuf,
     /// Names of all direct and indirect dependencies, except development dependencies.
     pub all_dependencies: BTreeSet<String>,
     /// Direct dependencies in this workspace, except development dependencies.
     pub workspace_dependencies: BTreeSet<String>,
-    /// Its source files.
     pub files: Vec<SourceFile>,
 }
 
@@ -32,7 +30,6 @@ pub struct CrateInfo {
 pub struct SourceFile {
     /// Relative to the workspace's root.
     pub path: PathBuf,
-    /// The content.
     pub text: String,
 }
 
@@ -54,7 +51,8 @@ impl SourceFile {
 
 /// `cargo metadata` lists these optional dependencies although no feature enables them: it treats
 /// `ring?/alloc` like `ring/alloc` (rust-lang/cargo#15784).
-const UNUSED_DEPENDENCIES: [(&str, &str); 1] = [("rustls-webpki", "ring")];
+const UNUSED_DEPENDENCIES: &[(&str, &str)] =
+    &[("croner", "chrono"), ("reqwest", "quinn"), ("rustls-webpki", "ring")];
 
 #[derive(Deserialize)]
 struct Metadata {
@@ -139,7 +137,7 @@ impl Workspace {
                     .map(name_of)
                     .collect(),
                 files: read_files(&metadata.workspace_root, &dir)?,
-                dir,
+                dir: dir.strip_prefix(&metadata.workspace_root).unwrap_or(&dir).to_owned(),
             };
             crates.insert(package.name.clone(), info);
         }

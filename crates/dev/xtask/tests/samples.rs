@@ -14,10 +14,10 @@ use common::Endpoint;
 use serde_json::Value;
 use settings::services_json::{BrokerEntry, ClusterConfig, ListenerEntry};
 
-const COMPOSE: &str = include_str!("../../../docker-compose.yml");
-const PRODUCTION: &str = include_str!("../../../scripts/compose/production.yml");
-const KUBERNETES: &str = include_str!("../../../scripts/kubernetes/dmq.yml");
-const OPERATIONS: &str = include_str!("../../../docs/operations.md");
+const COMPOSE: &str = include_str!("../../../../docker-compose.yml");
+const PRODUCTION: &str = include_str!("../../../../deploy/compose/production.yml");
+const KUBERNETES: &str = include_str!("../../../../deploy/kubernetes/dmq.yml");
+const OPERATIONS: &str = include_str!("../../../../docs/operate/operations.md");
 
 fn yaml(text: &str) -> Value {
     serde_saphyr::from_str(text).expect("the file is YAML")
@@ -207,7 +207,7 @@ fn every_process_in_kubernetes_has_a_pod_with_its_id() {
 
 #[test]
 fn the_operations_page_describes_the_sample_for_three_machines() {
-    let sample = include_str!("../../../scripts/package/three-machines.json");
+    let sample = include_str!("../../../../deploy/package/three-machines.json");
     assert!(OPERATIONS.contains(&format!("```json\n{sample}```\n")), "the page contains the sample");
     let config = services(sample);
     let machines = |urls: Vec<&String>| -> Vec<String> {
@@ -230,7 +230,7 @@ fn the_operations_page_describes_the_sample_for_three_machines() {
 
 #[test]
 fn commands_find_the_cluster_of_the_debian_package_without_options() {
-    let config = services(include_str!("../../../scripts/package/services.json"));
+    let config = services(include_str!("../../../../deploy/package/services.json"));
     let local = ClusterConfig::local(1, 1);
     assert_eq!(config.metadata_urls(), local.metadata_urls());
     assert_eq!(config.brokers.len(), 1);
@@ -239,12 +239,12 @@ fn commands_find_the_cluster_of_the_debian_package_without_options() {
 
 #[test]
 fn the_image_uses_the_pinned_toolchain() {
-    let channel = include_str!("../../../rust-toolchain.toml")
+    let channel = include_str!("../../../../rust-toolchain.toml")
         .lines()
         .find_map(|line| line.strip_prefix("channel = "))
         .expect("the toolchain has a channel")
         .trim_matches('"');
-    let dockerfile = include_str!("../../../Dockerfile");
+    let dockerfile = include_str!("../../../../Dockerfile");
     for line in [format!("FROM rust:{channel}-bookworm AS build"), format!("ENV RUSTUP_TOOLCHAIN={channel}")]
     {
         assert!(dockerfile.lines().any(|it| it == line), "{line}");

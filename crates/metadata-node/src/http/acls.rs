@@ -10,8 +10,8 @@ use http_api::{
     paths,
     query::{Consistency, WriteQuery},
 };
+use http_server::JsonBody;
 use metadata_core::{Command, Rejection};
-use runtime::http::JsonBody;
 
 use super::{
     api::Api,

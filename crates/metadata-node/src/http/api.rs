@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
+use auth::{AccessRules, Authorizer, QuotaLimiter};
 use common::{Audience, NodeId, VerifiedProofs};
 use http_api::{ControllerInfo, ErrorCode, query::Consistency};
-use runtime::{AccessRules, Authorizer, QuotaLimiter, StartError, Tasks, budget::PoolCollector, clock};
+use runtime::{StartError, Tasks, budget::PoolCollector, clock};
 use settings::services_json::SecurityConfig;
 
 use super::{

@@ -2,6 +2,7 @@
 
 use std::{fmt, sync::Arc};
 
+use auth::{ClientSession, Permissions};
 use axum::{
     extract::FromRequestParts,
     http::{HeaderValue, request::Parts},
@@ -11,7 +12,6 @@ use common::{
     pool::{Class, Owner},
 };
 use http_api::{ErrorCode, ForwardedUser, Problem, headers};
-use runtime::{ClientSession, Permissions};
 
 use super::{api::Api, problem_response::ProblemResponse, sender_proof::SenderProof};
 

@@ -10,8 +10,8 @@ use http_api::{
     paths,
     query::{ReadQuery, WriteQuery},
 };
+use http_server::JsonBody;
 use metadata_core::Command;
-use runtime::http::JsonBody;
 
 use super::{
     api::Api,

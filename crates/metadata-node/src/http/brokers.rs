@@ -3,6 +3,7 @@
 use std::{slice, sync::Arc};
 
 use access::{ResourceType, binding::CLUSTER_NAME};
+use auth::Permissions;
 use axum::{Json, extract::State, http::StatusCode};
 use common::{
     Broker, BrokerId, QuorumId, Term,
@@ -12,13 +13,8 @@ use http_api::{
     BrokerInfo, ErrorCode, Problem, RegisterBrokerRequest, RegisterBrokerResponse, paths,
     query::{ReadQuery, WriteQuery},
 };
-use metadata_core::{
-    Command, CommandOutcome, Rejection, State as Metadata,
-    command::{
-        BROKER_KEYS_LEVEL, DIRECTORY_STAMPS_LEVEL, LISTENERS_LEVEL, SHARES_LEVEL, TIERED_STORAGE_LEVEL,
-    },
-};
-use runtime::{Permissions, http::JsonBody};
+use http_server::JsonBody;
+use metadata_core::{Command, CommandOutcome, Rejection, State as Metadata};
 use uuid::Uuid;
 
 use super::{
@@ -60,8 +56,7 @@ pub(super) async fn register(
     for listener in &mut request.listeners {
         listener.host = advertised_host(&listener.host)?;
     }
-    let (level, previous) =
-        api.consensus.read(|state| (state.feature_level(), state.broker(request.broker_id).cloned()));
+    let previous = api.consensus.read(|state| state.broker(request.broker_id).cloned());
     let previous_is_gone = match &previous {
         Some(previous) if previous.incarnation_id != request.incarnation_id => {
             api.controller.is_gone(proposer.term(), previous).await
@@ -79,23 +74,19 @@ pub(super) async fn register(
     let proposer = proposer.for_broker(request.broker_id);
     assign_quorum_id(&api, &proposer, &request).await?;
     let (term, controller_info) = (proposer.term(), proposer.controller_info()?);
-    let directory_stamps =
-        if level >= DIRECTORY_STAMPS_LEVEL { request.directory_stamps } else { Vec::new() };
     let command = Command::RegisterBroker {
         broker_id: request.broker_id,
         incarnation_id: request.incarnation_id,
         host: request.host,
         port: request.port,
         kafka_port: request.kafka_port,
-        listeners: if level >= LISTENERS_LEVEL { request.listeners } else { Vec::new() },
+        listeners: request.listeners,
         rack: request.rack,
-        remote_storage: request.remote_storage && level >= TIERED_STORAGE_LEVEL,
-        capacity: request.capacity.filter(|_| level >= SHARES_LEVEL),
+        remote_storage: request.remote_storage,
+        capacity: request.capacity,
         directory_id: request.directory_id,
-        // Nodes of older releases cannot read the key. The broker registers again after all nodes
-        // have been upgraded.
-        public_key: public_key.filter(|_| level >= BROKER_KEYS_LEVEL),
-        directory_stamps,
+        public_key,
+        directory_stamps: request.directory_stamps,
         previous_is_gone,
     };
     let (outcome, metadata_version) = proposer.propose(command).await?;

@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
+use auth::Permissions;
 use axum::{Json, extract::State, http::StatusCode, response::Response};
 use common::{Topic, TopicId};
 use http_api::{
@@ -9,8 +10,8 @@ use http_api::{
     query::{ReadQuery, WriteQuery},
     topics::RestoreTopicRequest,
 };
+use http_server::JsonBody;
 use metadata_core::{Command, CommandOutcome, DeletedTopic};
-use runtime::{Permissions, http::JsonBody};
 use settings::{
     Configs, TopicConfig,
     broker_config::{LOG_CLEANUP_PAUSED, topic_defaults},

@@ -6,8 +6,8 @@ use http_api::{
     paths,
     query::WriteQuery,
 };
+use http_server::OptionalJsonBody;
 use metadata_core::{Command, CommandOutcome};
-use runtime::http::OptionalJsonBody;
 
 use super::{
     problem_response::ApiResult,

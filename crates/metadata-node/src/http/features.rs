@@ -9,8 +9,8 @@ use http_api::{
     paths,
     query::{ReadQuery, WriteQuery},
 };
+use http_server::JsonBody;
 use metadata_core::{Command, command::FEATURE_LEVEL_MAX};
-use runtime::http::JsonBody;
 
 use super::{
     api::Api,

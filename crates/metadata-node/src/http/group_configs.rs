@@ -3,14 +3,15 @@
 
 use std::sync::Arc;
 
+use auth::Permissions;
 use axum::{Json, extract::State};
 use http_api::{
     group_configs::{AlterGroupConfigsRequest, GroupConfigsInfo},
     paths,
     query::{ReadQuery, WriteQuery},
 };
+use http_server::JsonBody;
 use metadata_core::{Command, Rejection};
-use runtime::{Permissions, http::JsonBody};
 use settings::{
     group_config::{DEAD_LETTER_OWNER, ERRORS_DEADLETTERQUEUE_TOPIC_NAME, InvalidGroupConfig, without_owner},
     services_json::AuthorizationMode,

@@ -1,9 +1,10 @@
 //! `/readyz` and `/metrics`. All processes share the implementation of `/livez`,
-//! [`runtime::http::livez`].
+//! [`http_server::livez`].
 
 use std::sync::Arc;
 
 use access::{ResourceType, binding::CLUSTER_NAME};
+use auth::Permissions;
 use axum::{
     Json,
     extract::State,
@@ -11,7 +12,6 @@ use axum::{
     response::IntoResponse,
 };
 use http_api::{Check, Readiness, paths};
-use runtime::Permissions;
 use serde::{Deserialize, Deserializer, de};
 use utoipa::IntoParams;
 

@@ -8,8 +8,9 @@ use std::sync::Arc;
 use axum::{Json, extract::State};
 use common::{BrokerId, BrokerStatus};
 use http_api::{HeartbeatRequest, HeartbeatResponse, Problem, paths, query::WriteQuery};
+use http_server::OptionalJsonBody;
 use metadata_core::{Command, Rejection};
-use runtime::{clock, http::OptionalJsonBody};
+use runtime::clock;
 
 use super::{
     api::Api, brokers::unknown_broker, params::PathParams, problem_response::ApiResult, proposer::Proposer,

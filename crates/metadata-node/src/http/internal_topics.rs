@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
+use auth::Permissions;
 use axum::{extract::State, http::StatusCode, response::Response};
 use common::TopicId;
 use http_api::{
     ErrorCode, Problem, TopicInfo, internal_topics::CreateInternalTopicRequest, paths, query::WriteQuery,
 };
+use http_server::JsonBody;
 use metadata_core::{Command, Rejection};
-use runtime::{Permissions, http::JsonBody};
 use uuid::Uuid;
 
 use super::{

@@ -9,8 +9,8 @@ use http_api::{
     paths,
     query::WriteQuery,
 };
+use http_server::JsonBody;
 use metadata_core::{Command, CommandOutcome};
-use runtime::http::JsonBody;
 
 use super::{
     api::Api,

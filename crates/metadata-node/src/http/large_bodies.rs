@@ -5,6 +5,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use auth::ClientSession;
 use axum::{
     body::{Body, HttpBody},
     extract::{FromRequestParts as _, Request, State},
@@ -18,10 +19,7 @@ use common::{
 };
 use futures_util::{StreamExt, stream::try_unfold};
 use http_api::ErrorCode;
-use runtime::{
-    ClientSession,
-    budget::{Budget, LongWork},
-};
+use runtime::budget::{Budget, LongWork};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{api::Api, author::Author, kv::MEMORY_WAIT_MAX, problem_response::ProblemResponse};

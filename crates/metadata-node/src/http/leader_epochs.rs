@@ -3,8 +3,8 @@
 use axum::http::StatusCode;
 use common::TopicName;
 use http_api::{ErrorCode, Problem, paths, query::WriteQuery, topics::RaiseLeaderEpochsRequest};
+use http_server::JsonBody;
 use metadata_core::{Command, CommandOutcome};
-use runtime::http::JsonBody;
 
 use super::{
     problem_response::{ApiResult, ProblemResponse},

@@ -10,7 +10,7 @@ use http_api::{
     paths,
     query::WriteQuery,
 };
-use runtime::http::{JsonBody, OptionalJsonBody};
+use http_server::{JsonBody, OptionalJsonBody};
 
 use super::{
     api::Api,

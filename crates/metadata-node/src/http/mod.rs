@@ -1,5 +1,5 @@
-//! The REST API of a metadata node. Each resource has its own file. `docs/rest-api.md` describes
-//! the API, and the crate `http-api` contains its types.
+//! The REST API of a metadata node. Each resource has its own file. `docs/use/rest-api.md`
+//! describes the API, and the crate `http-api` contains its types.
 //!
 //! - `router`: all routes and their OpenAPI description;
 //! - `api`: the state that all handlers share;
@@ -7,7 +7,7 @@
 //! - `author`: the user or broker that sent a write;
 //! - `params`: path segments, query parameters and headers, with errors that name the invalid
 //!   value;
-//! - [`http_api::rights`]: the permission for each route, which `runtime::http::authorize` checks;
+//! - [`http_api::rights`]: the permission for each route, which `http_server::authorize` checks;
 //! - `sender_proof`: checks that a request comes from the broker that it names;
 //! - `problem_response`: converts the errors of other modules into problem responses;
 //! - `large_bodies`: limits for the memory and the transfer time of large request bodies;

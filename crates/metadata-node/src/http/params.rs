@@ -4,11 +4,10 @@ use axum::http::request::Parts;
 use http_api::{ErrorCode, Problem, headers};
 use metadata_core::RequestId;
 
-pub(crate) use runtime::http::{PathParams, QueryParams, parse_query};
+pub(crate) use http_server::{PathParams, QueryParams, parse_query};
 
 use super::problem_response::ProblemResponse;
 
-/// Returns the `Idempotency-Key`, if there is one.
 pub(crate) fn idempotency_key(parts: &Parts) -> Result<Option<RequestId>, ProblemResponse> {
     let Some(value) = parts.headers.get(headers::IDEMPOTENCY_KEY) else {
         return Ok(None);

@@ -15,7 +15,6 @@ use crate::{
     store::StoreError,
 };
 
-/// The result of a handler.
 pub(crate) type ApiResult<T> = Result<T, ProblemResponse>;
 
 /// The shortest useful `Retry-After` delay, because an election takes less than a second.
@@ -45,7 +44,6 @@ impl ProblemResponse {
         Self(Box::new(Parts { problem, headers, location: None }))
     }
 
-    /// Creates a response from an error code and its details.
     pub(crate) fn from_code(code: ErrorCode, detail: impl Into<String>) -> Self {
         Self::new(Problem::new(code, detail))
     }

@@ -9,8 +9,8 @@ use http_api::{
     producer_ids::{AllocateProducerIdsRequest, AllocateProducerIdsResponse},
     query::WriteQuery,
 };
-use metadata_core::{Command, CommandOutcome, command::TOPIC_RESTORE_LEVEL};
-use runtime::http::JsonBody;
+use http_server::JsonBody;
+use metadata_core::{Command, CommandOutcome};
 use uuid::Uuid;
 
 use super::{
@@ -48,7 +48,7 @@ pub(super) async fn allocate(
 ) -> ApiResult<Json<AllocateProducerIdsResponse>> {
     let AllocateProducerIdsRequest { broker_id, broker_epoch } = request;
     sender.require_broker(&api, broker_id)?;
-    let first_of_cluster = proposer.supports(TOPIC_RESTORE_LEVEL).then(random_block);
+    let first_of_cluster = Some(random_block());
     let command = Command::AllocateProducerIds { broker_id, broker_epoch, first_of_cluster };
     match proposer.for_broker(broker_id).propose(command).await?.0 {
         CommandOutcome::ProducerIds { first, count } => {

@@ -4,6 +4,7 @@
 use std::{ops::RangeInclusive, sync::Arc};
 
 use access::quota::QuotaKey;
+use auth::quotas::exhausted;
 use axum::{extract::FromRequestParts, http::request::Parts};
 use common::{
     BrokerId, MetadataVersion, Term, TopicName,
@@ -12,11 +13,8 @@ use common::{
 };
 use futures_util::future::BoxFuture;
 use http_api::{ControllerInfo, ErrorCode, query::WriteQuery};
-use metadata_core::{
-    Allowance, Command, CommandOutcome, CommandResult, Proposal, Rejection, RequestId, Sender,
-    command::{PRINCIPALS_LEVEL, SHARES_LEVEL},
-};
-use runtime::{TaskKind, Tasks, budget::Reservation, clock, quotas::exhausted};
+use metadata_core::{Allowance, Command, CommandOutcome, CommandResult, Proposal, RequestId, Sender};
+use runtime::{TaskKind, Tasks, budget::Reservation, clock};
 use tokio::time::timeout;
 
 use super::{
@@ -135,25 +133,17 @@ impl Proposer {
         self.api.consensus.read(|state| state.topic(topic.as_str()).map_or(0, |it| it.partitions.len()))
     }
 
-    /// Whether the feature level of the cluster is at least `level`.
-    pub(crate) fn supports(&self, level: u16) -> bool {
-        self.api.consensus.read(metadata_core::State::feature_level) >= level
-    }
-
     /// Commits and applies `command`. Returns its outcome and the metadata version after it.
     pub(crate) async fn propose(self, command: Command) -> ApiResult<(CommandOutcome, MetadataVersion)> {
         // The feature level never decreases, so a command that is allowed now is also allowed when
         // it is applied.
-        let level = self.api.consensus.read(|state| {
-            state.check_level(&command)?;
-            Ok::<_, Rejection>(state.feature_level())
-        })?;
+        self.api.consensus.read(|state| state.check_level(&command))?;
         let sender = self.sender();
         let mut proposal = Proposal {
             time_ms: 0,
             author: self.author.to_string(),
-            principal: self.author.principal().filter(|_| level >= PRINCIPALS_LEVEL).cloned(),
-            sender: sender.clone().filter(|_| level >= SHARES_LEVEL),
+            principal: self.author.principal().cloned(),
+            sender: sender.clone(),
             request_id: self.request_id,
             command,
         };

@@ -8,8 +8,8 @@ use http_api::{
     query::{ReadQuery, WriteQuery},
     quotas::{AlterQuotasRequest, QuotaInfo, QuotaList},
 };
+use http_server::JsonBody;
 use metadata_core::Command;
-use runtime::http::JsonBody;
 
 use super::{
     api::Api,

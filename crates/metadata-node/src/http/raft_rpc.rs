@@ -15,10 +15,8 @@ use axum::{
 };
 use common::ClusterMember;
 use http_api::{ErrorCode, Problem, headers};
-use runtime::{
-    budget::Budget,
-    http::{PeerName, ProblemResponse, read_body},
-};
+use http_server::{PeerName, ProblemResponse, read_body};
+use runtime::budget::Budget;
 use serde::{Serialize, de::DeserializeOwned};
 
 use super::large_bodies::{self, LargeBodies};
@@ -179,7 +177,6 @@ where
     if let Ok(storage_id) = HeaderValue::from_str(&consensus.storage_id().to_string()) {
         response.headers_mut().insert(STORAGE_ID_HEADER, storage_id);
     }
-    response.headers_mut().insert(SLOWDOWN_HEADER, HeaderValue::from(consensus.slowdown_factor()));
     if let Some(starts) = consensus.starts() {
         response.headers_mut().insert(STARTS_HEADER, HeaderValue::from(starts));
     }

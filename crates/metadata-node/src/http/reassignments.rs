@@ -8,8 +8,8 @@ use http_api::{
     query::{ReadQuery, WriteQuery},
     reassignments::{ReassignRequest, ReassignResponse, ReassignmentInfo},
 };
+use http_server::{AuditNote, JsonBody};
 use metadata_core::{Command, CommandOutcome, command::ReplicaMove};
-use runtime::http::{AuditNote, JsonBody};
 
 use super::{
     api::Api,

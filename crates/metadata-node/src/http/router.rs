@@ -18,16 +18,20 @@ use axum::{
 use common::ClusterId;
 use futures_util::future::BoxFuture;
 use http_api::{ErrorCode, Livez, Problem, ProcessRole, headers, paths, unknown_path_hint};
-use runtime::{
-    http::{
-        JsonBytesMax, LongReads, Resource, RouteTable, authorize, has_large_body, is_long_read, limit_reads,
-        method_not_allowed, only_if, path_not_found,
-    },
-    routes,
+use http_server::{
+    JsonBytesMax, LongReads, authorize, has_large_body, is_long_read, limit_reads, method_not_allowed,
+    only_if, path_not_found, with_document,
 };
 use tokio::time::Instant;
 use tower::{Layer, Service};
-use utoipa::OpenApi;
+use utoipa::{
+    OpenApi,
+    openapi::{ComponentsBuilder, OpenApiBuilder},
+};
+use utoipa_axum::{
+    router::{OpenApiRouter, UtoipaMethodRouter},
+    routes,
+};
 
 use super::{
     acls,
@@ -49,6 +53,7 @@ pub(super) const BODY_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// The OpenAPI document without its paths.
 #[derive(OpenApi)]
 #[openapi(
+    paths(livez, openapi),
     info(
         title = "DistributedMQ metadata node",
         description = "The control plane. All nodes serve reads from their applied state. Only the \
@@ -83,6 +88,7 @@ struct Document;
     params(("watch" = Option<bool>, Query, description = "Keep the response open until the process ends")),
     responses((status = 200, body = Livez))
 )]
+#[expect(dead_code, reason = "only describes a route that is served elsewhere")]
 async fn livez() {}
 
 /// Get this OpenAPI document
@@ -90,12 +96,13 @@ async fn livez() {}
     get, operation_id = "getOpenapi", path = paths::OPENAPI, tag = "health",
     responses((status = 200, description = "OpenAPI 3.1", content_type = "application/json"))
 )]
+#[expect(dead_code, reason = "only describes a route that is served elsewhere")]
 async fn openapi() {}
 
 /// Creates the router of a metadata node, without `/livez`, which the runtime serves.
 pub(crate) fn router(api: Arc<Api>) -> Router {
     let cluster_id = api.consensus.read(|state| state.cluster_id().clone());
-    let router = table(&api.metrics, cluster_id).into_router(Document::openapi);
+    let router = with_document(table(&api.metrics, cluster_id));
     let between_nodes = raft_rpc::router(api.consensus.clone(), api.pools.raft_bodies.clone())
         .merge(raft_rpc::kv_router(api.kv.clone(), api.pools.raft_bodies.clone()));
     let large = LargeBodies::of_clients(&api, BODY_BYTES_MAX);
@@ -125,19 +132,22 @@ pub(crate) fn router(api: Arc<Api>) -> Router {
 
 #[cfg(test)]
 pub(crate) fn document() -> utoipa::openapi::OpenApi {
-    table(&Metrics::default(), ClusterId(String::new())).document(Document::openapi())
+    table(&Metrics::default(), ClusterId(String::new())).into_openapi()
 }
 
+/// The handlers of one path, with their descriptions.
+type Resource = UtoipaMethodRouter<Arc<Api>>;
+
 /// The table of all routes and their descriptions.
-fn table(metrics: &Metrics, cluster_id: ClusterId) -> RouteTable<Arc<Api>> {
+fn table(metrics: &Metrics, cluster_id: ClusterId) -> OpenApiRouter<Arc<Api>> {
     let cluster_id = Arc::new(cluster_id);
     // Adds the guard to all operations of a path. Their metrics are labeled with the path template.
-    let guarded = |resource: Resource<Arc<Api>>| {
-        let metrics = metrics.route(resource.path());
+    let guarded = |(schemas, described, handlers): Resource| {
+        let metrics = metrics.route(described.paths.keys().next().map_or("", String::as_str));
         let guard = RequestGuard { cluster_id: Arc::clone(&cluster_id), metrics };
-        resource.map_handlers(|handlers| handlers.layer(guard))
+        (schemas, described, handlers.layer(guard))
     };
-    let table = RouteTable::default()
+    let table = OpenApiRouter::with_openapi(Document::openapi())
         .routes(guarded(routes!(controller::get)))
         .routes(guarded(routes!(cluster::get)))
         .routes(guarded(routes!(topics::create, topics::list)))
@@ -184,18 +194,22 @@ fn table(metrics: &Metrics, cluster_id: ClusterId) -> RouteTable<Arc<Api>> {
         .routes(guarded(routes!(members::remove)))
         .routes(guarded(routes!(members::transfer)))
         .routes(routes!(health::readyz))
-        .routes(routes!(health::metrics))
-        .describe(routes!(self::livez))
-        .describe(routes!(self::openapi));
+        .routes(routes!(health::metrics));
     with_keys(table, guarded)
 }
 
 /// Adds the routes of the key-value store.
 fn with_keys(
-    table: RouteTable<Arc<Api>>,
-    guarded: impl Fn(Resource<Arc<Api>>) -> Resource<Arc<Api>>,
-) -> RouteTable<Arc<Api>> {
+    table: OpenApiRouter<Arc<Api>>,
+    guarded: impl Fn(Resource) -> Resource,
+) -> OpenApiRouter<Arc<Api>> {
+    // The OpenAPI document writes the parameter as `{key}`, but the router needs a different
+    // pattern to match keys with slashes.
+    let (schemas, described, handlers) = guarded(routes!(kv::get, kv::put, kv::add, kv::delete));
+    let components = ComponentsBuilder::new().schemas_from_iter(schemas).build();
+    let document = OpenApiBuilder::new().paths(described).components(Some(components)).build();
     table
+        .merge(OpenApiRouter::with_openapi(document).route(paths::KV_KEY_ROUTE, handlers))
         .routes(guarded(routes!(kv::list)))
         .routes(guarded(routes!(kv::batch)))
         .routes(guarded(routes!(kv::changes)))
@@ -205,9 +219,6 @@ fn with_keys(
         .routes(guarded(routes!(kv::status)))
         .routes(guarded(routes!(kv::key_snapshot)))
         .routes(guarded(routes!(kv::raise_revision)))
-        // The OpenAPI document writes the parameter as `{key}`, but the router needs a different
-        // pattern to match keys with slashes.
-        .routes(guarded(routes!(kv::get, kv::put, kv::add, kv::delete)).matching(paths::KV_KEY_ROUTE))
 }
 
 /// Wraps every operation: it refuses requests that are meant for another cluster (KAFKA-13528) and

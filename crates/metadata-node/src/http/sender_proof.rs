@@ -1,7 +1,7 @@
 //! [`SenderProof`]: the proof that a request comes from the broker that it names.
 //!
-//! A broker signs its requests with the key of its registration (`X-Broker-Proof`). Brokers of
-//! older releases and scripts register without a key. Any client can send requests in such a
+//! A broker signs its requests with the key of its registration (`X-Broker-Proof`). Scripts
+//! register without a key. Any client can send requests in such a
 //! broker's name.
 //!
 //! If TLS is required, the certificate of the connection must also name the broker.
@@ -11,7 +11,7 @@ use std::sync::Arc;
 use axum::{extract::FromRequestParts, http::request::Parts};
 use common::{Audience, Broker, BrokerId, BrokerProof, BrokerPublicKey, ClusterMember, ProvenBroker};
 use http_api::{ErrorCode, Problem, RegisterBrokerRequest, headers};
-use runtime::http::PeerName;
+use http_server::PeerName;
 
 use super::{
     api::Api,

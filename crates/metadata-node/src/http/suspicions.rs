@@ -8,7 +8,7 @@ use http_api::{
     query::WriteQuery,
     suspicions::{Reporter, SuspicionRequest, SuspicionResponse},
 };
-use runtime::http::JsonBody;
+use http_server::JsonBody;
 
 use super::{
     api::Api, brokers::unknown_broker, problem_response::ApiResult, proposer::RequireLeader,

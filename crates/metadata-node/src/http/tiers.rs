@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use axum::{extract::State, http::StatusCode};
 use http_api::{Problem, paths, query::WriteQuery, tiers::PublishTierRequest};
+use http_server::JsonBody;
 use metadata_core::{Command, CommandOutcome};
-use runtime::http::JsonBody;
 
 use super::{
     api::Api,

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use access::{Operation, ResourceType};
+use auth::Permissions;
 use axum::{
     Json,
     extract::State,
@@ -18,8 +19,9 @@ use http_api::{
     query::{ReadQuery, WriteQuery},
     topics::TopicRef,
 };
-use metadata_core::{Command, CommandOutcome, Rejection, command::TOPIC_RESTORE_LEVEL};
-use runtime::{Permissions, clock, http::JsonBody};
+use http_server::JsonBody;
+use metadata_core::{Command, CommandOutcome, Rejection};
+use runtime::clock;
 use settings::topic_config::is_read_only;
 use uuid::Uuid;
 
@@ -196,7 +198,7 @@ pub(super) async fn delete(
 ) -> ApiResult<StatusCode> {
     let topic_name = existing_name(&name)?;
     proposer.charge_partitions(proposer.partition_count(&topic_name))?;
-    let time_ms = proposer.supports(TOPIC_RESTORE_LEVEL).then(clock::unix_ms);
+    let time_ms = Some(clock::unix_ms());
     match proposer.propose(Command::DeleteTopic { topic_name, time_ms }).await?.0 {
         CommandOutcome::TopicDeleted => Ok(StatusCode::NO_CONTENT),
         other => Err(unexpected_outcome(&other)),

@@ -19,8 +19,9 @@ use http_api::{
         SetCredentialRequest, SetPasswordRequest, SetPasswordResponse, UserInfo,
     },
 };
+use http_server::JsonBody;
 use metadata_core::{Command, Rejection, command::UserChange};
-use runtime::{clock, http::JsonBody};
+use runtime::clock;
 use sha2::{Digest as _, Sha512};
 use uuid::Uuid;
 

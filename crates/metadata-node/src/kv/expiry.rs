@@ -34,7 +34,6 @@ pub(super) struct Expiry {
 }
 
 impl Expiry {
-    /// Starts the task.
     pub(super) fn start(consensus: Consensus, lane: Lane, tasks: &Tasks) -> Self {
         let expiry = Self { deadlines: Arc::default(), clock: consensus.session_clock() };
         let task = expiry.clone();

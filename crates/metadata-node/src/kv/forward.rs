@@ -24,7 +24,6 @@ pub(crate) enum ForwardedCommand {
     Propose(KvProposal),
     /// The renewal of a session.
     Renew {
-        /// The session.
         session: SessionId,
         /// The user who sent the request.
         principal: Option<PrincipalName>,
@@ -52,7 +51,6 @@ pub(crate) enum ForwardedResult {
     TooLarge {
         /// The size of the command, in bytes.
         bytes: usize,
-        /// The maximum size.
         bound: usize,
     },
     /// The disk of the controller is full. Nothing changed.

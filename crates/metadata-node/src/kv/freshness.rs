@@ -58,7 +58,6 @@ struct Shared {
 }
 
 impl Freshness {
-    /// Starts the task.
     pub(super) fn start(consensus: Consensus, tasks: &Tasks) -> Self {
         let shared = Arc::new(Shared {
             proof: watch::Sender::new(Proof::default()),

@@ -64,7 +64,6 @@ pub(crate) enum StateError {
 }
 
 impl KvService {
-    /// Starts the tasks of the store.
     pub(crate) fn start(consensus: Consensus, tasks: &Tasks) -> Self {
         let lane = Lane::start(consensus.clone(), tasks);
         let shared = Shared {

@@ -9,10 +9,7 @@ use std::{
 
 use common::{Broker, BrokerEpoch, BrokerId, BrokerStatus, Endpoint, Listener, MetadataVersion, Term};
 use futures_util::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
-use metadata_core::{
-    Command, Event, State,
-    command::{ABSENT_BROKERS_LEVEL, FEATURE_LEVEL_MAX, LISTENERS_LEVEL},
-};
+use metadata_core::{Command, Event, State, command::FEATURE_LEVEL_MAX};
 use runtime::clock;
 use settings::services_json::{BrokerEntry, ListenerEntry};
 use tokio::{
@@ -81,7 +78,6 @@ pub(super) struct LeaderTerm {
     needs_refresh: bool,
     /// The earliest time of the next refresh.
     next_refresh: Instant,
-    /// The time of the last step.
     last_step: Instant,
 }
 
@@ -339,18 +335,17 @@ impl LeaderTerm {
     /// removed are not added again.
     fn add_configured_brokers(&mut self) {
         let configured = &self.context.config.configured_brokers;
-        let (level, mut missing) = self.context.consensus.read(|state| {
-            let level = state.feature_level();
-            let is_new = level >= ABSENT_BROKERS_LEVEL && state.topic_count() == 0;
+        let mut missing = self.context.consensus.read(|state| {
+            let is_new = state.topic_count() == 0;
             let missing = configured.iter().filter(|broker| is_new && state.broker(broker.id).is_none());
-            (level, missing.collect::<Vec<_>>())
+            missing.collect::<Vec<_>>()
         });
         if missing.is_empty() {
             return;
         }
         let Some(removed) = removed_brokers(&self.context.consensus) else { return };
         missing.retain(|broker| !removed.contains(&broker.id));
-        let commands: Vec<_> = missing.into_iter().map(|broker| expect_broker(broker, level)).collect();
+        let commands: Vec<_> = missing.into_iter().map(expect_broker).collect();
         let context = Arc::clone(&self.context);
         self.proposals.push(Box::pin(async move {
             for command in commands {
@@ -432,8 +427,8 @@ fn removed_brokers(consensus: &Consensus) -> Option<BTreeSet<BrokerId>> {
     Some(removed.collect())
 }
 
-/// Returns the command that adds a configured broker at this feature level.
-fn expect_broker(broker: &BrokerEntry, level: u16) -> Command {
+/// Returns the command that adds a configured broker.
+fn expect_broker(broker: &BrokerEntry) -> Command {
     let url = Endpoint::parse_url(&broker.url).unwrap_or_else(|| Endpoint::new(&broker.host, broker.port));
     let listeners: Vec<Listener> = broker.kafka_listeners().iter().map(ListenerEntry::advertised).collect();
     Command::ExpectBroker {
@@ -441,7 +436,7 @@ fn expect_broker(broker: &BrokerEntry, level: u16) -> Command {
         host: url.host().to_owned(),
         port: url.port(),
         kafka_port: listeners.first().map(|listener| listener.port),
-        listeners: if level >= LISTENERS_LEVEL { listeners } else { Vec::new() },
+        listeners,
         rack: broker.rack.clone(),
     }
 }

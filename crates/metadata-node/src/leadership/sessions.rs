@@ -37,7 +37,6 @@ struct TermSessions {
 pub(crate) struct HeartbeatRecord {
     /// When the heartbeat arrived.
     pub(crate) at_ms: u64,
-    /// The metadata version of the broker.
     pub(crate) metadata_version: Option<MetadataVersion>,
     /// When the broker was last caught up with the newest metadata.
     pub(crate) caught_up_ms: Option<u64>,

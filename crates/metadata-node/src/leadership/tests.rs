@@ -11,11 +11,9 @@ use axum::{
 };
 use common::{BrokerId, BrokerStatus, IncarnationId};
 use http_api::{ErrorCode, Livez, MetadataPush, ProcessRole, PushAck, UpdateType, paths};
+use http_server::{HttpLimits, KnownHosts};
 use metadata_core::Event;
-use runtime::{
-    Tasks,
-    http::{HttpLimits, KnownHosts},
-};
+use runtime::Tasks;
 use serde_json::json;
 use settings::services_json::ClusterConfig;
 use testkit::{Network, with_network};
@@ -65,16 +63,16 @@ impl FakeBroker {
         let router = Router::new()
             .route(paths::STORAGE_METADATA, post(receive_push))
             .with_state((BrokerId(id), Arc::new(sender)))
-            .merge(runtime::http::livez(&tasks, livez))
+            .merge(http_server::livez(&tasks, livez))
             .layer(from_fn(move |request: Request, next: Next| {
                 if request.uri().query() == Some("watch=true") {
                     counter.send_modify(|count| *count += 1);
                 }
                 next.run(request)
             }));
-        let listener = runtime::http::bind("127.0.0.1", port).await.unwrap();
+        let listener = runtime::listen::bind("127.0.0.1", port).await.unwrap();
         let port = listener.local_addr().unwrap().port();
-        runtime::http::serve(&tasks, listener, router, HttpLimits::default(), KnownHosts::default());
+        http_server::serve(&tasks, listener, router, HttpLimits::default(), KnownHosts::default());
         Self { id, port, incarnation, tasks, pushes, watches }
     }
 

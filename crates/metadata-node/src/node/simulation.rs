@@ -2,7 +2,8 @@
 
 use common::{BrokerId, BrokerStatus, NodeId};
 use futures_util::future::BoxFuture;
-use runtime::{StartError, Tasks, http::KnownHosts};
+use http_server::KnownHosts;
+use runtime::{StartError, Tasks};
 use settings::services_json::ClusterConfig;
 
 use super::{Node, NodeConfig, founders, timings};
@@ -13,7 +14,6 @@ pub use crate::store::memory::{MemoryDatabase, MemoryFault};
 /// A node that can be started.
 #[derive(Debug, Clone)]
 pub struct SimulatedNode {
-    /// The cluster.
     pub cluster: ClusterConfig,
     /// The id of the node. `cluster` must contain it.
     pub id: NodeId,
@@ -45,7 +45,6 @@ pub struct NodeState {
 pub struct NodeProbe(Consensus);
 
 impl NodeProbe {
-    /// Returns the current state.
     pub fn state(&self) -> NodeState {
         let hint = self.0.watch_leader().borrow().clone();
         let (applied, digest) = self.0.state_digest();

@@ -64,7 +64,6 @@ const LOG_INTERVAL: Duration = Duration::from_secs(10);
 /// Why this node must not participate.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum AdmissionError {
-    /// The node has lost its disk.
     #[error(
         "node {id} has an empty database, but node {reporter} has recorded another one ({known}): this node \
          has lost its disk, and with it its votes and acknowledged entries. It must not return under its old \
@@ -79,7 +78,6 @@ pub(crate) enum AdmissionError {
         /// The storage id of the recorded database.
         known: Uuid,
     },
-    /// The database is an older copy.
     #[error(
         "the database of node {id} is an older copy (a restored volume or snapshot): {evidence}, according \
          to node {reporter}. This node has lost votes and acknowledged entries, and must not return under \
@@ -94,7 +92,6 @@ pub(crate) enum AdmissionError {
         /// The fact that this database is missing.
         evidence: String,
     },
-    /// The node was removed from the quorum.
     #[error(
         "node {id} was removed from the quorum, according to node {reporter}. Ids cannot be reused: give \
          this node an id that was never used, and add it (POST /api/v1/raft/members)"
@@ -162,7 +159,6 @@ impl DatabaseAge {
 /// The result of one round of requests.
 #[derive(Debug, PartialEq, Eq)]
 enum Decision {
-    /// Form the cluster.
     Form,
     /// Join the cluster: the membership records this database.
     Join,
@@ -401,9 +397,10 @@ impl ConsensusInner {
 
 #[cfg(test)]
 mod tests {
+    use common::ClusterId;
+
     use super::*;
     use crate::raft::wire::WireLogId;
-    use common::ClusterId;
 
     fn founders(count: u64) -> BTreeMap<NodeId, String> {
         (1..=count).map(|id| (NodeId(id), format!("http://h:{id}"))).collect()

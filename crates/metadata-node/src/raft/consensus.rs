@@ -111,7 +111,6 @@ impl Consensus {
         if is_fresh { hint } else { LeaderHint { leader: None, term: hint.term, is_self: false } }
     }
 
-    /// Watches the known leader.
     pub(crate) fn watch_leader(&self) -> watch::Receiver<LeaderHint> {
         self.inner.hint.clone()
     }
@@ -122,9 +121,10 @@ impl Consensus {
         self.inner.applied.read(|applied| f(&applied.state))
     }
 
-    /// Returns the feature level of the cluster without a lock.
-    pub(crate) fn feature_level(&self) -> u16 {
-        self.inner.applied.feature_level()
+    /// Whether this node has applied an entry of an elected leader. Does not wait for the state's
+    /// lock.
+    pub(crate) fn has_applied_entries(&self) -> bool {
+        self.inner.applied.term() > 0
     }
 
     /// Returns the events after `version`. Returns `None` if some of them have been dropped from
@@ -155,11 +155,6 @@ impl Consensus {
         self.inner.timers.election_timeout()
     }
 
-    /// The factor by which the timeouts are longer than configured at present.
-    pub(crate) fn slowdown_factor(&self) -> u32 {
-        self.inner.timers.factor()
-    }
-
     /// The clock with which the controller measures sessions and times to live.
     pub(crate) fn session_clock(&self) -> SessionClock {
         self.inner.timers.session_clock.clone()
@@ -180,7 +175,6 @@ impl Consensus {
         self.inner.applied.watch_progress()
     }
 
-    /// Watches the applied metadata version.
     pub(crate) fn watch_version(&self) -> watch::Receiver<MetadataVersion> {
         self.inner.applied.watch_version()
     }

@@ -90,7 +90,7 @@ impl ElectionLog {
 
     /// Adds the events since the previous leader to the span of the election that has just ended.
     fn describe(&self, mut span: Span, term: Term) {
-        span.set("dmq.raft.term", term.0);
+        span.set_number("dmq.raft.term", term.0);
         let state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         let is_recent = |event: &&RaftEvent| {
             !matches!(event.kind, RaftEventKind::TermCommitted | RaftEventKind::LeaderFollowed)

@@ -60,7 +60,6 @@ pub(crate) enum RpcRefusal {
          available"
     )]
     StorageFull,
-    /// This node is not admitted yet.
     #[error("this node has not been admitted to the quorum yet")]
     NotAdmitted,
     /// The request's content is invalid.

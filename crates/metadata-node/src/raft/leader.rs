@@ -19,7 +19,6 @@ use super::{
 
 /// The inputs of the task that watches the leader.
 pub(super) struct LeaderWatcher {
-    /// This node.
     pub(super) id: NodeId,
     pub(super) raft: openraft::Raft<TypeConfig, StateMachine>,
     pub(super) applied: Arc<StateHandle>,

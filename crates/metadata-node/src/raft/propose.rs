@@ -47,7 +47,7 @@ impl Consensus {
         let result = self.propose_metadata(proposal).await;
         match &result {
             Ok(CommandResult { result: Ok(_), version }) => {
-                span.set("dmq.metadata.version", version.0);
+                span.set_number("dmq.metadata.version", version.0);
             }
             Ok(CommandResult { result: Err(rejection), .. }) => span.fail(rejection),
             Err(error) => span.fail(error),

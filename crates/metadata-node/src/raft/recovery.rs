@@ -13,7 +13,7 @@ use std::{
 };
 
 use common::{ClusterId, NodeId, Revision};
-use metadata_core::{ChangeLog, State, command::KEY_VALUE_LEVEL, kv::KeyValueStore};
+use metadata_core::{ChangeLog, State, kv::KeyValueStore};
 
 use super::{
     machine::{AppliedState, install_state, replay},
@@ -36,11 +36,9 @@ const ID_MAX: u64 = 65_536;
 /// The contents of the database of a stopped node.
 #[derive(Debug)]
 pub struct StoredMetadata {
-    /// The metadata.
     pub state: State,
     /// The recent changes of the metadata.
     pub changes: ChangeLog,
-    /// The key-value store.
     pub keys: KeyValueStore,
     /// The highest term.
     pub term: u64,
@@ -60,10 +58,8 @@ pub(crate) enum RecoveryError {
     /// The snapshot or the log cannot be read or written.
     #[error("cannot read or write the metadata: {0}")]
     Metadata(#[from] std::io::Error),
-    /// The id of the first node is too high.
     #[error("node id {0} is too high: the first node of a recovered quorum can have an id up to {ID_MAX}")]
     Id(NodeId),
-    /// The new database is not empty.
     #[error("the database of node {0} is not empty: use a node id and a database that were never used")]
     NotEmpty(NodeId),
 }
@@ -132,11 +128,10 @@ async fn write(
     let vote = VoteRecord { term, node: node_id, committed: false };
     store.execute(|done| WriteOp::Vote(vote, done)).await?;
     let index = state.version().0.max(keys.revision().0).saturating_add(INDEX_STEP);
-    if keys.record_count() > 0 || state.feature_level() >= KEY_VALUE_LEVEL {
-        // Clients may have seen changes that are now lost. Their revisions are all lower than this
-        // one, so they read all keys again.
-        keys.raise_revision(Revision(index));
-    }
+
+    // Clients may have seen changes that are now lost. Their revisions are all lower than this
+    // one, so they read all keys again.
+    keys.raise_revision(Revision(index));
     let last = LogId::new_term_index(term, index);
     let member = Member { storage_id: Some(opened.storage_id), ..Member::at(url) };
     let voters = vec![BTreeSet::from([node_id])];

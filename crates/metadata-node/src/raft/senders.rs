@@ -13,8 +13,6 @@
 //!   forged requests cannot delay valid ones for long.
 //! - An unknown sender may have been added while this node was away (Raft thesis 4.1). Its address
 //!   then comes from the members that this node knows.
-//! - Nodes of older versions publish no digest, and their requests are accepted without a proof. So
-//!   a cluster can be upgraded one node at a time.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -54,27 +52,10 @@ const REFERRAL_PAUSE: Duration = Duration::from_millis(200);
 /// How long a request with an unknown proof waits for the card of its sender.
 const PROOF_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The digest that a node publishes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum PublishedProof {
-    Digest(SecretDigest),
-    /// The node runs an older release that publishes no digest.
-    Nothing,
-}
-
-impl PublishedProof {
-    fn accepts(self, proof: Option<&ProcessSecret>) -> bool {
-        match self {
-            Self::Digest(digest) => proof.is_some_and(|proof| digest.matches(proof)),
-            Self::Nothing => true,
-        }
-    }
-}
-
 /// Everything this node knows about one other node.
 #[derive(Debug, Default)]
 struct KnownSender {
-    published: Mutex<Option<PublishedProof>>,
+    published: Mutex<Option<SecretDigest>>,
     /// The highest term in which the node requested this node's vote or was the leader.
     term: AtomicU64,
     /// When the node's card was last requested. The lock is held for the duration of the request.
@@ -82,18 +63,16 @@ struct KnownSender {
 }
 
 impl KnownSender {
-    fn published(&self) -> Option<PublishedProof> {
+    fn published(&self) -> Option<SecretDigest> {
         *self.published.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn accepts(&self, proof: Option<&ProcessSecret>) -> bool {
-        self.published().is_some_and(|published| published.accepts(proof))
+        self.published().zip(proof).is_some_and(|(digest, proof)| digest.matches(proof))
     }
 
-    fn publish(&self, card: Option<&NodeCard>) {
-        let published =
-            card.map_or(PublishedProof::Nothing, |card| PublishedProof::Digest(card.proof_digest));
-        *self.published.lock().unwrap_or_else(PoisonError::into_inner) = Some(published);
+    fn publish(&self, digest: SecretDigest) {
+        *self.published.lock().unwrap_or_else(PoisonError::into_inner) = Some(digest);
     }
 }
 
@@ -126,7 +105,7 @@ impl Senders {
     /// Records that `id` claims to publish this digest. If the digest is new, [`run`] verifies it.
     pub(super) fn record_digest(&self, id: NodeId, digest: Option<SecretDigest>) {
         let (Some(sender), Some(digest)) = (self.get(id), digest) else { return };
-        if sender.published() != Some(PublishedProof::Digest(digest)) {
+        if sender.published() != Some(digest) {
             self.restarted.lock().unwrap_or_else(PoisonError::into_inner).insert(id);
             self.has_restarted.notify_one();
         }
@@ -135,10 +114,7 @@ impl Senders {
     /// Whether the proof matches the digest of another node.
     fn has_digest_of(&self, proof: &ProcessSecret) -> bool {
         let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
-        known.values().any(|sender| match sender.published() {
-            Some(PublishedProof::Digest(digest)) => digest.matches(proof),
-            Some(PublishedProof::Nothing) | None => false,
-        })
+        known.values().any(|sender| sender.accepts(Some(proof)))
     }
 
     /// Returns the highest term in which `id` requested this node's vote or was the leader.
@@ -152,7 +128,7 @@ impl Senders {
         // Record terms only from verified senders, because a forged term would keep the named node
         // from starting again.
         if let Some(sender) = self.get(id)
-            && matches!(sender.published(), Some(PublishedProof::Digest(_)))
+            && sender.published().is_some()
         {
             sender.term.fetch_max(term, Ordering::Relaxed);
         }
@@ -224,7 +200,7 @@ impl ConsensusInner {
     }
 
     /// Fetches a node's card from the first address that responds. Returns `None` if no address
-    /// responds or the node runs an older release.
+    /// responds.
     async fn fetch_card_at(
         &self,
         id: NodeId,
@@ -235,8 +211,8 @@ impl ConsensusInner {
         for address in addresses {
             match self.peers.client_at(id, Member::at(address)).card(time_limit).await {
                 Ok(card) => {
-                    sender.publish(card.as_ref());
-                    return card;
+                    sender.publish(card.proof_digest);
+                    return Some(card);
                 }
                 Err(error) => tracing::debug!(event = "raft.card_failed", node = %id, %address, %error),
             }
@@ -302,11 +278,9 @@ mod tests {
         let secret = ProcessSecret::new([1; 32]);
         let sender = KnownSender::default();
         assert!(!sender.accepts(Some(&secret)), "nothing is known yet");
-        *sender.published.lock().unwrap() = Some(PublishedProof::Digest(secret.digest()));
+        sender.publish(secret.digest());
         assert!(sender.accepts(Some(&secret)));
         assert!(!sender.accepts(Some(&ProcessSecret::new([2; 32]))));
         assert!(!sender.accepts(None));
-        sender.publish(None);
-        assert!(sender.accepts(None), "an older version sends no proof");
     }
 }

@@ -52,7 +52,6 @@ pub(crate) struct ConsensusConfig {
 /// Why the Raft core did not start.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ConsensusError {
-    /// The timings are inconsistent.
     #[error(transparent)]
     Timings(#[from] TimingsError),
     /// The database contains a term that leaves no higher terms for elections.
@@ -63,7 +62,6 @@ pub(crate) enum ConsensusError {
          start them again"
     )]
     Term { id: NodeId, term: u64 },
-    /// The snapshot cannot be read.
     #[error("cannot load the snapshot: {0}")]
     State(#[from] io::Error),
     /// openraft cannot load the contents of the store.

@@ -30,11 +30,8 @@ pub(crate) struct RaftStatus {
     pub(crate) last_applied: u64,
     /// The metadata version of the applied state.
     pub(crate) metadata_version: MetadataVersion,
-    /// The last index in the log.
     pub(crate) last_log_index: u64,
-    /// The last index in the snapshot.
     pub(crate) snapshot_index: u64,
-    /// The last purged index.
     pub(crate) purged_index: u64,
     /// Voters and learners, by id.
     pub(crate) members: Vec<RaftMember>,

@@ -57,7 +57,6 @@ pub(crate) enum ResetError {
          command with `--term {least}` on all nodes"
     )]
     Term {
-        /// The requested term.
         requested: u64,
         /// The lowest term that this database can use.
         least: u64,

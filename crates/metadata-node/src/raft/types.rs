@@ -31,7 +31,6 @@ openraft::declare_raft_types!(
 pub(crate) type LogId = openraft::alias::LogIdOf<TypeConfig>;
 /// (term, candidate or leader, whether a quorum granted the vote).
 pub(crate) type Vote = openraft::alias::VoteOf<TypeConfig>;
-/// A log entry.
 pub(crate) type Entry = openraft::alias::EntryOf<TypeConfig>;
 /// A blank entry, a command or a membership.
 pub(crate) type EntryPayload = openraft::EntryPayload<LogCommand, NodeId, Member>;
@@ -72,9 +71,7 @@ impl Member {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(untagged)]
 pub(crate) enum LogProposal {
-    /// A metadata command.
     Metadata(Proposal),
-    /// A key-value command.
     KeyValue(KvProposal),
 }
 
@@ -101,9 +98,7 @@ impl LogProposal {
 /// The result of a command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Decision {
-    /// The result of a metadata command.
     Metadata(CommandResult),
-    /// The result of a key-value command.
     KeyValue(KvResult),
 }
 
@@ -134,7 +129,6 @@ impl LogCommand {
         self.json
     }
 
-    /// Returns the parsed proposal.
     pub(crate) fn proposal(&self) -> Result<Arc<LogProposal>, serde_json::Error> {
         match &self.proposal {
             Some(proposal) => Ok(Arc::clone(proposal)),

@@ -26,16 +26,13 @@ pub(crate) const WIRE_VERSION: u16 = 6;
 pub(crate) struct Header {
     /// [`WIRE_VERSION`] of the sender.
     pub(crate) version: u16,
-    /// The sender's cluster.
     pub(crate) cluster_id: ClusterId,
-    /// The sender's node id.
     pub(crate) from: NodeId,
     /// The id of the sender's database.
     pub(crate) storage_id: Uuid,
     /// The recipient.
     pub(crate) to: NodeId,
-    /// The sender's proof from the HTTP header [`PROOF_HEADER`](super::net::PROOF_HEADER). It is
-    /// not part of the JSON, because older versions refuse unknown fields.
+    /// The sender's proof from the HTTP header [`PROOF_HEADER`](super::net::PROOF_HEADER).
     #[serde(skip)]
     pub(crate) proof: Option<ProcessSecret>,
     /// The sender's factor from the HTTP header [`SLOWDOWN_HEADER`](super::net::SLOWDOWN_HEADER).

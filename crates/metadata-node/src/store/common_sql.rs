@@ -10,7 +10,7 @@ use super::{
 };
 
 /// The version of the payload format in `raft_log`, and of the rules by which it is applied.
-pub(super) const LOG_FORMAT: i64 = 6;
+pub(super) const LOG_FORMAT: i64 = 7;
 
 /// A migration of the schema.
 #[derive(Debug, Clone, Copy)]
@@ -20,7 +20,7 @@ pub(super) struct Migration {
 }
 
 /// The schema version of new databases, which is the lowest version that a release must support to
-/// use them. The previous release supports 3. It increases only with a migration that is
+/// use them. It increases only with a migration that is
 /// incompatible with earlier releases. Such a migration also updates `raft_node.schema_version`.
 pub(super) const SCHEMA_REQUIRED: i64 = 3;
 
@@ -138,7 +138,8 @@ pub(super) fn log_row(
     if (1..LOG_FORMAT).contains(&fmt) {
         return Err(DatabaseError::Other(format!(
             "an earlier build has written this database (log format {fmt}), and this one needs format \
-             {LOG_FORMAT}; run `dmq backup create` with the earlier build, and restore it to a new cluster"
+             {LOG_FORMAT}; run `dmq backup create --key-file FILE` with the earlier build, and restore \
+             the backup to a new cluster"
         )));
     }
     if fmt != LOG_FORMAT {
@@ -239,6 +240,8 @@ pub(super) fn durable_state(row: DurableStateRow) -> Result<DurableState, Databa
 /// Defines the functions that execute the common statements on one database.
 macro_rules! common_sql {
     ($sqlx_database:ty) => {
+        use futures_util::future::BoxFuture;
+
         use crate::store::{
             HistoryEntry, HistoryQuery, LogRow, OpenError, SnapshotRecord, StoreConfig, TermRenumbering,
             common_sql as sql,
@@ -247,7 +250,6 @@ macro_rules! common_sql {
                 to_column,
             },
         };
-        use futures_util::future::BoxFuture;
 
         type Connection = <$sqlx_database as sqlx::Database>::Connection;
 

@@ -15,7 +15,6 @@ pub enum Backend {
     Sqlite,
     /// A database on a Postgres server, or a schema in one, that only this node uses.
     Postgres,
-    /// An in-memory database for tests and simulations.
     #[cfg(any(test, feature = "simulation"))]
     Memory,
 }

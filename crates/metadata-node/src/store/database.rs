@@ -20,7 +20,6 @@ use super::{
 /// `durable_state` determine it. Each transaction checks that this process still owns the database,
 /// and fails with [`DatabaseError::Fenced`] if not.
 pub(super) trait Database: Send + 'static {
-    /// The kind of the database.
     fn backend(&self) -> Backend;
 
     /// Starts a transaction.
@@ -46,7 +45,6 @@ pub(super) trait Database: Send + 'static {
         }
     }
 
-    /// Reads the durable state.
     fn durable_state(&mut self) -> impl Future<Output = Result<DurableState, DatabaseError>> + Send;
 
     /// Restores the connection after [`DatabaseError::Lost`], and takes ownership again. On return,
@@ -62,7 +60,6 @@ pub(super) trait Database: Send + 'static {
         std::future::ready(true)
     }
 
-    /// Closes the connection.
     fn close(self) -> impl Future<Output = ()> + Send;
 }
 
@@ -83,7 +80,6 @@ pub(super) trait Reader: Send + Sync + 'static {
     /// Returns one chunk of a snapshot.
     fn chunk(&self, id: i64, seq: i64) -> BoxFuture<'_, Result<Option<Vec<u8>>, DatabaseError>>;
 
-    /// Closes the connections.
     fn close(&self) -> BoxFuture<'_, ()>;
 }
 
@@ -93,7 +89,6 @@ pub(super) enum DatabaseError {
     /// unknown.
     #[error("{0}")]
     Lost(String),
-    /// The disk is full.
     #[error("no space left: {0}")]
     Full(String),
     /// This process no longer owns the database.
@@ -102,7 +97,6 @@ pub(super) enum DatabaseError {
     /// A row or a page has invalid contents.
     #[error("{0}")]
     Damaged(String),
-    /// Any other error.
     #[error("{0}")]
     Other(String),
 }

@@ -14,7 +14,6 @@ pub enum OpenError {
     BadUrl {
         /// The URL, without its password.
         url: String,
-        /// The reason.
         reason: String,
     },
     /// The connection would leave this machine without encryption or without a verified server.
@@ -26,7 +25,6 @@ pub enum OpenError {
         /// The URL, without its password.
         url: String,
     },
-    /// The database did not respond in time.
     #[error("database `{url}` did not respond within {waited_ms} ms: {reason}")]
     Unreachable {
         /// The URL, without its password.
@@ -36,7 +34,6 @@ pub enum OpenError {
         /// The last error.
         reason: String,
     },
-    /// The database belongs to another cluster.
     #[error(
         "database `{url}` belongs to cluster `{found}`, but this node belongs to cluster `{expected}`: \
          set this node's `database` to its own database, or `clusterId` to `{found}`"
@@ -49,7 +46,6 @@ pub enum OpenError {
         /// The cluster of this node.
         expected: ClusterId,
     },
-    /// The database belongs to another node.
     #[error(
         "database `{url}` belongs to node {found}, but this is node {expected}: each metadata node needs a \
          database of its own"
@@ -59,7 +55,6 @@ pub enum OpenError {
         url: String,
         /// The node that the database belongs to.
         found: NodeId,
-        /// This node.
         expected: NodeId,
     },
     /// A newer release wrote the database.
@@ -89,7 +84,6 @@ pub enum OpenError {
         /// The safe values.
         expected: &'static str,
     },
-    /// Another process is using the database.
     #[error("database `{url}` is already in use by {holder}: two processes must not share a Raft log")]
     InUse {
         /// The URL, without its password.
@@ -105,7 +99,6 @@ pub enum OpenError {
     Damaged {
         /// The URL, without its password.
         url: String,
-        /// The reason.
         reason: String,
     },
     /// The database must already exist, but does not.
@@ -114,7 +107,6 @@ pub enum OpenError {
         /// The URL, without its password.
         url: String,
     },
-    /// The disk is full.
     #[error("database `{url}`: the disk is full: {reason}")]
     Full {
         /// The URL, without its password.
@@ -137,7 +129,6 @@ pub enum OpenError {
 /// stop the writer, which waits for space.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum StoreError {
-    /// The disk is full.
     #[error("{}: no space left: {reason}", backend.name())]
     Full {
         /// The kind of the database.
@@ -153,7 +144,6 @@ pub enum StoreError {
         /// The process that has taken it over, if known.
         holder: String,
     },
-    /// The connection was lost and not restored in time.
     #[error("{}: connection lost and not restored within {waited_ms} ms: {reason}", backend.name())]
     Lost {
         /// The kind of the database.

@@ -259,7 +259,6 @@ impl Store {
         self.execute(WriteOp::Close).await
     }
 
-    /// Returns the current gauges.
     pub fn gauges(&self) -> &StoreGauges {
         &self.inner.gauges
     }

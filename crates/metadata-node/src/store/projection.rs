@@ -22,9 +22,7 @@ use super::{
 /// A complete image of the metadata. It replaces the projection when a snapshot is installed.
 #[derive(Debug, Clone, Default)]
 pub struct ProjectionImage {
-    /// All topics.
     pub topics: Vec<Arc<Topic>>,
-    /// All brokers.
     pub brokers: Vec<Broker>,
 }
 

@@ -26,7 +26,6 @@ impl std::fmt::Display for LogPosition {
 /// The vote of this node in a term.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct VoteRecord {
-    /// The term.
     pub term: u64,
     /// The candidate, or the leader.
     pub node: NodeId,
@@ -55,7 +54,6 @@ impl EntryKind {
         }
     }
 
-    /// Returns the kind with this name.
     pub fn from_name(name: &str) -> Option<Self> {
         [Self::Blank, Self::Command, Self::Membership].into_iter().find(|kind| kind.name() == name)
     }
@@ -66,7 +64,6 @@ impl EntryKind {
 pub struct LogRow {
     /// The term and the index.
     pub position: LogPosition,
-    /// The kind.
     pub kind: EntryKind,
     /// The payload as JSON. `None` for a blank entry.
     pub payload: Option<Arc<RawValue>>,
@@ -96,7 +93,6 @@ pub struct SnapshotRecord {
     pub last: Option<LogPosition>,
     /// The membership and its log position, as JSON.
     pub membership: Box<RawValue>,
-    /// The version of the snapshot format.
     pub format: u16,
     /// The compression, `zstd`.
     pub codec: String,
@@ -135,7 +131,6 @@ pub struct HistoryEntry {
     pub seq: u32,
     /// The time of the proposal on the leader's wall clock, in Unix milliseconds.
     pub time_ms: u64,
-    /// The author of the command.
     pub author: String,
     /// The idempotency key of the client.
     pub request_id: Option<Uuid>,

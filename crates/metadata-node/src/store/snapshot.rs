@@ -4,7 +4,6 @@
 use std::sync::atomic::Ordering;
 
 use bytes::{Bytes, BytesMut};
-use common::hex;
 use runtime::blocking;
 use sha2::{Digest as _, Sha256};
 
@@ -104,5 +103,5 @@ impl Store {
 /// Calculates a checksum on a blocking thread. This takes about 100 ms for a million partitions.
 async fn sha256_hex(data: Bytes) -> String {
     let digest = blocking::run(move || Sha256::digest(&data)).await;
-    hex::encode(&digest)
+    hex::encode(digest)
 }

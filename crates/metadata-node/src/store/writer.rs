@@ -59,7 +59,6 @@ pub(super) struct WriterParts<D> {
     pub(super) failed: watch::Sender<Option<StoreError>>,
     /// The database's error message while its disk is full.
     pub(super) full: watch::Sender<Option<String>>,
-    /// The durable state.
     pub(super) durable: DurableState,
     /// The last entry in the complete snapshot.
     pub(super) snapshot_last: Option<LogPosition>,

@@ -57,7 +57,6 @@ pub const DAY: Duration = Duration::from_secs(24 * 3600);
 /// A certificate and its key, in PEM format.
 #[derive(Clone, PartialEq, Eq)]
 pub struct IssuedCertificate {
-    /// The certificate.
     pub certificate: String,
     /// The private key.
     pub key: String,
@@ -83,7 +82,7 @@ impl CertificateAuthority {
     fn create_kind(kind: AuthorityKind, valid_for: Duration) -> Result<Self, CertificateError> {
         let key = KeyPair::generate()?;
         let id = CertificateParams::default().key_identifier(&key);
-        let id: String = id.iter().take(4).map(|byte| format!("{byte:02x}")).collect();
+        let id = format!("{:.8}", hex::encode(id));
         let name = format!("{} {id}", kind.name);
         let mut params = ca_params(&name);
         (params.not_before, params.not_after) = validity(valid_for);

@@ -11,34 +11,21 @@ use thiserror::Error;
 /// The reason why a certificate cannot be created.
 #[derive(Debug, Error)]
 pub enum CertificateError {
-    /// A file cannot be read.
     #[error("cannot read {path}: {source}")]
     File {
-        /// The file.
         path: PathBuf,
         /// The underlying I/O error.
         source: io::Error,
     },
     /// A certificate or a revocation list is invalid.
     #[error("{path}: {problem}")]
-    Content {
-        /// The file.
-        path: PathBuf,
-        /// The reason.
-        problem: String,
-    },
+    Content { path: PathBuf, problem: String },
     /// A CA key does not match its certificate, or the CA was not created by `dmq`.
     #[error("{key} does not match a CA in {certificate} that was created by `dmq`")]
-    ForeignKey {
-        /// The file with the key.
-        key: PathBuf,
-        /// The name of the file with the certificate.
-        certificate: &'static str,
-    },
+    ForeignKey { key: PathBuf, certificate: &'static str },
     /// A certificate was not signed by any CA in the directory.
     #[error("{certificate} was not signed by a CA whose key is in {directory}")]
     ForeignCertificate {
-        /// The file with the certificate.
         certificate: PathBuf,
         /// The directory of the CAs.
         directory: PathBuf,

@@ -39,7 +39,6 @@ use thiserror::Error;
 
 use crate::private_directory;
 
-/// The maximum size of a payload.
 pub const PAYLOAD_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 const MAGIC: &str = "dmq";
@@ -58,10 +57,8 @@ pub enum WriteError {
         /// The underlying I/O error.
         source: io::Error,
     },
-    /// The payload is too large.
     #[error("{path}: the payload is {length} bytes long; the maximum is {PAYLOAD_BYTES_MAX}")]
     TooLarge {
-        /// The file.
         path: PathBuf,
         /// The size of the payload.
         length: usize,
@@ -74,7 +71,6 @@ pub enum ReadError {
     /// The system returned an error.
     #[error("{path}: cannot read: {source}")]
     Io {
-        /// The file.
         path: PathBuf,
         /// The underlying I/O error.
         source: io::Error,
@@ -82,7 +78,6 @@ pub enum ReadError {
     /// The content differs from what was written.
     #[error("{path} is damaged: {detail}")]
     Damaged {
-        /// The file.
         path: PathBuf,
         /// A description of the damage.
         detail: String,
@@ -90,7 +85,6 @@ pub enum ReadError {
     /// Another version of this program wrote the file.
     #[error("{path} has format version {found}; this program reads version {supported}")]
     Version {
-        /// The file.
         path: PathBuf,
         /// The version in the file.
         found: u32,

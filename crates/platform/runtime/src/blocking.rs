@@ -38,7 +38,7 @@ pub fn run<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Bloc
 
 /// Runs `work` on this thread, after handing the thread's other tasks to another one. Unlike with
 /// [`run`], the work can borrow data and counts as the time of the calling task.
-pub(crate) fn in_place<T>(work: impl FnOnce() -> T) -> T {
+pub fn in_place<T>(work: impl FnOnce() -> T) -> T {
     match Handle::current().runtime_flavor() {
         RuntimeFlavor::MultiThread => tokio::task::block_in_place(work),
         _ => work(),

@@ -1,4 +1,4 @@
-//! The infrastructure that all processes share: tasks, HTTP server, logs, metrics, clocks.
+//! The infrastructure that all processes share: tasks, memory, logs, metrics, clocks.
 //!
 //! | module | purpose |
 //! |---|---|
@@ -8,13 +8,9 @@
 //! | [`blocking`] | run blocking work outside of async tasks |
 //! | [`budget`] | share memory fairly between clients |
 //! | [`cpu`] | share CPU time fairly between clients |
-//! | [`audit`] | collect logins and refused requests for the audit log |
-//! | [`authorizer`] | identify users and check their permissions |
-//! | [`quotas`] | enforce client quotas |
-//! | [`client_session`] | the listener, the address, the software and the user of a client |
 //! | [`accept_connections`] | accept the connections of a listener, for all servers |
 //! | [`connections`] | share the connections of a server fairly between clients |
-//! | [`http`] | serve an axum router with limits, timeouts and a graceful shutdown |
+//! | [`listen`] | open a listener |
 //! | [`web`] | send HTTPS requests to servers outside the cluster |
 //! | [`security`] | encrypt the connections of a server; watch its certificates |
 //! | [`services_json`] | read `services.json` from disk |
@@ -32,21 +28,17 @@
 //! | [`parent`] | end child processes when their parent dies |
 
 mod accept;
-pub mod audit;
-pub mod authorizer;
 pub mod blocking;
 pub mod budget;
-pub mod client_session;
 pub mod clock;
 pub mod connections;
 pub mod cpu;
 pub mod executor;
-pub mod http;
+pub mod listen;
 pub mod lock;
 pub mod metrics;
 pub mod open_files;
 pub mod parent;
-pub mod quotas;
 pub mod recent_logs;
 mod running_clock;
 pub mod security;
@@ -60,10 +52,7 @@ pub mod web;
 pub mod worst_cases;
 
 pub use accept::accept_connections;
-pub use authorizer::{AccessRules, Authorizer, Login, LoginAttempt, Permissions};
-pub use client_session::{ClientSession, ConnectionIdentity};
 pub use local_files::{atomic_file, private_directory};
-pub use quotas::{LimitedKeys, QuotaLimiter};
 pub use running_clock::RunningClock;
 pub use shutdown::{Shutdown, ShutdownReason};
 pub use start_error::StartError;

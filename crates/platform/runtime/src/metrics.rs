@@ -67,15 +67,12 @@ const KIB: u64 = 1024;
 /// The current resource usage of a process.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub struct ProcessMetrics {
-    /// Resident memory in bytes.
     pub resident_memory_bytes: u64,
     /// CPU time in user and system mode, in seconds.
     pub cpu_seconds: f64,
     /// Open file descriptors.
     pub open_fds: u64,
-    /// Number of threads.
     pub threads: u64,
-    /// Start time in Unix seconds.
     pub start_time_seconds: f64,
 }
 

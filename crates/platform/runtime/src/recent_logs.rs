@@ -20,7 +20,6 @@ use tracing_subscriber::layer::{Context, Layer};
 
 use crate::clock;
 
-/// The maximum number of lines.
 const LINES_MAX: usize = 10_000;
 
 /// The maximum size of all lines in memory, in bytes (estimated).

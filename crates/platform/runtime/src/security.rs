@@ -12,12 +12,15 @@ use prometheus_client::{
 use settings::services_json::{ListenerEntry, SecurityConfig, SecurityMode};
 use transport::{CertificateError, CertificateExpiry, Tls};
 
-use crate::{StartError, TaskKind, Tasks, blocking, client_session::CREDENTIAL_CHECK_INTERVAL, clock, http};
+use crate::{StartError, TaskKind, Tasks, blocking, clock, listen};
+
+/// How often a connection rechecks that its client's credentials are still valid.
+pub const CREDENTIAL_CHECK_INTERVAL: Duration = Duration::from_secs(4);
 
 /// How often the certificate files are checked for changes.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(2);
 
-// `docs/security.md` promises that a revocation ends open connections within ten seconds.
+// `docs/operate/security.md` promises that a revocation ends open connections within ten seconds.
 const _: () = assert!(RELOAD_INTERVAL.saturating_add(CREDENTIAL_CHECK_INTERVAL).as_secs() < 10);
 
 /// How often to warn about a certificate that is about to expire.
@@ -41,11 +44,11 @@ pub async fn check_hosts(
         return Ok(());
     }
     for host in hosts {
-        let addresses = http::resolve(&host, 0).await?;
+        let addresses = listen::resolve(&host, 0).await?;
         if let Some(address) = addresses.iter().find(|address| !address.ip().to_canonical().is_loopback()) {
             return Err(StartError::Configuration(format!(
                 "other machines can connect to `{host}` ({}), but `security.mode` is not set in services.json. \
-                 Set it to `required` to encrypt connections and restrict access; docs/security.md explains \
+                 Set it to `required` to encrypt connections and restrict access; docs/operate/security.md explains \
                  how. Set it to `off` if all clients in this network may read and change everything",
                 address.ip()
             )));

@@ -17,20 +17,15 @@ pub const UP_SERVICES_FILE: &str = "services.running.json";
 /// The reason why a configuration cannot be loaded.
 #[derive(Debug, Error)]
 pub enum LoadError {
-    /// The file cannot be read.
     #[error("cannot read {path}: {source}{advice}")]
     Io {
-        /// The file.
         path: PathBuf,
-        /// The operating system error.
         source: io::Error,
         /// Where to find or how to create the file.
         advice: String,
     },
-    /// The content is invalid.
     #[error("{path} is invalid:\n{errors}")]
     Invalid {
-        /// The file.
         path: PathBuf,
         /// All errors in the file, one per line.
         errors: ConfigErrors,

@@ -21,7 +21,6 @@ pub enum ShutdownReason {
     Signal(&'static str),
     /// A critical task failed, panicked or ended unexpectedly.
     TaskFailed {
-        /// The name of the task.
         task: &'static str,
         /// A description of the failure.
         detail: String,
@@ -69,7 +68,6 @@ impl Shutdown {
         is_first
     }
 
-    /// Whether the shutdown has been requested.
     pub fn is_requested(&self) -> bool {
         self.token.is_cancelled()
     }

@@ -1,6 +1,6 @@
 //! Why a server did not start, with its exit code.
 
-use crate::http::BindError;
+use crate::listen::BindError;
 
 /// The reason why a server failed to start or stopped unexpectedly.
 #[derive(Debug, thiserror::Error)]

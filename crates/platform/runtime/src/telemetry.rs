@@ -84,17 +84,10 @@ impl Default for LogOptions {
 /// The reason why logging could not be initialized.
 #[derive(Debug, Error)]
 pub enum TelemetryError {
-    /// The filter is invalid.
     #[error(
         "log filter {filter:?}: {detail}; use a level (`error`, `warn`, `info`, `debug`, `trace`, `off`) or levels by target (`warn,metadata_node=debug`)"
     )]
-    Filter {
-        /// The filter.
-        filter: String,
-        /// The reason.
-        detail: String,
-    },
-    /// Logging is already initialized.
+    Filter { filter: String, detail: String },
     #[error("logging is already initialized in this process")]
     AlreadyInitialized,
 }

@@ -20,24 +20,21 @@ use thiserror::Error;
 use webpki::KeyUsage;
 
 use crate::{
-    expiry,
     file_formats::{self, OwnCertificate},
     trust::{Authorities, ChainError, Revocations},
     verifiers::{ClientVerifier, ServerVerifier, node_name},
-    x509::CertificateFields,
+    x509::{self, CertificateFields},
 };
 
 /// The certificate of the CA that signs node certificates. The file may contain several
 /// certificates, to allow CA rotation.
 pub const CA_FILE: &str = "ca.crt";
 
-/// The certificate of the CA that signs user certificates.
 const USERS_CA_FILE: &str = "users-ca.crt";
 
 /// The base name of the certificate and key files with which a program authenticates as a user.
 const CLIENT_FILE: &str = "client";
 
-/// The list of revoked certificates.
 const REVOKED_FILE: &str = "revoked.crl";
 
 /// The base name of this process's certificate and key files. Files named after the process, such
@@ -53,28 +50,16 @@ const STORE_EXTENSIONS: [&str; 3] = ["p12", "pfx", "jks"];
 /// The reason why certificates cannot be used.
 #[derive(Debug, Error)]
 pub enum CertificateError {
-    /// A file cannot be read.
     #[error("cannot read {path}: {source}")]
-    Read {
-        /// The file.
-        path: PathBuf,
-        /// The operating system error.
-        source: io::Error,
-    },
+    Read { path: PathBuf, source: io::Error },
     /// The content of a file is invalid.
     #[error("{path}: {problem}")]
-    Invalid {
-        /// The file.
-        path: PathBuf,
-        /// The reason.
-        problem: String,
-    },
+    Invalid { path: PathBuf, problem: String },
 }
 
 /// The expiry of a certificate file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CertificateExpiry {
-    /// The name of the file.
     pub file: String,
     /// The time at which the first certificate in the file expires, in Unix seconds.
     pub expires_at: u64,
@@ -185,7 +170,7 @@ impl CertificateFiles {
     fn expiries(&self) -> Vec<CertificateExpiry> {
         let expires_at = |name: &String| {
             let certificates = self.decode(name, file_formats::certificates).ok()?;
-            certificates.iter().filter_map(|certificate| expiry::not_after(certificate)).min()
+            certificates.iter().filter_map(|certificate| x509::not_after(certificate)).min()
         };
         let files = self.contents.keys().filter(|file| file.ends_with(".crt"));
         files

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use common::der::{SEQUENCE, read};
+use der::{AnyRef, Decode as _, Reader as _, SliceReader};
 use pkcs8::EncryptedPrivateKeyInfoRef;
 use rustls::{
     crypto::aws_lc_rs::sign::any_supported_type,
@@ -13,7 +13,10 @@ use rustls::{
     sign::{CertifiedKey, SigningKey, SingleCertAndKey},
 };
 
-use crate::x509::{CertificateFields, split_value};
+use crate::x509::CertificateFields;
+
+/// The first byte of each file in DER format.
+const SEQUENCE: u8 = 0x30;
 
 /// The first bytes of Java's formats JKS and JCEKS.
 const JAVA_STORES: [[u8; 4]; 2] = [[0xfe, 0xed, 0xfe, 0xed], [0xce; 4]];
@@ -39,9 +42,14 @@ fn text(content: &[u8]) -> String {
     String::from_utf8_lossy(content).replace('\u{feff}', "")
 }
 
+fn sequence_content(content: &[u8]) -> Option<&[u8]> {
+    let (value, _) = AnyRef::from_der_partial(content).ok()?;
+    content.starts_with(&[SEQUENCE]).then(|| value.value())
+}
+
 /// Refuses key stores and other containers, with the command that converts them.
 pub(crate) fn check_not_container(content: &[u8]) -> Result<(), String> {
-    let fields = read(content, SEQUENCE).map(|(fields, _)| fields);
+    let fields = sequence_content(content);
     // Some tools write containers with an indefinite length.
     let fields = fields.or_else(|| content.strip_prefix(&[SEQUENCE, 0x80])).unwrap_or_default();
     let text = text(content);
@@ -65,23 +73,25 @@ pub(crate) fn check_not_container(content: &[u8]) -> Result<(), String> {
 }
 
 /// Returns all objects of one kind in a PEM file, or all values in a DER file.
-pub(crate) fn objects<T: PemObject + From<Vec<u8>>>(mut content: &[u8]) -> Result<Vec<T>, String> {
+pub(crate) fn objects<T: PemObject + From<Vec<u8>>>(content: &[u8]) -> Result<Vec<T>, String> {
     check_not_container(content)?;
     let damaged = || "the file is neither valid PEM nor valid DER; export it again in PEM format".to_owned();
     if !is_binary(content) {
         return T::pem_slice_iter(text(content).as_bytes()).map(|it| it.map_err(|_| damaged())).collect();
     }
     let mut objects = Vec::new();
-    while !content.is_empty() {
-        let (value, rest) = split_value(content, SEQUENCE).ok_or_else(damaged)?;
-        objects.push(value.to_vec().into());
-        content = rest;
+    let mut reader = SliceReader::new(content).map_err(|_| damaged())?;
+    while !reader.is_finished() {
+        objects.push(reader.tlv_bytes().map_err(|_| damaged())?.to_vec().into());
     }
     Ok(objects)
 }
 
 /// Returns the certificates of a file, which must have at least one.
-pub(crate) fn certificates(content: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
+///
+/// # Errors
+/// Returns the reason and a remedy, without quoting the content.
+pub fn certificates(content: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
     let certificates: Vec<CertificateDer<'static>> = objects(content)?;
     if certificates.is_empty() || certificates.iter().any(|it| CertificateFields::read(it).is_none()) {
         let remedy = "check it with `openssl x509 -in FILE`, and export it again in PEM format";
@@ -101,7 +111,7 @@ pub(crate) fn key(
     let text = text(content);
     let key = if is_binary(content) {
         // An encrypted key begins with its algorithm, all others with a version.
-        if read(content, SEQUENCE).is_some_and(|(fields, _)| fields.starts_with(&[SEQUENCE])) {
+        if sequence_content(content).is_some_and(|fields| fields.starts_with(&[SEQUENCE])) {
             decrypt(content, password, password_source)?
         } else {
             PrivateKeyDer::try_from(content.to_vec()).map_err(|_| missing())?

@@ -13,7 +13,6 @@
 
 mod buffer_memory;
 mod certificates;
-mod expiry;
 mod file_formats;
 mod handshake_slots;
 mod listener;
@@ -31,6 +30,7 @@ mod x509;
 
 pub use buffer_memory::limit_buffer_memory;
 pub use certificates::{CA_FILE, CertificateError, CertificateExpiry};
+pub use file_formats::certificates as parse_certificates;
 pub use listener::{Listener, ReservedPort, Socket};
 pub use login::{PasswordLogin, UnencryptedLogin, log_in_as, login_at, login_user};
 pub use peer_certificate::PeerCertificate;
@@ -40,7 +40,7 @@ pub use process::{
 pub use session::TlsStream;
 pub use stream::{ReadHalf, Stream, WriteHalf};
 pub use tls::{AcceptError, AcceptedConnections, Tls};
-pub use web::WebConnector;
+pub use web::{WebConnector, system_authorities};
 
 #[cfg(test)]
 mod tests;

@@ -9,7 +9,6 @@ use crate::simulation::{self, SimulatedListener, SimulatedStream};
 /// A port on which this process accepts connections.
 #[derive(Debug)]
 pub enum Listener {
-    /// A real TCP listener.
     Tcp(TcpListener),
     /// A port of a simulated host.
     Simulated(Box<dyn SimulatedListener>),
@@ -18,9 +17,7 @@ pub enum Listener {
 /// A port that is reserved for this process but does not accept connections yet.
 #[derive(Debug)]
 pub enum ReservedPort {
-    /// A real TCP port.
     Tcp(TcpSocket),
-    /// A port of a simulated host.
     Simulated(SocketAddr),
 }
 

@@ -8,7 +8,7 @@ use std::sync::{
 
 use rustls::pki_types::{CertificateDer, UnixTime};
 
-use crate::{certificates::Credentials, expiry};
+use crate::{certificates::Credentials, x509};
 
 /// The certificate with which a client has connected.
 #[derive(Debug)]
@@ -25,7 +25,7 @@ impl PeerCertificate {
     /// Wraps a certificate chain that the handshake verified against the credentials of
     /// `generation`. Returns `None` if the chain is empty.
     pub(crate) fn new(chain: Vec<CertificateDer<'static>>, generation: u64) -> Option<Self> {
-        let expires_at = expiry::not_after(chain.first()?).unwrap_or(u64::MAX);
+        let expires_at = x509::not_after(chain.first()?).unwrap_or(u64::MAX);
         Some(Self { chain, expires_at, checked_with: AtomicU64::new(generation) })
     }
 

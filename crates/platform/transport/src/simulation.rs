@@ -49,7 +49,6 @@ pub trait SimulatedListener: fmt::Debug + Send + Sync {
     /// Returns the next connection and the address of its client.
     fn poll_accept(&self, cx: &mut Context<'_>) -> Poll<(SimulatedStream, SocketAddr)>;
 
-    /// The address of the port.
     fn local_address(&self) -> SocketAddr;
 }
 

@@ -25,7 +25,6 @@ use crate::{peer_certificate::PeerCertificate, session::TlsStream, simulation::S
 pub enum Stream {
     /// Without TLS.
     Plain(TcpStream),
-    /// With TLS.
     Tls(Box<TlsStream>),
     /// Without TLS, between simulated hosts.
     Simulated(SimulatedStream),
@@ -57,7 +56,6 @@ impl Stream {
         }
     }
 
-    /// Whether the connection is encrypted.
     pub fn is_encrypted(&self) -> bool {
         matches!(self, Self::Tls(_))
     }
@@ -111,7 +109,6 @@ impl Stream {
 pub enum ReadHalf<'a> {
     /// Without TLS.
     Plain(tcp::ReadHalf<'a>),
-    /// With TLS.
     Tls(&'a TlsStream),
     /// Without TLS, between simulated hosts.
     Simulated(&'a SimulatedStream),
@@ -122,7 +119,6 @@ pub enum ReadHalf<'a> {
 pub enum WriteHalf<'a> {
     /// Without TLS.
     Plain(tcp::WriteHalf<'a>),
-    /// With TLS.
     Tls(&'a TlsStream),
     /// Without TLS, between simulated hosts.
     Simulated(&'a SimulatedStream),

@@ -88,7 +88,6 @@ pub struct AcceptedConnections {
     pub encrypted: u64,
     /// Without TLS, including those refused because TLS is required.
     pub plain: u64,
-    /// Failed handshakes.
     pub failed: u64,
 }
 
@@ -103,7 +102,6 @@ pub enum AcceptError {
     /// The client did not send any data.
     #[error("the client sent no data")]
     Silent,
-    /// The handshake failed.
     #[error("the TLS handshake failed: {0}")]
     Handshake(io::Error),
 }
@@ -194,7 +192,6 @@ impl Tls {
         self.mode
     }
 
-    /// Returns the path of the CA certificate.
     pub fn ca_file(&self) -> PathBuf {
         self.directory.join(CA_FILE)
     }

@@ -4,9 +4,9 @@ use std::{fs, io, path::Path, sync::Arc};
 
 use rustls::{
     ClientConfig, ClientConnection, RootCertStore,
-    pki_types::{CertificateDer, ServerName, pem::PemObject as _},
+    pki_types::{CertificateDer, ServerName},
 };
-use tokio::{net::TcpStream, sync::Semaphore};
+use tokio::sync::Semaphore;
 
 use crate::{
     certificates::CertificateError,
@@ -17,21 +17,12 @@ use crate::{
     trust::Authorities,
 };
 
-/// Files in which operating systems keep the CAs that they trust. The first one that exists is
-/// used.
-const SYSTEM_CA_FILES: &[&str] = &[
-    "/etc/ssl/certs/ca-certificates.crt",
-    "/etc/pki/tls/certs/ca-bundle.crt",
-    "/etc/ssl/ca-bundle.pem",
-    "/etc/ssl/cert.pem",
-];
-
 /// Opens encrypted connections to such servers. It never uses the certificates of this process.
 #[derive(Debug, Clone)]
 pub struct WebConnector(Arc<ClientConfig>);
 
 impl WebConnector {
-    /// Trusts the CAs in `ca_file`. If the file does not exist, trusts the same CAs as browsers.
+    /// Trusts the CAs in `ca_file`. If the file does not exist, trusts those of the system.
     ///
     /// # Errors
     /// Returns [`CertificateError`] if the file cannot be read or is invalid.
@@ -39,19 +30,18 @@ impl WebConnector {
         let invalid = |problem: String| CertificateError::Invalid { path: ca_file.to_owned(), problem };
         let roots = match fs::read(ca_file) {
             Ok(content) => roots(&content).map_err(invalid)?,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => browser_roots(),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => system_roots(),
             Err(source) => return Err(CertificateError::Read { path: ca_file.to_owned(), source }),
         };
         Self::with_roots(roots).map_err(|error| invalid(error.to_string()))
     }
 
-    /// Trusts the same CAs as the operating system. If it has none, trusts the same CAs as
-    /// browsers.
+    /// Trusts the [`system_authorities`].
     ///
     /// # Errors
     /// Returns the error of the TLS library.
     pub fn with_system_roots() -> io::Result<Self> {
-        Self::with_roots(system_roots().unwrap_or_else(browser_roots)).map_err(io::Error::other)
+        Self::with_roots(system_roots()).map_err(io::Error::other)
     }
 
     /// Trusts only the CAs in `pem`.
@@ -86,19 +76,17 @@ impl WebConnector {
         Ok(Self(Arc::new(config)))
     }
 
+    /// Returns the TLS settings, for an HTTP client.
+    pub fn tls_config(&self) -> ClientConfig {
+        ClientConfig::clone(&self.0)
+    }
+
     /// Connects to `host`:`port`. The caller applies a timeout.
     ///
     /// # Errors
     /// Returns an error if connecting or the TLS handshake fails.
     pub async fn connect(&self, host: &str, port: u16) -> io::Result<Stream> {
-        self.encrypt(open(host, port).await?, host).await
-    }
-
-    /// Encrypts a connection to `host`, which may go through a proxy. The caller applies a timeout.
-    ///
-    /// # Errors
-    /// Returns the error of the handshake.
-    pub async fn encrypt(&self, socket: TcpStream, host: &str) -> io::Result<Stream> {
+        let socket = open(host, port).await?;
         let invalid = |error| io::Error::new(io::ErrorKind::InvalidInput, error);
         let name = ServerName::try_from(host.to_owned()).map_err(invalid)?;
         let connection = ClientConnection::new(Arc::clone(&self.0), name).map_err(io::Error::other)?;
@@ -108,16 +96,20 @@ impl WebConnector {
     }
 }
 
-fn browser_roots() -> RootCertStore {
-    RootCertStore { roots: webpki_roots::TLS_SERVER_ROOTS.to_vec() }
+/// Returns the CAs of the operating system, or those that `SSL_CERT_FILE` and `SSL_CERT_DIR` name.
+/// Minimal container images have none, and get those of browsers.
+pub fn system_authorities() -> Vec<CertificateDer<'static>> {
+    let mut found = rustls_native_certs::load_native_certs().certs;
+    found.retain(|certificate| webpki::anchor_from_trusted_cert(certificate).is_ok());
+    // A mistyped path must not widen the trust to all public CAs.
+    let is_configured = ["SSL_CERT_FILE", "SSL_CERT_DIR"].iter().any(|name| std::env::var_os(name).is_some());
+    if found.is_empty() && !is_configured { webpki_root_certs::TLS_SERVER_ROOT_CERTS.to_vec() } else { found }
 }
 
-/// Returns the CAs of the operating system, if it has any. Skips those that rustls cannot parse.
-fn system_roots() -> Option<RootCertStore> {
-    let content = SYSTEM_CA_FILES.iter().find_map(|file| fs::read(file).ok())?;
+fn system_roots() -> RootCertStore {
     let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(CertificateDer::pem_slice_iter(&content).flatten());
-    if roots.is_empty() { None } else { Some(roots) }
+    roots.add_parsable_certificates(system_authorities());
+    roots
 }
 
 /// Returns the CAs in a file.

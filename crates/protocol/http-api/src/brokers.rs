@@ -27,14 +27,13 @@ pub struct RegisterBrokerRequest {
     #[schema(example = 19092)]
     pub kafka_port: Option<u16>,
     /// The Kafka listeners with their advertised addresses. The first one is used for inter-broker
-    /// traffic. Controllers at feature level 3 reject this field.
+    /// traffic.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub listeners: Vec<Listener>,
     /// Failure domain for replica placement.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rack: Option<String>,
-    /// Whether the broker has an object store for tiered topics. Controllers at feature level 4
-    /// reject this field if it is set.
+    /// Whether the broker has an object store for tiered topics.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub remote_storage: bool,
     /// The limits on topics and replicas. Without them, the broker accepts any number.
@@ -49,21 +48,9 @@ pub struct RegisterBrokerRequest {
     pub directory_id: Option<DirectoryId>,
     /// Stamps of the data directory, oldest first: the last stamp that a controller confirmed, then
     /// all newer ones. If the list lacks the stamp known to the controllers, the directory is an
-    /// older copy. The broker's replicas are then treated as out of sync. Controllers at feature
-    /// level 2 reject this field.
+    /// older copy. The broker's replicas are then treated as out of sync.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub directory_stamps: Vec<DirectoryStamp>,
-}
-
-impl RegisterBrokerRequest {
-    /// Returns the forms of the registration that controllers of earlier versions accept, newest
-    /// first.
-    pub fn for_earlier_versions(&self) -> [Self; 3] {
-        let without_storage = Self { remote_storage: false, capacity: None, ..self.clone() };
-        let without_listeners = Self { listeners: Vec::new(), ..without_storage.clone() };
-        let without_stamps = Self { directory_stamps: Vec::new(), ..without_listeners.clone() };
-        [without_storage, without_listeners, without_stamps]
-    }
 }
 
 /// Response to a registration.
@@ -110,7 +97,7 @@ pub struct BrokerInfo {
     /// Port of the first Kafka listener, if there is one.
     pub kafka_port: Option<u16>,
     /// The Kafka listeners with their advertised addresses. The first one is used for inter-broker
-    /// traffic. Absent below feature level 4.
+    /// traffic.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub listeners: Vec<Listener>,
     /// Failure domain.
@@ -201,35 +188,5 @@ impl From<BrokerInfo> for Broker {
             capacity: info.capacity,
             status: info.status,
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::{Value, json};
-
-    use super::*;
-
-    #[test]
-    fn controllers_of_earlier_versions_receive_only_the_fields_that_they_know() {
-        let id = "00000000-0000-0000-0000-000000000001";
-        // The fields of feature level 2. These controllers reject all others.
-        let level_2 = json!({
-            "brokerId": 101, "host": "localhost", "port": 8081, "kafkaPort": 9092, "rack": "a",
-            "incarnationId": id, "directoryId": id,
-        });
-        let mut level_3 = level_2.clone();
-        level_3["directoryStamps"] = json!([id]);
-        let mut level_4 = level_3.clone();
-        level_4["listeners"] =
-            json!([{"name": "INTERNAL", "protocol": "PLAINTEXT", "host": "broker-101", "port": 9092}]);
-        let mut current = level_4.clone();
-        current["remoteStorage"] = json!(true);
-        current["capacity"] = json!({"memoryBytes": 9, "replicaBytes": 1, "userReplicas": 3});
-        let request: RegisterBrokerRequest = serde_json::from_value(current.clone()).unwrap();
-        assert_eq!(serde_json::to_value(&request).unwrap(), current);
-        let earlier: Vec<Value> =
-            request.for_earlier_versions().iter().map(|it| serde_json::to_value(it).unwrap()).collect();
-        assert_eq!(earlier, [level_4, level_3, level_2]);
     }
 }

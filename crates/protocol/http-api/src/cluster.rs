@@ -48,8 +48,7 @@ pub struct ClusterImage {
     /// ACLs, users and quotas.
     #[serde(default, skip_serializing_if = "AccessImage::is_empty")]
     pub access: AccessImage,
-    /// The current feature level. Defaults to 0 for older nodes, which do not send it.
-    #[serde(default)]
+    /// The current feature level.
     pub feature_level: u16,
     /// All topics, sorted by name.
     pub topics: Vec<TopicInfo>,

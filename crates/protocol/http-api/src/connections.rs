@@ -26,8 +26,7 @@ pub struct ConnectedClient {
     pub brokers: Vec<BrokerId>,
     /// The number of connections.
     pub connections: usize,
-    /// The number of those connections that do not use TLS. Older brokers do not report it.
-    #[serde(default)]
+    /// The number of those connections that do not use TLS.
     pub plain_connections: usize,
     /// When the oldest connection was opened, in Unix milliseconds.
     pub since: u64,

@@ -158,7 +158,7 @@ impl RefusedRecord {
     /// The field of a `LEASE_EXPIRED` problem that lists all records in the request.
     pub const FIELD: &str = "refused";
 
-    /// Returns the refused records listed in a problem. Older brokers list none.
+    /// Returns the refused records listed in a problem.
     pub fn in_problem(problem: &Problem) -> Vec<Self> {
         let refused = problem.fields.get(Self::FIELD).and_then(|refused| Vec::deserialize(refused).ok());
         refused.unwrap_or_default()

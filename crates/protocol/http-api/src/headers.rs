@@ -24,9 +24,6 @@ pub const BROKER_PROOF: &str = "x-broker-proof";
 /// The user on whose behalf a broker sends a request: a [`ForwardedUser`](crate::ForwardedUser) as
 /// text.
 pub const ON_BEHALF_OF: &str = "x-on-behalf-of";
-/// The owner whose share of the pools a node's request uses, such as `User:alice`. The request
-/// keeps the permissions of the node.
-pub const CHARGED_TO: &str = "x-charged-to";
 /// The offset of the next page, in responses that contain one record per line.
 pub const NEXT_OFFSET: &str = "x-next-offset";
 /// The high watermark of the partition, in responses that contain one record per line.

@@ -8,6 +8,9 @@
 //! [`Problem`] with a stable [`ErrorCode`]. The code determines the HTTP status and whether a retry
 //! makes sense.
 
+// The comments of the fields become their descriptions in the OpenAPI documents.
+#![warn(missing_docs)]
+
 pub mod acls;
 pub mod audit;
 pub mod audited_routes;

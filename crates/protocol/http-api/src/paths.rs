@@ -397,11 +397,6 @@ pub fn group_dead(id: &str) -> String {
     format!("{GROUPS}/{}/dead", segment(id))
 }
 
-/// Returns the path of [`GROUP_FINISHED`].
-pub fn group_finished(id: &str) -> String {
-    format!("{GROUPS}/{}/finished", segment(id))
-}
-
 /// Returns the path of [`GROUP_REDRIVE`].
 pub fn group_redrive(id: &str) -> String {
     format!("{GROUPS}/{}/redrive", segment(id))

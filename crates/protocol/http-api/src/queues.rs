@@ -582,9 +582,12 @@ pub struct PutScheduleRequest {
     /// Interval in ms, at least 1,000.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub every_ms: Option<i64>,
-    /// Cron expression in UTC (minute, hour, day, month, weekday), such as `0 9 * * 1-5`.
+    /// Cron expression (minute, hour, day, month, weekday), such as `0 9 * * MON-FRI` or `@daily`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cron: Option<String>,
+    /// Time zone of `cron`, such as `Europe/Berlin`. Default: UTC.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub timezone: Option<String>,
     /// Body of each job, at most 64 KiB.
     #[schema(value_type = serde_json::Value)]
     pub body: JsonBytes,
@@ -605,9 +608,12 @@ pub struct ScheduleInfo {
     /// Interval in ms.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub every_ms: Option<i64>,
-    /// Cron expression in UTC.
+    /// Cron expression.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cron: Option<String>,
+    /// Time zone of `cron`, such as `Europe/Berlin`. Default: UTC.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub timezone: Option<String>,
     /// Time of the next job in Unix milliseconds.
     pub next_at: i64,
     /// The user who has written the schedule, and whose permission and quota its jobs need.

@@ -209,7 +209,7 @@ fn is_instance(path: &str, template: &str) -> bool {
     }
 }
 
-/// Returns the table for `docs/security.md`.
+/// Returns the table for `docs/operate/security.md`.
 pub fn markdown() -> String {
     let names = |operations: &[Operation]| {
         operations.iter().map(ToString::to_string).collect::<Vec<_>>().join(" and ")
@@ -282,7 +282,7 @@ mod tests {
 
     #[test]
     fn the_table_in_docs_matches_the_code() {
-        let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/security.md");
+        let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/operate/security.md");
         let text = std::fs::read_to_string(page).unwrap();
         let (begin, end) = ("<!-- rest rights: begin -->\n", "<!-- rest rights: end -->\n");
         let (before, rest) = text.split_once(begin).expect("the page contains both marks");

@@ -11,7 +11,6 @@ use bytes::Bytes;
 
 use crate::codec::{DecodeError, DecodeProblem, Decoder, EncodeError, Encoder, Struct};
 
-/// The version of every key.
 const KEY_VERSION: i16 = 0;
 
 /// The key of a coordinator record type.

@@ -7,7 +7,6 @@ use std::fmt;
 pub struct Float64(u64);
 
 impl Float64 {
-    /// Returns the number.
     pub fn get(self) -> f64 {
         f64::from_bits(self.0)
     }

@@ -1,8 +1,8 @@
 //! The APIs and versions that the broker supports.
 //!
-//! The ApiVersions response and the table in `docs/kafka-compatibility.md` are generated from this
-//! list. A version must be listed only if the broker supports all its features: clients use the
-//! highest version that both sides support and do not fall back to a lower one.
+//! The ApiVersions response and the table in `docs/use/kafka-compatibility.md` are generated from
+//! this list. A version must be listed only if the broker supports all its features: clients use
+//! the highest version that both sides support and do not fall back to a lower one.
 
 use std::ops::RangeInclusive;
 
@@ -11,7 +11,6 @@ use crate::messages::{ApiKey, api_versions::ApiVersion};
 /// An API that the broker supports.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SupportedApi {
-    /// The API.
     pub key: ApiKey,
     /// The versions in the ApiVersions response.
     pub advertised: RangeInclusive<i16>,
@@ -117,7 +116,7 @@ pub fn advertised() -> Vec<ApiVersion> {
     SUPPORTED_APIS.iter().map(version).collect()
 }
 
-/// Returns the table for `docs/kafka-compatibility.md`.
+/// Returns the table for `docs/use/kafka-compatibility.md`.
 pub fn markdown() -> String {
     let mut table = "| key | API | versions | of Kafka 4.3 |\n|---|---|---|---|\n".to_owned();
     for SupportedApi { key, advertised, accepted } in SUPPORTED_APIS {
@@ -154,7 +153,7 @@ mod tests {
 
     #[test]
     fn the_table_in_docs_matches_the_code() {
-        let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/kafka-compatibility.md");
+        let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/use/kafka-compatibility.md");
         let text = std::fs::read_to_string(page).unwrap();
         let (begin, end) = ("<!-- registry: begin -->\n", "<!-- registry: end -->\n");
         let (before, rest) = text.split_once(begin).expect("the page contains both marks");

@@ -14,7 +14,6 @@ use crate::{
 /// An API with its request and response.
 #[derive(Debug)]
 pub struct Schema {
-    /// The API.
     pub key: ApiKey,
     /// The name in Kafka's schemas.
     pub name: &'static str,
@@ -22,9 +21,7 @@ pub struct Schema {
     pub versions: RangeInclusive<i16>,
     /// The first flexible version.
     pub flexible_since: i16,
-    /// The request body.
     pub request: BodyCodec,
-    /// The response body.
     pub response: BodyCodec,
 }
 

@@ -55,7 +55,6 @@ impl<'a> Batch<'a> {
         })
     }
 
-    /// Returns the header.
     pub fn header(&self) -> &BatchHeader {
         &self.header
     }

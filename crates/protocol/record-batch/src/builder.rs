@@ -15,12 +15,7 @@ pub enum BuildError {
     TooLarge(usize),
     /// The records could not be compressed.
     #[error("the records cannot be compressed with {codec}: {source}")]
-    Compress {
-        /// The codec.
-        codec: Compression,
-        /// The encoder's error.
-        source: std::io::Error,
-    },
+    Compress { codec: Compression, source: std::io::Error },
 }
 
 /// Builds a batch from records.
@@ -101,7 +96,6 @@ impl BatchBuilder {
         self
     }
 
-    /// Appends a record.
     pub fn push(&mut self, new: &NewRecord<'_>) -> &mut Self {
         if self.count == 0 {
             self.header.base_timestamp_ms = new.timestamp_ms;
@@ -127,7 +121,6 @@ impl BatchBuilder {
         self.push(&NewRecord { timestamp_ms, key, value, headers: &[] })
     }
 
-    /// Returns the number of records.
     pub fn record_count(&self) -> i32 {
         self.count
     }

@@ -65,7 +65,6 @@ impl CompactedBatchBuilder {
         Ok(())
     }
 
-    /// Encodes the batch.
     pub fn build(mut self) -> Result<Vec<u8>, BuildError> {
         let codec = self.codec;
         let records = self.records.finish().map_err(|source| BuildError::Compress { codec, source })?;

@@ -11,7 +11,6 @@ use crate::{BatchError, compressor::Compressor, decompressor::Decompressor};
 /// A compression codec. The codes are defined by Kafka's format.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Compression {
-    /// No compression.
     #[default]
     None,
     /// gzip (RFC 1952).
@@ -37,7 +36,6 @@ impl Compression {
         }
     }
 
-    /// Returns the code of the codec.
     pub fn code(self) -> i16 {
         match self {
             Self::None => 0,

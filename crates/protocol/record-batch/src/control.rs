@@ -9,7 +9,6 @@ use crate::{Record, binary::Reader};
 pub enum TransactionResult {
     /// The transaction was aborted. `read_committed` consumers skip its records.
     Abort,
-    /// The transaction was committed.
     Commit,
 }
 
@@ -26,7 +25,6 @@ pub(crate) fn encode_import_end() -> ([u8; 4], [u8; 2]) {
 /// The end of a transaction in one partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ControlRecord {
-    /// The result of the producer's transaction.
     pub result: TransactionResult,
     /// Epoch of the transaction coordinator that wrote the marker.
     pub coordinator_epoch: i32,

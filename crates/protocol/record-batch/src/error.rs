@@ -32,7 +32,6 @@ pub enum BatchError {
     /// An offset is negative or exceeds the range of offsets.
     #[error("base offset {base} with last offset delta {delta} is outside the valid offset range")]
     OffsetOutOfRange {
-        /// Base offset.
         base: Offset,
         /// Last offset delta.
         delta: i32,
@@ -40,18 +39,14 @@ pub enum BatchError {
     /// The code does not identify a known compression codec.
     #[error("compression codec {0} is unknown; the highest known codec is 4")]
     UnknownCodec(i16),
-    /// The records cannot be decompressed.
     #[error("the {codec} records cannot be decompressed: {reason}")]
     Decompress {
-        /// The codec.
         codec: Compression,
         /// The decoder's error.
         reason: String,
     },
-    /// The decompressed records exceed the caller's limit.
     #[error("the {codec} records exceed {limit} bytes after decompression")]
     DecompressedTooLarge {
-        /// The codec.
         codec: Compression,
         /// The maximum number of bytes.
         limit: usize,
@@ -59,11 +54,9 @@ pub enum BatchError {
     /// A record exceeds the caller's limit.
     #[error("the record at offset {offset} is {size} bytes long; the maximum is {limit}")]
     RecordTooLarge {
-        /// Offset of the record.
         offset: Offset,
         /// Size of the record's key, value and headers.
         size: usize,
-        /// The maximum size.
         limit: usize,
     },
     /// A record is invalid, or the record count does not match the header.
@@ -71,7 +64,6 @@ pub enum BatchError {
     InvalidRecord {
         /// Zero-based index of the record in the batch.
         index: usize,
-        /// The reason.
         reason: &'static str,
     },
 }

@@ -6,7 +6,6 @@ use common::{LeaderEpoch, Offset};
 
 use crate::{BatchError, Compression, ProducerId, ProducerStamp, binary::Reader};
 
-/// Size of a header.
 pub const HEADER_BYTES: usize = 61;
 
 /// Size of the base offset and the length, which the length field does not count.
@@ -127,7 +126,6 @@ pub struct BatchHeader {
     pub leader_epoch: LeaderEpoch,
     /// CRC-32C of all bytes from the attributes to the end.
     pub crc: u32,
-    /// The flags.
     pub attributes: Attributes,
     /// Offset of the last record minus the base offset. It does not change when compaction removes
     /// records.
@@ -143,7 +141,6 @@ pub struct BatchHeader {
     pub producer_epoch: i16,
     /// Sequence number of the first record; -1 if there is none.
     pub base_sequence: i32,
-    /// Number of records.
     pub record_count: i32,
 }
 
@@ -185,7 +182,6 @@ impl BatchHeader {
         Ok(Self { base_offset: Offset(base_offset), length, leader_epoch: LeaderEpoch(leader_epoch), ..rest })
     }
 
-    /// Encodes the header.
     pub fn encode(&self) -> [u8; HEADER_BYTES] {
         let mut out = [0; HEADER_BYTES];
         let mut rest = out.as_mut_slice();

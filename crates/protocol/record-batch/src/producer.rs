@@ -37,7 +37,6 @@ impl fmt::Display for ProducerId {
 /// The producer fields of a batch (KIP-98).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ProducerStamp {
-    /// The producer id.
     pub id: ProducerId,
     /// The producer epoch. A producer with a higher epoch fences the older ones.
     pub epoch: i16,

@@ -12,7 +12,6 @@ use crate::{
 /// One record. Its key, value and headers are slices of the decompressed batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Record<'a> {
-    /// The offset.
     pub offset: Offset,
     /// The time in ms when the record was created or appended. See [`TimestampType`].
     pub timestamp_ms: i64,
@@ -29,7 +28,6 @@ pub struct Record<'a> {
 pub struct RecordHeader<'a> {
     /// The name. It should be UTF-8, but this is not checked.
     pub key: &'a [u8],
-    /// The value.
     pub value: Option<&'a [u8]>,
 }
 
@@ -44,13 +42,9 @@ pub struct Headers<'a> {
 /// The content of a record for [`BatchBuilder::push`](crate::BatchBuilder::push).
 #[derive(Debug, Clone, Copy, Default)]
 pub struct NewRecord<'a> {
-    /// The timestamp in ms.
     pub timestamp_ms: i64,
-    /// The key.
     pub key: Option<&'a [u8]>,
-    /// The value.
     pub value: Option<&'a [u8]>,
-    /// The headers.
     pub headers: &'a [RecordHeader<'a>],
 }
 
@@ -203,12 +197,10 @@ impl<'a> Headers<'a> {
         Some(Self { bytes, count })
     }
 
-    /// Returns the number of headers.
     pub fn len(&self) -> usize {
         self.count
     }
 
-    /// Whether the record has no headers.
     pub fn is_empty(&self) -> bool {
         self.count == 0
     }

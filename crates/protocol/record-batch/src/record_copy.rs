@@ -20,11 +20,9 @@ const FIRST_HEAD: [u8; 3] = [0; 3];
 pub struct RecordCopy<'a> {
     /// The offset of the original. The source must have a record there.
     pub offset: Offset,
-    /// The timestamp of the copy in ms.
     pub timestamp_ms: i64,
     /// Headers that follow those of the original.
     pub added_headers: &'a [RecordHeader<'a>],
-    /// The producer of the copy.
     pub producer: ProducerStamp,
 }
 

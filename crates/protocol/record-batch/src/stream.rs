@@ -39,9 +39,7 @@ pub struct RecordStream<'a> {
 /// The position, time and size of a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RecordPosition {
-    /// The offset.
     pub offset: Offset,
-    /// The timestamp in ms.
     pub timestamp_ms: i64,
     /// Size of the decompressed key, value and headers.
     pub size_bytes: usize,
@@ -95,7 +93,6 @@ impl<'a> RecordStream<'a> {
         Self { record_bytes_max: record_bytes_max.min(self.record_bytes_max), ..self }
     }
 
-    /// Returns the header of the batch.
     pub fn header(&self) -> &BatchHeader {
         &self.header
     }

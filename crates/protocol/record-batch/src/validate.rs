@@ -61,12 +61,7 @@ pub enum InvalidBatch {
     Corrupt(#[from] BatchError),
     /// MESSAGE_TOO_LARGE (10).
     #[error("the batch is {size} bytes long; `max.message.bytes` is {max}")]
-    TooLarge {
-        /// Size of the batch.
-        size: usize,
-        /// The maximum size.
-        max: usize,
-    },
+    TooLarge { size: usize, max: usize },
     /// INVALID_RECORD (87).
     #[error("the batch is invalid: {0}")]
     Malformed(&'static str),

@@ -24,12 +24,10 @@ use metadata_core::Record;
 use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
-use crate::{BackupError, cut::Controllers};
+use crate::{BackupError, controllers::Controllers};
 
-/// The interval at which the pause is renewed.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(4);
 
-/// The timeout of a request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How long a confirmed pause is trusted. It includes a margin, since a broker's clock can run
@@ -136,7 +134,6 @@ impl<'a> CompactionPause<'a> {
 pub(crate) struct PauseProof {
     /// The brokers on which compaction was paused throughout.
     paused: BTreeSet<BrokerId>,
-    /// The other brokers.
     others: BTreeSet<BrokerId>,
     /// The topics after the pause, by id.
     topics: BTreeMap<Uuid, Arc<Topic>>,

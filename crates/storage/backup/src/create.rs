@@ -5,11 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use common::{Offset, PartitionId};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use http_api::group_reading::UnfinishedRange;
 use http_api::paths::COMPACTION_PAUSE;
 use kafka_client::{Cluster, TopicPartition};
 use object_storage::{ObjectStorage, StorageError};
-use serde::{Deserialize, Serialize};
 use serde_json::{Value, value::RawValue};
 use uuid::Uuid;
 
@@ -17,7 +15,7 @@ use crate::{
     BackupError, BackupTask, MetadataKey,
     compaction_pause::{PauseProof, during_pause},
     copy::{CopiedPartition, PartitionCopy},
-    cut::{Cut, CutTopic, Source, retention_defaults},
+    cut::{Cut, CutTopic, GroupOffset, Source, retention_defaults},
     keys,
     manifest::{self, Manifest, MissingRange, PartitionBackup, StoredFile, TopicBackup},
     names::{self, OBJECTS},
@@ -47,46 +45,11 @@ pub struct CreateOptions {
 /// A new backup.
 #[derive(Debug)]
 pub struct CreatedBackup {
-    /// The manifest.
     pub manifest: Manifest,
     /// The total size of the objects that this backup added.
     pub new_bytes: u64,
     /// The share groups of another broker that may receive finished records again after a restore.
     pub inexact_groups: Vec<String>,
-}
-
-/// A group's committed offset for one partition, stored as one line of the group offsets file.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct GroupOffset {
-    /// The group id.
-    pub group: String,
-    /// The topic.
-    pub topic: String,
-    /// The partition.
-    pub partition: PartitionId,
-    /// The offset of the next record to read.
-    pub offset: Offset,
-    /// The metadata string that the client committed with the offset.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub metadata: String,
-    /// Whether the group is a share group, in which case `offset` is its first unfinished offset.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub share: bool,
-    /// The first and last offsets of records that a share group has finished. A line that has them
-    /// does not set the group's offset.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub finished: Vec<[Offset; 2]>,
-    /// The records that a share group has received, but not finished. A line that has them does not
-    /// set the group's offset either.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub unfinished: Vec<UnfinishedRange>,
-}
-
-impl GroupOffset {
-    pub(crate) fn sets_offset(&self) -> bool {
-        self.finished.is_empty() && self.unfinished.is_empty()
-    }
 }
 
 /// Creates a backup, copying only the records that are not in earlier backups of the cluster. If a
@@ -239,7 +202,6 @@ struct PartitionCopier<'a> {
 }
 
 impl PartitionCopier<'_> {
-    /// Copies the selected topics.
     async fn copy_topics(
         &self,
         cut: &Cut,

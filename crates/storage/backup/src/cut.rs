@@ -17,7 +17,7 @@ use std::{
 };
 
 use common::{
-    Offset, PartitionId, TopicName,
+    Offset, PartitionId,
     pool::BACKUP_CLIENT_ID,
     topic_name::{INTERNAL_TOPICS, JOBS_TOPIC},
 };
@@ -29,6 +29,7 @@ use futures_util::{
 use http_api::{
     BrokerInfo, TopicInfo,
     backups::{HOLD_MS_MAX, HoldMarkersRequest},
+    group_reading::UnfinishedRange,
     kv::KeyList,
 };
 use kafka_client::{
@@ -36,9 +37,9 @@ use kafka_client::{
     ConfigValue, ErrorCode, IsolationLevel, Leader, OffsetSpec, TopicConfigs, TopicPartition,
     cluster::Metadata,
 };
-use metadata_client::{Call, CallError, HttpClient, MetadataClient, api};
+use metadata_client::{CallError, api};
 use metadata_core::Record;
-use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use settings::{Configs, TopicConfig, broker_config, topic_config};
 use tokio::time::{Instant, sleep};
@@ -46,9 +47,8 @@ use uuid::Uuid;
 
 use crate::{
     BackupError,
-    create::GroupOffset,
+    controllers::{Controllers, LEADER_TIMEOUT, topic_names},
     defaults::{BrokerDefaults, RECORD_SETTINGS},
-    import::is_temporary,
     share_states::ShareProgress,
 };
 
@@ -61,9 +61,6 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// How long to repeat a cut while a broker or a leader is unavailable. It covers the default
 /// session timeout of a broker and the election after it.
 const FAILOVER_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// How long to wait for the leaders to report their offsets.
-pub(crate) const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The delay before a broker whose metadata is outdated is asked again.
 const METADATA_PAUSE: Duration = Duration::from_millis(100);
@@ -91,69 +88,6 @@ pub struct Source {
     /// The controllers. `None` for Apache Kafka and other brokers: the backup then has no users and
     /// ACLs, and a transaction may be complete in some partitions and open in others.
     pub controllers: Option<Controllers>,
-}
-
-/// The REST APIs of a DistributedMQ cluster.
-#[derive(Debug, Clone)]
-pub struct Controllers {
-    /// The metadata nodes.
-    pub metadata: MetadataClient,
-    /// The client for the REST API of brokers.
-    pub http: HttpClient,
-}
-
-impl Controllers {
-    /// Fails if the user may not see one of these topics. Unlike a snapshot, lists omit such topics
-    /// without a sign.
-    async fn check_not_hidden(&self, mut topics: BTreeSet<String>) -> Result<(), BackupError> {
-        if topics.is_empty() {
-            return Ok(());
-        }
-        // A topic may just have been created or deleted.
-        for visible in self.metadata.call(&api::latest_topics()).await? {
-            topics.remove(visible.topic_name.as_str());
-        }
-        let existing = topic_names(&self.metadata.call(&api::snapshot()).await?);
-        let Some(hidden) = topics.intersection(&existing).next() else { return Ok(()) };
-        Err(BackupError::Request(format!(
-            "the backup would lack topic `{hidden}`, which you may not describe; use a user with Read on \
-             all topics, or select topics with --topic"
-        )))
-    }
-
-    /// Returns the targets of the queues that read delay topics, by the name of the queue. A queue
-    /// outlives its topic, and reads any other topic with that name from the start.
-    ///
-    /// # Errors
-    /// Returns an error if the controllers or the owners of queues do not respond.
-    pub async fn delay_queues(&self) -> Result<BTreeMap<String, TopicName>, BackupError> {
-        // A read-only `__jobs` is being restored, and gets the positions in the restored topics.
-        let has_queues = self.metadata.call(&api::latest_topics()).await?.iter().any(|topic| {
-            topic.topic_name.as_str() == JOBS_TOPIC && !topic_config::is_read_only(&topic.configs)
-        });
-        if !has_queues {
-            return Ok(BTreeMap::new());
-        }
-        let queues = self.call_any_broker(&api::queues::list()).await?;
-        Ok(queues.into_iter().filter_map(|queue| Some((queue.name, queue.deliver_to?))).collect())
-    }
-
-    /// Sends a read to one broker after another, until one of them can process it.
-    pub(crate) async fn call_any_broker<T: DeserializeOwned>(
-        &self,
-        call: &Call<T>,
-    ) -> Result<T, BackupError> {
-        let mut failure = BackupError::Request("no broker is online; start one".to_owned());
-        let mut brokers = self.metadata.call(&api::brokers()).await?;
-        brokers.retain(|broker| broker.status != common::BrokerStatus::Offline);
-        for broker in brokers {
-            match call.send_within(&self.http, &broker.url(), 2 * LEADER_TIMEOUT).await {
-                Err(error) if is_temporary(&error) => failure = error.into(),
-                result => return Ok(result?),
-            }
-        }
-        Err(failure)
-    }
 }
 
 /// The state of a cluster at one point in time.
@@ -449,7 +383,7 @@ impl Source {
             ids = missing.tolerate(self.cluster.available_group_ids(true).await)?;
         }
         let groups = missing.tolerate(self.share_group_offsets(ids).await)?;
-        let progress = ShareProgress::read(self, selection.metadata.as_deref(), &groups).await;
+        let progress = ShareProgress::read(self, selection.metadata.as_deref()).await;
         Ok((groups, missing.tolerate(progress)?))
     }
 
@@ -617,14 +551,6 @@ pub fn is_internal_topic(name: &str) -> bool {
     INTERNAL_TOPICS.contains(&name) || name == KAFKA_INTERNAL_TOPIC
 }
 
-fn topic_names(metadata: &[Box<RawValue>]) -> BTreeSet<String> {
-    let names = metadata.iter().filter_map(|record| match serde_json::from_str(record.get()) {
-        Ok(Record::Topic { topic }) => Some(topic.topic_name.to_string()),
-        _ => None,
-    });
-    names.collect()
-}
-
 /// Returns the values that topics inherit from cluster-wide broker settings.
 fn topic_defaults(metadata: &[Box<RawValue>]) -> Configs {
     let cluster_wide = metadata.iter().find_map(|record| match serde_json::from_str(record.get()) {
@@ -657,6 +583,37 @@ fn is_other_default(name: &str, inherited: &ConfigValue) -> bool {
     let is_built_in = inherited.source == ConfigSource::Default
         && KAFKA_DEFAULTS.contains(&(name, inherited.value.as_str()));
     !setting.is_fixed() && !is_built_in && inherited.value != setting.default
+}
+
+/// A group's committed offset for one partition, stored as one line of the group offsets file.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct GroupOffset {
+    pub group: String,
+    pub topic: String,
+    pub partition: PartitionId,
+    /// The offset of the next record to read.
+    pub offset: Offset,
+    /// The metadata string that the client committed with the offset.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub metadata: String,
+    /// Whether the group is a share group, in which case `offset` is its first unfinished offset.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub share: bool,
+    /// The first and last offsets of records that a share group has finished. A line that has them
+    /// does not set the group's offset.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub finished: Vec<[Offset; 2]>,
+    /// The records that a share group has received, but not finished. A line that has them does not
+    /// set the group's offset either.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unfinished: Vec<UnfinishedRange>,
+}
+
+impl GroupOffset {
+    pub(crate) fn sets_offset(&self) -> bool {
+        self.finished.is_empty() && self.unfinished.is_empty()
+    }
 }
 
 #[cfg(test)]

@@ -24,36 +24,23 @@ pub enum BackupError {
     Call(#[from] CallError),
     /// A broker sent invalid records.
     #[error("{partition}: {source}")]
-    Records {
-        /// The partition.
-        partition: String,
-        /// The error.
-        source: ObjectError,
-    },
+    Records { partition: String, source: ObjectError },
     /// Another product has stored a batch that no broker could import.
     #[error("the batch at offset {offset} has {bytes} bytes; at most {IMPORT_BYTES_MAX} can be restored")]
     BatchTooLarge {
         /// The first offset of the batch.
         offset: Offset,
-        /// The size of the batch.
         bytes: usize,
     },
-    /// An object of the backup is damaged.
     #[error("object `{object}`: {source}")]
     Damaged {
-        /// The name of the object.
         object: String,
         /// The kind of damage.
         source: FooterError,
     },
     /// A file of the backup cannot be read.
     #[error("backup file `{file}`: {reason}")]
-    File {
-        /// The name of the file.
-        file: String,
-        /// The reason.
-        reason: String,
-    },
+    File { file: String, reason: String },
     /// The backup does not exist, or the request does not match it.
     #[error("{0}")]
     Request(String),

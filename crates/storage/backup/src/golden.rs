@@ -16,7 +16,7 @@ use uuid::Uuid;
 
 use crate::{
     MetadataKey,
-    create::GroupOffset,
+    cut::GroupOffset,
     manifest::{Manifest, MissingRange, ObjectRef, PartitionBackup, StoredFile, StoredKeys, TopicBackup},
     verify::verify,
 };

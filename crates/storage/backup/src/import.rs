@@ -13,7 +13,7 @@ use metadata_client::{CallError, api};
 use record_batch::Batch;
 use tokio::time::{Instant, sleep};
 
-use crate::{BackupError, copy::name_of, cut::Controllers};
+use crate::{BackupError, controllers::Controllers, copy::name_of};
 
 /// The target size of a request. A single batch can exceed it.
 const REQUEST_BYTES: usize = 8 << 20;
@@ -35,11 +35,8 @@ const CONCURRENT_POLLS: usize = 16;
 pub struct ImportBatches {
     /// The offset after the last record.
     pub end: Offset,
-    /// The leader epoch of the first batch.
     pub first_epoch: LeaderEpoch,
-    /// The leader epoch of the last batch.
     pub last_epoch: LeaderEpoch,
-    /// The batches.
     pub records: Bytes,
 }
 

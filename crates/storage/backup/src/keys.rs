@@ -14,13 +14,10 @@ use serde_json::value::to_raw_value;
 
 use crate::{
     BackupError, MetadataKey,
-    cut::Controllers,
+    controllers::Controllers,
     manifest::{Manifest, StoredFile, StoredKeys},
     names,
-    restore::{
-        RestoreOptions, RestoredBackup,
-        history::{BackupPart, RestoreHistory},
-    },
+    restore::{BackupPart, RestoreOptions, RestoredBackup, history::RestoreHistory},
 };
 
 /// An upper bound on the revisions that a quorum commits per millisecond.

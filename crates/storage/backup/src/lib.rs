@@ -14,10 +14,11 @@
 //! | [`create`], [`verify`], [`expire`], [`restore`] | the operations of `dmq backup` |
 //!
 //! The source can be any cluster that implements the Kafka protocol. `OVERVIEW.md` describes the
-//! rules and the failures that they prevent. `docs/backup.md` is the guide for operators.
+//! rules and the failures that they prevent. `docs/operate/backup.md` is the guide for operators.
 
 mod ages;
 mod compaction_pause;
+mod controllers;
 pub mod copy;
 pub mod create;
 pub mod cut;
@@ -38,6 +39,7 @@ pub mod verify;
 
 use futures_util::future::LocalBoxFuture;
 
+pub use controllers::Controllers;
 pub use encryption::MetadataKey;
 pub use error::BackupError;
 pub use keys::is_internal_key;

@@ -24,14 +24,12 @@ const FILE_BYTES_MAX: usize = 1 << 30;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Manifest {
-    /// The format version.
     pub format: u16,
     /// The id: a Unix timestamp in milliseconds followed by a random part. Later backups have
     /// higher ids, even if their clock shows an earlier time.
     pub id: String,
     /// The time of the backup, in Unix milliseconds.
     pub created_ms: u64,
-    /// The id of the cluster, if it has one.
     pub cluster_id: Option<String>,
     /// Whether the backup was limited to some topics.
     #[serde(default)]
@@ -64,7 +62,6 @@ pub struct Manifest {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct StoredKeys {
-    /// The revision of the store.
     pub revision: Revision,
     /// The number of keys in the file.
     pub count: usize,
@@ -76,9 +73,7 @@ pub struct StoredKeys {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct StoredFile {
-    /// The name of the object.
     pub name: String,
-    /// The size in bytes.
     pub bytes: u64,
     /// The CRC-32C of the object.
     pub crc32c: u32,
@@ -91,13 +86,11 @@ pub struct StoredFile {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct TopicBackup {
-    /// The name of the topic.
     pub name: String,
     /// The topic id. Nil if the brokers do not report it.
     pub id: Uuid,
     /// The number of replicas per partition.
     pub replication_factor: usize,
-    /// The settings of the topic.
     pub configs: BTreeMap<String, String>,
     /// All partitions, sorted by id.
     pub partitions: Vec<PartitionBackup>,
@@ -107,7 +100,6 @@ pub struct TopicBackup {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PartitionBackup {
-    /// The partition id.
     pub partition: PartitionId,
     /// The first offset of the log.
     pub start: Offset,
@@ -126,11 +118,8 @@ pub struct PartitionBackup {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ObjectRef {
-    /// The name of the object.
     pub name: String,
-    /// The size in bytes.
     pub bytes: u64,
-    /// The offset of the first record.
     pub first_offset: Offset,
     /// The offset after the last record.
     pub end_offset: Offset,
@@ -172,7 +161,6 @@ pub struct MissingRange {
     pub start: Offset,
     /// The offset after the last missing one.
     pub end: Offset,
-    /// The reason.
     pub reason: String,
 }
 
@@ -204,7 +192,6 @@ impl Manifest {
         self.metadata.iter().chain([&self.groups]).chain(self.keys.iter().map(|keys| &keys.file))
     }
 
-    /// Returns the topic with this name.
     pub fn topic(&self, name: &str) -> Option<&TopicBackup> {
         self.topics.iter().find(|topic| topic.name == name)
     }

@@ -1,4 +1,4 @@
-//! The names of the objects of backups, as `docs/data-files.md` describes them.
+//! The names of the objects of backups, as `docs/develop/data-files.md` describes them.
 //!
 //! Other programs may use the same directory or bucket. An object counts as part of a backup only
 //! if this module could have produced its whole name.

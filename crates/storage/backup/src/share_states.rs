@@ -9,12 +9,8 @@ use std::{
 };
 
 use common::{BrokerStatus, Offset, PartitionId, topic_name::SHARE_GROUP_STATE_TOPIC};
-use futures_util::{
-    StreamExt as _, TryStreamExt as _,
-    stream::{self, FuturesUnordered},
-};
+use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use http_api::{
-    ErrorCode,
     backups::HOLD_MS_MAX,
     group_reading::{FinishedRecords, ListedShareState},
 };
@@ -26,8 +22,8 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::{
     BackupError,
-    create::GroupOffset,
-    cut::{CONCURRENT_REQUESTS, Controllers, LEADER_TIMEOUT, Source},
+    controllers::{Controllers, LEADER_TIMEOUT},
+    cut::{GroupOffset, Source},
     import::{BACK_OFF, is_temporary},
 };
 
@@ -51,7 +47,6 @@ impl ShareProgress {
     pub(crate) async fn read(
         source: &Source,
         metadata: Option<&[Box<RawValue>]>,
-        groups: &BTreeMap<String, CommittedOffsets>,
     ) -> Result<Self, BackupError> {
         let count =
             metadata.into_iter().flatten().find_map(|record| match serde_json::from_str(record.get()) {
@@ -79,33 +74,10 @@ impl ShareProgress {
                         "a partition of `{SHARE_GROUP_STATE_TOPIC}` is not available; start its brokers"
                     )));
                 }
-                Err(CallError::Problem(problem)) if problem.status == 404 => {
-                    return Self::read_by_group(controllers, groups.keys().cloned().collect()).await;
-                }
                 Err(error) => return Err(error.into()),
             }
             sleep(BACK_OFF.pause(failures)).await;
         }
-    }
-
-    /// Reads only the finished records of existing groups. Older brokers cannot list their states.
-    async fn read_by_group(controllers: &Controllers, groups: Vec<String>) -> Result<Self, BackupError> {
-        let read = stream::iter(groups).map(async |group| {
-            match controllers.call_any_broker(&api::finished_records(&group)).await {
-                // The group was deleted in the meantime.
-                Err(BackupError::Call(error)) if error.code() == Some(ErrorCode::UnknownGroup) => {
-                    Ok((group, Vec::new()))
-                }
-                finished => finished.map(|finished| (group, finished)),
-            }
-        });
-        let mut progress = Self::default();
-        for (group, finished) in read.buffered(CONCURRENT_REQUESTS).try_collect::<Vec<_>>().await? {
-            for records in finished {
-                progress.insert(group.clone(), records);
-            }
-        }
-        Ok(progress)
     }
 
     /// Reads the marks of redriven dead letters again. Call this before reading the end offsets, so

@@ -8,7 +8,7 @@ use object_storage::ObjectStorage;
 
 use crate::{
     BackupError, BackupTask, MetadataKey,
-    create::GroupOffset,
+    cut::GroupOffset,
     manifest::{Manifest, ObjectRef, StoredFile},
     names::{BACKUPS, OBJECTS},
 };
@@ -19,7 +19,6 @@ const CONCURRENT_READS: usize = 2;
 /// The result of a verification.
 #[derive(Debug, Default)]
 pub struct VerifiedBackup {
-    /// The number of objects.
     pub objects: usize,
     /// Their total size, in bytes.
     pub bytes: u64,

@@ -14,7 +14,7 @@ use uuid::Uuid;
 
 const DAY_MS: u64 = 24 * 3_600_000;
 
-/// Returns a name with the form in `docs/data-files.md`.
+/// Returns a name with the form in `docs/develop/data-files.md`.
 fn object_name(number: u8) -> String {
     let hash = crc32c::crc32c(b"orders/0") & 0xff;
     format!("objects/{hash:02x}/orders/0/{number:020}-0-{number:032x}")

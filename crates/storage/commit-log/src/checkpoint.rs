@@ -31,7 +31,6 @@ use crate::{derived::DerivedState, disk::read_exact_at, error::DiskError, open_f
 const CHECKPOINT_MAGIC: &[u8; 8] = b"dmqlog\0\x01";
 const SNAPSHOT_MAGIC: &[u8; 8] = b"dmqsnp\0\x01";
 
-/// Name of the file.
 pub(crate) const CHECKPOINT_NAME: &str = "checkpoint";
 
 /// The state of the log when the checkpoint was written.

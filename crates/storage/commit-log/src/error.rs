@@ -22,7 +22,6 @@ pub enum LogError {
     /// The requested offset is outside the log.
     #[error("offset {offset} is out of range: the log contains offsets {} to {}", range.start, range.end)]
     OutOfRange {
-        /// The requested offset.
         offset: Offset,
         /// From the log start offset to the log end offset, exclusive.
         range: Range<Offset>,
@@ -32,12 +31,7 @@ pub enum LogError {
     Damaged(#[from] Damage),
     /// A file has an invalid format.
     #[error("{}: {reason}", path.display())]
-    Format {
-        /// The file.
-        path: PathBuf,
-        /// The problem.
-        reason: String,
-    },
+    Format { path: PathBuf, reason: String },
 }
 
 /// A failed file operation.
@@ -69,7 +63,6 @@ pub struct Damage {
     pub segment: Offset,
     /// The offsets that may be lost, excluding the end. Another replica may still have them.
     pub range: Range<Offset>,
-    /// The problem.
     pub reason: String,
 }
 

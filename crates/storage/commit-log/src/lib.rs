@@ -14,8 +14,8 @@
 //! - [`unsure`]: the mark of a log whose recovery may have discarded durable records.
 //! - [`disk`]: the file system interface, and a simulated disk that fails like real ones.
 //!
-//! `OVERVIEW.md` describes the model and the crash safety. `docs/data-files.md` describes the file
-//! formats.
+//! `OVERVIEW.md` describes the model and the crash safety. `docs/develop/data-files.md` describes
+//! the file formats.
 
 mod checkpoint;
 mod compact;

@@ -168,12 +168,10 @@ impl OpenFiles {
         Some(HeldFile { file: Arc::clone(file), held: Arc::clone(&self.held) })
     }
 
-    /// Returns the number of open files.
     pub fn open_count(&self) -> usize {
         self.with(|open| open.young.len() + open.old.len()) + self.held.load(Ordering::Relaxed)
     }
 
-    /// Returns the disk.
     pub fn shared_disk(&self) -> Arc<dyn Disk> {
         Arc::clone(&self.disk)
     }

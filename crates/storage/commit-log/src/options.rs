@@ -53,7 +53,6 @@ pub struct LogOptions {
     pub checkpoint_bytes: u64,
     /// Memory for the latest batches, in bytes. Consumers at the end of the log read from it.
     pub tail_bytes: usize,
-    /// The rules for client batches.
     pub rules: BatchRules,
 }
 

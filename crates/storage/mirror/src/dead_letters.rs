@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use common::{Offset, PartitionId, hex, topic_name::TOPIC_NAME_LENGTH_MAX};
+use common::{Offset, PartitionId, topic_name::TOPIC_NAME_LENGTH_MAX};
 use http_api::group_reading::FinishedRecords;
 use kafka_client::{Cluster, ClusterError, ErrorCode, OffsetSpec, TopicPartition, cluster::Metadata};
 use kafka_wire::messages::{
@@ -61,7 +61,7 @@ fn automatic_name(prefix: &str, group: &str) -> String {
         return name;
     }
     let hash: Vec<u8> = Sha256::digest(group).into_iter().take(8).collect();
-    let suffix = format!("--{}", hex::encode(&hash));
+    let suffix = format!("--{}", hex::encode(hash));
     let replaced = group.chars().map(|char| if is_valid(char) { char } else { '-' });
     let start = prefix.chars().chain(replaced).take(TOPIC_NAME_LENGTH_MAX - suffix.len());
     start.chain(suffix.chars()).collect()

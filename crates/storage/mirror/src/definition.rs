@@ -46,7 +46,6 @@ pub struct MirrorDefinition {
     /// Whether the mirror is run by `dmq mirror run` rather than by a broker.
     #[serde(default)]
     pub external: bool,
-    /// Whether the mirror is stopped.
     #[serde(default)]
     pub stopped: bool,
 }
@@ -84,7 +83,6 @@ pub struct MirroredTopic {
     /// The id of the local topic that the mirror has created, or compared with the source.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub copy_id: Option<Uuid>,
-    /// The current phase.
     pub phase: Phase,
     /// When a compacted topic was last fully caught up with the source, in Unix milliseconds.
     pub caught_up_ms: u64,
@@ -141,7 +139,6 @@ pub struct MirroredTopic {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct MissingRecords {
-    /// The partition.
     pub partition: PartitionId,
     /// The first missing offset.
     pub start: Offset,
@@ -155,7 +152,6 @@ pub struct MissingRecords {
 pub struct PartitionFailure {
     /// The partition, or `None` if all partitions are affected.
     pub partition: Option<PartitionId>,
-    /// The reason.
     pub reason: String,
 }
 

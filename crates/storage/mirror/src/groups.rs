@@ -8,7 +8,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use common::{Offset, PartitionId, Revision, hex};
+use common::{Offset, PartitionId, Revision};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use kafka_client::{
     Cluster, ClusterError, CommittedOffset, CommittedOffsets, ErrorCode, RequestError, TopicPartition,
@@ -344,7 +344,7 @@ pub(crate) async fn store_source_offsets(
 /// Keys contain a hash, since a group id may exceed their maximum length.
 fn group_hash(group: &str) -> String {
     let hash: [u8; 32] = Sha256::digest(group).into();
-    hex::encode(&hash)
+    hex::encode(hash)
 }
 
 /// `topic` is the name at the source.

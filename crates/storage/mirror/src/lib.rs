@@ -17,8 +17,8 @@
 //! | [`permissions`] | compares and copies ACLs and quotas |
 //! | [`plan`], [`status`], [`promote`], [`switch_back`] | the operations of `dmq mirror` |
 //!
-//! `OVERVIEW.md` describes the rules and the failures that they prevent. `docs/migration.md` is the
-//! guide for operators.
+//! `OVERVIEW.md` describes the rules and the failures that they prevent.
+//! `docs/operate/migration.md` is the guide for operators.
 
 mod checks;
 mod copier;
@@ -47,6 +47,6 @@ pub mod store;
 pub mod switch_back;
 mod topic_settings;
 
-pub use backup::cut::Controllers;
+pub use backup::Controllers;
 pub use error::MirrorError;
 pub use mirror::Mirror;

@@ -2,7 +2,7 @@
 
 use std::{cell::RefCell, path::PathBuf, sync::Arc, time::Duration};
 
-use backup::cut::{Controllers, Source};
+use backup::{Controllers, cut::Source};
 use kafka_client::{Address, ClusterOptions, ConnectionOptions, ForeignCluster, cluster::TopicMetadata};
 use runtime::clock::unix_ms;
 use tokio::time::Instant;
@@ -26,9 +26,7 @@ const EXCHANGE_INTERVAL: Duration = Duration::from_millis(100);
 /// A mirror with connections to both clusters.
 #[derive(Debug)]
 pub struct Mirror {
-    /// The name.
     pub name: String,
-    /// The definition.
     pub definition: MirrorDefinition,
     /// The cluster being copied from.
     pub source: Source,

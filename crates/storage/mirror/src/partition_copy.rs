@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use backup::{
-    cut::Controllers,
+    Controllers,
     import::{ImportBatches, ImportTarget},
 };
 use bytes::Bytes;
@@ -65,7 +65,6 @@ impl From<CallError> for CopyError {
 /// The clients of both clusters.
 #[derive(Debug, Clone)]
 pub(crate) struct CopyClients {
-    /// The name of the mirror.
     pub(crate) mirror: Arc<str>,
     pub(crate) source: Cluster,
     pub(crate) controllers: Controllers,
@@ -162,7 +161,6 @@ pub(crate) struct PartitionImport {
     pub(crate) target: ImportTarget,
     /// The local log end offset.
     pub(crate) end: Offset,
-    /// The leader epoch of the last record.
     pub(crate) last_epoch: Option<LeaderEpoch>,
     /// The leader epoch in this cluster.
     pub(crate) leader_epoch: LeaderEpoch,
@@ -177,7 +175,6 @@ pub(crate) struct PartitionImport {
 pub(crate) struct Imported {
     pub(crate) target: ImportTarget,
     pub(crate) end: Offset,
-    /// The leader epoch of the last record.
     pub(crate) last_epoch: Option<LeaderEpoch>,
     /// The leader epoch in this cluster.
     pub(crate) leader_epoch: LeaderEpoch,

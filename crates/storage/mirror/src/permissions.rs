@@ -501,7 +501,7 @@ mod tests {
             [resource(ResourceType::Topic, "orders", PatternType::Literal), denial("User:CN=a,O=b")];
         let definition = MirrorDefinition { topics: vec!["*".to_owned()], ..MirrorDefinition::default() };
         for (principal, expected) in [("User:CN=a,O=b", (0, 1)), ("User:a", (1, 0))] {
-            let names = UserNames::new(runtime::authorizer::COMMON_NAME, "DEFAULT", [].into()).unwrap();
+            let names = UserNames::new(auth::authorizer::COMMON_NAME, "DEFAULT", [].into()).unwrap();
             let mut missing = MissingPermissions { names, ..MissingPermissions::default() };
             let existing = denial(principal);
             missing.add_acls(

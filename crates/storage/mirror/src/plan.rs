@@ -47,7 +47,6 @@ pub struct PlannedTopic {
     pub topic: String,
     /// The name in this cluster.
     pub name: String,
-    /// The number of partitions.
     pub partitions: usize,
     /// The number of replicas per partition in this cluster.
     pub replication_factor: usize,

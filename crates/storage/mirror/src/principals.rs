@@ -86,7 +86,7 @@ fn is_subject(user: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use runtime::authorizer::COMMON_NAME;
+    use auth::authorizer::COMMON_NAME;
 
     use super::*;
 

@@ -50,7 +50,6 @@ use crate::{
 /// How long to wait until the copying process has released the topics.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(90);
 
-/// The release timeout for a forced promotion.
 const FORCED_RELEASE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The pause between two reads of the state.

@@ -3,7 +3,7 @@
 
 use std::{path::Path, time::Duration};
 
-use backup::cut::Controllers;
+use backup::Controllers;
 use futures_util::future::LocalBoxFuture;
 use metadata_client::KeptSession;
 use tokio::time::{Instant, sleep};

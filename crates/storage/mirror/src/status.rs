@@ -14,7 +14,6 @@ use crate::{
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct MirrorStatus {
-    /// The name of the mirror.
     pub mirror: String,
     /// The bootstrap brokers of the source.
     pub source: Vec<String>,
@@ -37,7 +36,6 @@ pub struct TopicStatus {
     pub topic: String,
     /// The name in this cluster.
     pub name: String,
-    /// The current phase.
     pub phase: Phase,
     /// The number of offsets still to be copied. `None` if unknown or if the topic is promoted.
     pub lag: Option<i64>,

@@ -58,7 +58,6 @@ pub(crate) enum Side {
 /// A value with its revision.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Stored<T> {
-    /// The value.
     pub value: T,
     /// The revision of the last write.
     pub revision: Revision,
@@ -71,7 +70,6 @@ pub struct MirrorStore {
 }
 
 impl MirrorStore {
-    /// Creates a client of the store.
     pub fn new(metadata: MetadataClient) -> Self {
         Self { metadata }
     }

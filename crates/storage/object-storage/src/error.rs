@@ -6,21 +6,15 @@ pub enum StorageError {
     /// The address is invalid, or a required option is missing.
     #[error("invalid storage address `{url}`: {reason}")]
     InvalidUrl {
-        /// The address.
         url: String,
         /// Why the address is invalid.
         reason: String,
     },
-    /// The object does not exist.
     #[error("object `{name}` does not exist")]
-    NotFound {
-        /// The name of the object.
-        name: String,
-    },
+    NotFound { name: String },
     /// The store rejected the request, and a retry would fail too.
     #[error("the request for object `{name}` was refused: {reason}")]
     Refused {
-        /// The name of the object.
         name: String,
         /// The store's response.
         reason: String,
@@ -28,7 +22,6 @@ pub enum StorageError {
     /// The store did not respond or is overloaded. The request may still have taken effect.
     #[error("the request for object `{name}` failed: {reason}")]
     Unavailable {
-        /// The name of the object.
         name: String,
         /// The last error.
         reason: String,

@@ -13,11 +13,11 @@
 mod address;
 mod check;
 mod checksum;
+mod connector;
 mod error;
 mod remote;
 mod simulated;
 mod storage;
-mod web;
 mod writer;
 
 pub use address::StorageAddress;

@@ -8,6 +8,7 @@ use std::{
 };
 
 use bytes::Bytes;
+use common::error_text::with_causes;
 use futures_util::TryStreamExt as _;
 use object_store::{
     Error, MultipartUpload, ObjectStore, ObjectStoreExt as _, ObjectStoreScheme, PutPayload,
@@ -15,7 +16,9 @@ use object_store::{
     local::LocalFileSystem, path::Path,
 };
 
-use crate::{ObjectInfo, StorageAddress, StorageError, checksum::UploadChecksums, web::StorageConnector};
+use crate::{
+    ObjectInfo, StorageAddress, StorageError, checksum::UploadChecksums, connector::StorageConnector,
+};
 
 /// The option that names a file of CA certificates to trust instead of the system's.
 const CA_FILE_OPTION: &str = "SSL_CERT_FILE";
@@ -224,7 +227,14 @@ fn from_upload_error(name: &str, error: &Error) -> StorageError {
 
 /// Converts an `object_store` error. That crate has already retried on temporary errors.
 fn from_error(name: &str, error: &Error) -> StorageError {
-    let (name, reason) = (name.to_owned(), error.to_string());
+    let name = name.to_owned();
+    let mut reason = with_causes(error);
+    // reqwest has no type for this error.
+    if reason.ends_with("URL scheme is not allowed") {
+        reason.push_str(
+            "; use https://, or set `AWS_ALLOW_HTTP=true` for S3 or `AZURE_ALLOW_HTTP=true` for Azure",
+        );
+    }
     match error {
         Error::NotFound { .. } => StorageError::NotFound { name },
         Error::Generic { .. } => StorageError::Unavailable { name, reason },

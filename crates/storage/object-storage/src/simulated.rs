@@ -29,7 +29,6 @@ pub enum Fault {
 /// The place where a [`SimulatedStorage`] keeps its objects: memory, or a real store. All methods
 /// block.
 pub trait StoredObjects: Debug + Send {
-    /// Writes an object.
     fn write(&mut self, name: &str, bytes: Bytes);
 
     /// Reads an object or a part of it.
@@ -90,7 +89,6 @@ struct Shared {
     requests: u64,
     /// The number of the request that fails.
     fault: Option<(u64, Fault)>,
-    /// The duration of each read.
     read_latency: Duration,
 }
 
@@ -127,7 +125,6 @@ impl SimulatedStorage {
         self.lock().fault = None;
     }
 
-    /// Sets the duration of each read.
     pub fn set_read_latency(&self, latency: Duration) {
         self.lock().read_latency = latency;
     }

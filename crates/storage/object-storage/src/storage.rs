@@ -11,7 +11,6 @@ use crate::{ObjectWriter, SimulatedStorage, StorageError, remote::RemoteStorage}
 pub struct ObjectInfo {
     /// The object's name, relative to the prefix in the store's address.
     pub name: String,
-    /// The size in bytes.
     pub bytes: u64,
 }
 

@@ -391,6 +391,13 @@ async fn encrypted_requests_use_a_proxy_and_a_private_ca() {
     assert_eq!(content.unwrap(), "first");
 }
 
+#[tokio::test]
+async fn an_unencrypted_address_names_the_option_that_allows_it() {
+    let storage = open("http://127.0.0.1:1", &[("AWS_ALLOW_HTTP", "false")]);
+    let error = storage.get("one").await.unwrap_err();
+    assert!(error.to_string().contains("AWS_ALLOW_HTTP=true"), "{error}");
+}
+
 #[test]
 fn a_missing_ca_file_is_refused() {
     let options = [("SSL_CERT_FILE".to_owned(), "/nonexistent/ca.pem".to_owned())];

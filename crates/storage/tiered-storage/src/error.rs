@@ -12,7 +12,6 @@ pub enum TierError {
     /// The content of an object differs from what was written.
     #[error("object `{name}` is damaged: {reason}")]
     Damaged {
-        /// The name of the object.
         name: String,
         /// A description of the damage.
         reason: String,
@@ -22,7 +21,6 @@ pub enum TierError {
     LostObject {
         /// The offset after its records. Later objects may be intact.
         end: Offset,
-        /// The error of the read.
         cause: Box<Self>,
     },
     /// The store is not the one to which this cluster has copied its records.
@@ -31,13 +29,10 @@ pub enum TierError {
          give all brokers the same address, and mount the same directory on all machines"
     )]
     WrongStore(String),
-    /// No object contains the offset.
     #[error("no object contains offset {0}")]
     NoObject(Offset),
-    /// The local log cannot be read.
     #[error("cannot read the local log: {0}")]
     Log(String),
-    /// The controllers refused the new pointer.
     #[error("the controllers refused the copied records: {0}")]
     Refused(String),
     /// This broker no longer leads the partition. The controllers may have accepted its last

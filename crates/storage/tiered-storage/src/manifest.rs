@@ -52,11 +52,9 @@ pub struct TierObject {
     pub start: Offset,
     /// The offset after the last record.
     pub end: Offset,
-    /// The leader epoch of the last record.
     pub last_epoch: LeaderEpoch,
     /// The size of all batches.
     pub data_bytes: u64,
-    /// The size of the object.
     pub bytes: u64,
     /// The largest timestamp of all records, in ms since 1970.
     pub max_timestamp_ms: i64,

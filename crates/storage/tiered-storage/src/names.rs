@@ -23,7 +23,6 @@ pub(crate) const TOPICS: &str = "tier-topics";
 /// A partition in object storage.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TierPartition {
-    /// The id of the topic.
     pub topic_id: TopicId,
     /// The index of the partition in the topic.
     pub partition: PartitionId,

@@ -40,7 +40,6 @@ impl ObjectPart {
         self.entries.first().map_or(self.end, |first| first.position)..self.end
     }
 
-    /// The size of the batches.
     pub fn size_bytes(&self) -> usize {
         let range = self.range();
         usize::try_from(range.end.saturating_sub(range.start)).unwrap_or(usize::MAX)

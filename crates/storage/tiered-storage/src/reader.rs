@@ -57,13 +57,11 @@ const DECOMPRESSED_BYTES_MAX: usize = 64 << 20;
 /// The position at which a client is reading.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TierPosition {
-    /// The partition.
     pub partition: TierPartition,
     /// The current pointer of the partition.
     pub pointer: TierPointer,
     /// The leader epoch of this broker.
     pub leader_epoch: LeaderEpoch,
-    /// The offset.
     pub offset: Offset,
 }
 
@@ -133,7 +131,6 @@ impl TierReader {
         Self { shared: Arc::new(shared) }
     }
 
-    /// Returns the object store.
     pub fn storage(&self) -> &ObjectStorage {
         &self.shared.storage
     }

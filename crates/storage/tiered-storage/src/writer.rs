@@ -75,9 +75,7 @@ impl From<PublishError> for TierError {
 /// writer at a time.
 #[derive(Debug)]
 pub struct TierWriter<L, P> {
-    /// The name of the topic.
     pub topic: TopicName,
-    /// The partition.
     pub partition: TierPartition,
     /// The leader epoch of this broker.
     pub leader_epoch: LeaderEpoch,

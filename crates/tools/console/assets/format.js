@@ -3,7 +3,7 @@
 
 /** `Intl.NumberFormat` would load its tables before the first page is drawn. @param {number} value */
 const integer = value => String(Math.round(value)).replace(/\B(?=(\d{3})+$)/g, ',');
-const UNITS = ['B', 'KB', 'MB', 'GB', 'TB', 'PB'];
+const UNITS = ['B', 'kB', 'MB', 'GB', 'TB', 'PB'];
 
 /** An exact number: `94,418,213`. @param {number | null | undefined} value */
 export const exact = value => (value == null ? '–' : integer(value));

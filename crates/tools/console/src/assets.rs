@@ -13,10 +13,8 @@ use axum::{
 use bytes::Bytes;
 use flate2::{Compression, write::GzEncoder};
 use http_api::{ErrorCode, Problem};
-use runtime::{
-    blocking,
-    http::{PathParams, ProblemResponse},
-};
+use http_server::{PathParams, ProblemResponse};
+use runtime::blocking;
 use sha2::{Digest as _, Sha256};
 
 use crate::{Console, bundle::bundle};
@@ -74,8 +72,8 @@ impl Assets {
             hash.update(name);
             hash.update(content);
         }
-        let hash: String =
-            hash.finalize().iter().take(HASH_BYTES).map(|byte| format!("{byte:02x}")).collect();
+        let mut hash = hex::encode(hash.finalize());
+        hash.truncate(2 * HASH_BYTES);
         let script = bundle(MAIN_SCRIPT, FILES).expect("a test joins the same files");
         let others = FILES.iter().filter(|(name, _)| !name.ends_with(".js"));
         let others =

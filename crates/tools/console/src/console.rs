@@ -4,10 +4,10 @@ use std::{path::PathBuf, sync::Arc};
 
 use axum::http::Method;
 use http_api::{ErrorCode, Problem};
+use http_server::{HttpLimits, HttpServer, KnownHosts};
 use runtime::{
     Shutdown, Tasks,
     budget::{Budget, PoolCollector, memory_limit},
-    http::{HttpLimits, HttpServer, KnownHosts},
     metrics::Metrics,
     open_files,
 };

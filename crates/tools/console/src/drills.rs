@@ -18,15 +18,12 @@ use axum::{
 };
 use futures_util::future::join;
 use http_api::{ErrorCode, Problem};
+use http_server::{JsonBody, NoQueryParams, PathParams, ProblemResponse};
 use nix::{
     sys::signal::{Signal, kill},
     unistd::Pid,
 };
-use runtime::{
-    TaskKind, Tasks, clock,
-    http::{JsonBody, NoQueryParams, PathParams, ProblemResponse},
-    parent::PARENT_PID_VAR,
-};
+use runtime::{TaskKind, Tasks, clock, parent::PARENT_PID_VAR};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tokio::{
@@ -40,7 +37,6 @@ use crate::Console;
 /// The maximum number of repetitions that the console allows for a drill.
 const TIMES_MAX: u32 = 100;
 
-/// The maximum size of a report, in bytes.
 const REPORT_BYTES_MAX: u64 = 16 << 20;
 
 /// The number of progress messages and runs that are kept.

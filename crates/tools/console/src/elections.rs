@@ -5,8 +5,8 @@ use std::sync::Arc;
 use axum::{Json, extract::State, http::HeaderMap};
 use futures_util::future::join_all;
 use http_api::{paths, raft::RaftEvent};
+use http_server::{NoQueryParams, ProblemResponse};
 use itertools::Itertools as _;
-use runtime::http::{NoQueryParams, ProblemResponse};
 
 use crate::{
     Console,

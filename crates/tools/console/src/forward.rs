@@ -13,12 +13,12 @@ use http_api::{
     rights::{self, Right},
 };
 use http_body_util::{BodyExt as _, Full};
-use metadata_client::{ForwardBody, ForwardRequest, HttpError};
+use http_server::read_body;
+use metadata_client::{ForwardBody, ForwardRequest, HttpError, RetryPolicy};
 use runtime::{
     budget::{Budget, Reservation},
     clock,
     connections::current_client,
-    http::read_body,
     spans::TRACEPARENT,
 };
 use tokio::time::{Instant, sleep, timeout};
@@ -115,7 +115,10 @@ pub(crate) async fn forward(console: &Console, request: Request) -> Result<Respo
 
 fn unknown_request(parts: &Parts) -> String {
     let path: String = parts.uri.path().chars().take(200).collect();
-    format!("the cluster has no endpoint `{} {path}`; docs/rest-api.md describes all endpoints", parts.method)
+    format!(
+        "the cluster has no endpoint `{} {path}`; docs/use/rest-api.md describes all endpoints",
+        parts.method
+    )
 }
 
 impl RequestHead {
@@ -211,6 +214,7 @@ async fn send_to_broker(
     head: &RequestHead,
     mut body: RequestBody,
 ) -> Result<Response, Problem> {
+    let mut policy = RetryPolicy::new(&head.method, head.is_repeatable());
     let mut last = None;
     for broker in upstream.brokers(login).await? {
         let limit = body.timeout();
@@ -225,18 +229,25 @@ async fn send_to_broker(
             }
         };
         match sent {
+            // This status would promise that nothing was changed.
+            Ok(response)
+                if response.status() == StatusCode::SERVICE_UNAVAILABLE && policy.is_outcome_unknown() =>
+            {
+                break;
+            }
             Ok(response) => return Ok(response),
             Err(error) => {
                 upstream.avoid_broker(&broker);
-                if !head.is_repeatable() && !error.was_not_received() {
-                    return Err(unknown_result(&error));
-                }
+                policy.record_no_response(&error);
                 last = Some(error);
+                if !policy.allows_retry() {
+                    break;
+                }
             }
         }
     }
     let detail = last.map_or_else(|| "no broker is ONLINE".to_owned(), |error| error.to_string());
-    Err(Problem::new(ErrorCode::LeaderUnreachable, detail))
+    Err(policy.final_problem(ErrorCode::LeaderUnreachable, &detail))
 }
 
 /// Sends a request to the controller. If the cluster has no controller, reads go to another
@@ -247,6 +258,7 @@ async fn send_to_controller(
     mut body: RequestBody,
 ) -> Result<Response, Problem> {
     let deadline = Instant::now() + ELECTION_TIME;
+    let mut policy = RetryPolicy::new(&head.method, head.is_repeatable());
     loop {
         let mut refused = None;
         for node in upstream.nodes_by_priority() {
@@ -268,18 +280,23 @@ async fn send_to_controller(
                     }
                     return Ok(response);
                 }
-                Err(error) if !head.is_repeatable() && !error.was_not_received() => {
-                    return Err(unknown_result(&error));
+                Err(error) => {
+                    policy.record_no_response(&error);
+                    refused = Some(Err(error));
+                    if !policy.allows_retry() {
+                        break;
+                    }
                 }
-                Err(error) => refused = Some(Err(error)),
             }
         }
-        if Instant::now() >= deadline {
-            return match refused {
-                Some(Ok(response)) => Ok(response),
-                Some(Err(error)) => Err(Problem::new(ErrorCode::NotReady, error.to_string())),
-                None => Err(Problem::new(ErrorCode::NotReady, "no metadata node is configured")),
+        if Instant::now() >= deadline || !policy.allows_retry() {
+            let reason = match refused {
+                Some(Ok(response)) if !policy.is_outcome_unknown() => return Ok(response),
+                Some(Ok(_)) => "the cluster has no controller".to_owned(),
+                Some(Err(error)) => error.to_string(),
+                None => "no metadata node is configured".to_owned(),
             };
+            return Err(policy.final_problem(ErrorCode::NotReady, &reason));
         }
         sleep(RETRY_PAUSE).await;
     }
@@ -300,11 +317,6 @@ async fn send(
         },
     };
     Ok(response.map(Body::new))
-}
-
-fn unknown_result(error: &HttpError) -> Problem {
-    let detail = format!("the change may or may not have taken effect: {error}");
-    Problem::new(ErrorCode::CommitUnknown, detail)
 }
 
 fn without_connection_headers(mut response: Response) -> Response {

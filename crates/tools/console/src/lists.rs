@@ -11,7 +11,7 @@ use axum::{
 };
 use common::BrokerId;
 use http_api::{TopicInfo, groups::GroupListEntry};
-use runtime::http::{NoQueryParams, ProblemResponse, QueryParams};
+use http_server::{NoQueryParams, ProblemResponse, QueryParams};
 use serde::{Deserialize, Serialize};
 
 use crate::{

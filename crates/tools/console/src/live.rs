@@ -10,10 +10,8 @@ use axum::{
 };
 use bytes::{Bytes, BytesMut};
 use futures_util::stream;
-use runtime::{
-    Shutdown,
-    http::{NoQueryParams, ProblemResponse},
-};
+use http_server::{NoQueryParams, ProblemResponse};
+use runtime::Shutdown;
 use tokio::{
     sync::watch,
     time::{Instant, sleep_until},

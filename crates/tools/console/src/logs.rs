@@ -22,8 +22,8 @@ use http_api::{
     ErrorCode, Problem,
     logs::{LOGS_LIMIT_MAX, LogLevel, LogLine, LogsQuery},
 };
+use http_server::{ProblemResponse, QueryParams};
 use itertools::Itertools as _;
-use runtime::http::{ProblemResponse, QueryParams};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 

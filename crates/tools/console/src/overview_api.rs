@@ -10,7 +10,7 @@ use axum::{
     response::{IntoResponse as _, Response},
 };
 use http_api::{ErrorCode, Problem};
-use runtime::http::{NoQueryParams, ProblemResponse, QueryParams};
+use http_server::{NoQueryParams, ProblemResponse, QueryParams};
 use serde::Deserialize;
 
 use crate::{

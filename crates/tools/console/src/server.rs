@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use auth::ClientSession;
 use axum::{
     Extension, Router,
     extract::{Request, State},
@@ -11,11 +12,10 @@ use axum::{
     routing::{delete, get},
 };
 use http_api::{ErrorCode, paths};
+use http_server::{JsonBytesMax, ProblemResponse, method_not_allowed, path_not_found};
 use runtime::{
-    ClientSession,
     budget::Class,
     connections::record_request,
-    http::{JsonBytesMax, ProblemResponse, method_not_allowed, path_not_found},
     metrics::{self, Metrics},
 };
 
@@ -63,7 +63,6 @@ const START_PAGE: &str = "the console's start page is `/`";
 /// The maximum size of a body that the console itself parses, in bytes. A login needs the most.
 const BODY_BYTES_MAX: usize = 64 << 10;
 
-/// Creates the router.
 pub(crate) fn router(console: Arc<Console>, pools: Metrics) -> Router {
     let encode = move || async move { ([(header::CONTENT_TYPE, metrics::CONTENT_TYPE)], pools.encode()) };
     Router::new()

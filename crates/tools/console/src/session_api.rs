@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use auth::ClientSession;
 use axum::{
     Json,
     extract::State,
@@ -9,10 +10,7 @@ use axum::{
     response::{IntoResponse as _, Response},
 };
 use http_api::{ControllerInfo, ErrorCode, Problem, paths};
-use runtime::{
-    ClientSession,
-    http::{JsonBody, ProblemResponse},
-};
+use http_server::{JsonBody, ProblemResponse};
 use serde::{Deserialize, Serialize};
 
 use crate::{Console, login::Login};

@@ -49,7 +49,6 @@ pub(crate) struct Sessions {
 /// A browser that has logged in.
 #[derive(Debug, Clone)]
 pub(crate) struct Session {
-    /// The user name.
     pub(crate) user: String,
     /// The login for forwarded requests.
     pub(crate) login: Login,

@@ -8,8 +8,9 @@ use std::{
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
 use bytes::Bytes;
 use common::BrokerStatus;
+use futures_util::future::BoxFuture;
 use http_api::{BrokerInfo, ErrorCode, Problem, headers, paths};
-use metadata_client::{ForwardClient, ForwardRequest, HttpError, HttpResponse};
+use metadata_client::{ForwardClient, ForwardRequest, HttpError, HttpResponse, survey::SurveyClient};
 use serde::de::DeserializeOwned;
 use thiserror::Error;
 use tokio::time::{Instant, sleep};
@@ -17,7 +18,6 @@ use transport::Tls;
 
 use crate::login::Login;
 
-/// The timeout for opening a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The default timeout for the console's own requests.
@@ -222,8 +222,20 @@ impl Upstream {
         self.client.read(request, limit, READ_BYTES_MAX).await
     }
 
+    pub(crate) fn as_user<'a>(&'a self, login: &'a Login) -> impl SurveyClient {
+        UserSurvey(self, login)
+    }
+
     fn with_known<T>(&self, use_known: impl FnOnce(&mut KnownProcesses) -> T) -> T {
         use_known(&mut self.known.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+}
+
+struct UserSurvey<'a>(&'a Upstream, &'a Login);
+
+impl SurveyClient for UserSurvey<'_> {
+    fn get<'a>(&'a self, base_url: &'a str, path: &'a str) -> BoxFuture<'a, Result<HttpResponse, HttpError>> {
+        Box::pin(self.0.fetch(self.1, base_url, path, None, READ_TIMEOUT))
     }
 }
 
@@ -252,10 +264,8 @@ pub(crate) fn controller_in(response_headers: &HeaderMap) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use axum::{Json, Router, routing::get};
-    use runtime::{
-        Tasks,
-        http::{HttpLimits, KnownHosts},
-    };
+    use http_server::{HttpLimits, KnownHosts};
+    use runtime::Tasks;
 
     use super::*;
 
@@ -276,10 +286,10 @@ mod tests {
     #[tokio::test]
     async fn a_node_that_did_not_respond_is_not_tried_first_again() {
         let (tasks, silent) = (Tasks::new(), "http://127.0.0.1:1".to_owned());
-        let listener = runtime::http::bind("127.0.0.1", 0).await.unwrap();
+        let listener = runtime::listen::bind("127.0.0.1", 0).await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
         let router = Router::new().route("/number", get(|| async { Json(7) }));
-        runtime::http::serve(&tasks, listener, router, HttpLimits::default(), KnownHosts::default());
+        http_server::serve(&tasks, listener, router, HttpLimits::default(), KnownHosts::default());
         let upstream = Upstream::new(vec![silent.clone(), url.clone()], None);
         let number: u64 = upstream.get_metadata(&Login::default(), "/number").await.unwrap();
         assert_eq!((number, upstream.nodes_by_priority()), (7, vec![url, silent]));

@@ -16,11 +16,9 @@ use axum::{
 };
 use console::ConsoleOptions;
 use http_api::{ErrorCode, Problem, paths};
+use http_server::{HttpLimits, KnownHosts};
 use metadata_client::{HttpClient, HttpRequest, HttpResponse};
-use runtime::{
-    Tasks,
-    http::{HttpLimits, KnownHosts},
-};
+use runtime::Tasks;
 use serde_json::{Value, json};
 use tokio::{io::AsyncReadExt as _, net::TcpListener};
 
@@ -117,7 +115,7 @@ impl Fixture {
 
     async fn start_with(requires_login: bool, is_read_only: bool, silent_port: Option<u16>) -> Self {
         let tasks = Tasks::new();
-        let listener = runtime::http::bind("127.0.0.1", 0).await.unwrap();
+        let listener = runtime::listen::bind("127.0.0.1", 0).await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
         let cluster = Arc::new(MockCluster {
             url: url.clone(),
@@ -126,9 +124,9 @@ impl Fixture {
             changes: Mutex::default(),
         });
         let router = Router::new().fallback(respond).with_state(Arc::clone(&cluster));
-        runtime::http::serve(&tasks, listener, router, HttpLimits::default(), KnownHosts::default());
+        http_server::serve(&tasks, listener, router, HttpLimits::default(), KnownHosts::default());
 
-        let listener = runtime::http::bind("127.0.0.1", 0).await.unwrap();
+        let listener = runtime::listen::bind("127.0.0.1", 0).await.unwrap();
         let console = format!("http://{}", listener.local_addr().unwrap());
         let hosts = KnownHosts::default();
         let options = ConsoleOptions {

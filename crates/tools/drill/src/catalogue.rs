@@ -20,7 +20,7 @@ use crate::{
     },
     error::DrillError,
     object_store::ObjectStore,
-    progress::progress,
+    progress,
     records::{history::PartitionVerdict, workload::RecordLoad},
     report::{RecordsReport, Report, Timing, Verdict},
     run::{DrillRun, Observations},
@@ -137,11 +137,9 @@ pub struct DrillOptions {
     pub pause: Option<Duration>,
     /// Options of [`Drill::RebalanceStorm`].
     pub storm: StormOptions,
-    /// Options of [`Drill::Soak`].
     pub soak: SoakOptions,
     /// Options of [`Drill::NoisyNeighbor`].
     pub neighbor: NeighborOptions,
-    /// Options of [`Drill::Upgrade`].
     pub upgrade: UpgradeOptions,
     /// Whether the progress messages include the records of each outage, as lines of JSON.
     pub shows_outages: bool,
@@ -170,7 +168,6 @@ impl Drill {
         self.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
     }
 
-    /// The drill's one-line description.
     pub fn description(self) -> String {
         let value = self.to_possible_value();
         value.and_then(|value| value.get_help().map(ToString::to_string)).unwrap_or_default()

@@ -4,6 +4,8 @@
 use std::time::Duration;
 
 use kafka_client::{Address, Cluster, ClusterOptions, ConnectionOptions};
+use local_cluster::Observer;
+use metadata_client::{MetadataClient, MetadataClientOptions};
 
 /// How long a client retries. This is longer than any outage that a drill causes.
 pub(crate) const DELIVERY_TIMEOUT: Duration = Duration::from_secs(30);
@@ -31,4 +33,9 @@ pub(crate) fn connect(bootstrap: &[Address]) -> Cluster {
         ..ClusterOptions::default()
     };
     Cluster::new(bootstrap.iter().cloned(), options)
+}
+
+/// A client with default timeouts that follows the leader, for everything that is not measured.
+pub fn patient_client(observer: &Observer) -> MetadataClient {
+    MetadataClient::new(observer.http().clone(), observer.urls(), MetadataClientOptions::default())
 }

@@ -7,7 +7,7 @@ use std::{
 };
 
 use common::{BrokerId, NodeId};
-pub(crate) use local_cluster::process::{broker_name, node_name};
+pub use local_cluster::process::{broker_name, node_name};
 use local_cluster::{
     ClusterSpec, ControlClient, ControlError, Fault, LocalCluster, Member, Observer, Role,
     process::describe_exit, wait_for, wait_until_ready,
@@ -19,7 +19,9 @@ use settings::services_json::{SecurityMode, TimingProfile};
 use tempfile::TempDir;
 use transport::Tls;
 
-use crate::{error::DrillError, object_store::ObjectStore, run::patient_client, timeouts::Timeouts, topics};
+use crate::{
+    client::patient_client, error::DrillError, object_store::ObjectStore, timeouts::Timeouts, topics,
+};
 
 /// How long a process may take to exit.
 const EXIT_DEADLINE: Duration = Duration::from_secs(15);
@@ -102,7 +104,7 @@ impl DrillCluster {
     }
 
     /// All members, with their current process ids.
-    pub(crate) fn members(&self) -> Result<Vec<Member>, DrillError> {
+    pub fn members(&self) -> Result<Vec<Member>, DrillError> {
         match self {
             Self::Temporary { cluster, .. } => Ok(cluster.members()),
             Self::Running(control) => Ok(control.state().map_err(DrillError::failed)?.members),
@@ -132,25 +134,23 @@ impl DrillCluster {
         Timeouts::of(self.profile())
     }
 
-    /// The ids of all brokers.
-    pub(crate) fn brokers(&self) -> Result<Vec<BrokerId>, DrillError> {
+    pub fn brokers(&self) -> Result<Vec<BrokerId>, DrillError> {
         let brokers = self.members()?.into_iter().filter(|member| member.role == Role::Broker);
         Ok(brokers.filter_map(|member| i32::try_from(member.id).ok().map(BrokerId)).collect())
     }
 
-    /// The base URLs of all brokers.
     pub(crate) fn broker_urls(&self) -> Result<Vec<String>, DrillError> {
         let brokers = self.members()?.into_iter().filter(|member| member.role == Role::Broker);
         Ok(brokers.map(|member| member.url).collect())
     }
 
     /// Sends SIGKILL and waits until the process has ended.
-    pub(crate) async fn kill(&mut self, name: &str) -> Result<(), DrillError> {
+    pub async fn kill(&mut self, name: &str) -> Result<(), DrillError> {
         self.end(name, Signal::SIGKILL).await.map(drop)
     }
 
     /// Sends SIGTERM and waits until the process has ended. Returns its exit status if it is known.
-    pub(crate) async fn terminate(&mut self, name: &str) -> Result<Option<String>, DrillError> {
+    pub async fn terminate(&mut self, name: &str) -> Result<Option<String>, DrillError> {
         self.end(name, Signal::SIGTERM).await
     }
 
@@ -195,7 +195,7 @@ impl DrillCluster {
     }
 
     /// Starts a process that has exited. Does not wait until it is ready.
-    pub(crate) async fn start(&mut self, name: &str) -> Result<(), DrillError> {
+    pub async fn start(&mut self, name: &str) -> Result<(), DrillError> {
         match self {
             Self::Temporary { cluster, .. } => {
                 let process = cluster.process_mut(name).map_err(DrillError::failed)?;
@@ -315,7 +315,7 @@ impl DrillCluster {
     }
 
     /// Waits until every member is ready.
-    pub(crate) async fn wait_until_ready(&mut self) -> Result<(), DrillError> {
+    pub async fn wait_until_ready(&mut self) -> Result<(), DrillError> {
         match self {
             Self::Temporary { cluster, .. } => {
                 cluster.wait_until_ready(READY_DEADLINE).await.map(drop).map_err(DrillError::failed)
@@ -403,8 +403,7 @@ impl DrillCluster {
         }
     }
 
-    /// A description for the report.
-    pub(crate) fn describe(&self) -> Result<String, DrillError> {
+    pub fn describe(&self) -> Result<String, DrillError> {
         let members = self.members()?;
         let count = |role| members.iter().filter(|member| member.role == role).count();
         let kind = match self {

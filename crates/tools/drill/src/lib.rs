@@ -1,5 +1,4 @@
-//! Drills and benchmarks. A drill injects faults into a real cluster under load and checks its
-//! guarantees.
+//! A drill injects faults into a real cluster under load and checks its guarantees.
 //!
 //! | module | contents |
 //! |---|---|
@@ -25,14 +24,12 @@
 //! | `retry` | repeats a check until a deadline |
 //! | `timeouts` | how long clients wait for a metadata node |
 //! | [`report`] | verdict, timings and violations |
-//! | [`mod@bench`] | benchmarks |
 //!
 //! Simulations use the workloads of `records`, `groups`, `copies`, `keys` and `jobs`, too.
 //!
 //! This crate returns reports. The crate `cli` parses arguments and prints tables.
 
 pub mod attack;
-pub mod bench;
 mod bystander;
 mod catalogue;
 mod client;
@@ -55,10 +52,11 @@ mod run;
 mod shares;
 mod timeouts;
 mod topic_content;
-mod topics;
+pub mod topics;
 
 pub use catalogue::{Drill, DrillOptions};
-pub use cluster::DrillCluster;
+pub use client::patient_client;
+pub use cluster::{DrillCluster, broker_name, node_name};
 pub use copies::workload::CopyWorkload;
 pub use drills::{
     noisy_neighbor::NeighborOptions, rebalance_storm::StormOptions, soak::SoakOptions,
@@ -69,3 +67,4 @@ pub use groups::workload::{GroupWorkload, ShareGroupWorkload};
 pub use jobs::simulation::JobQueueWorkload;
 pub use keys::simulation::KeyStoreWorkload;
 pub use records::workload::{RecordLoad, RecordWorkload};
+pub use run::{COUNTER_PAUSE, DEADLINE, kafka_addresses, wait_for_store};

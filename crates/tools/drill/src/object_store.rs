@@ -9,7 +9,8 @@ use std::{
 
 use common::{Offset, PartitionId, TopicId};
 
-/// The subdirectory that holds the uploaded records. `docs/data-files.md` describes its files.
+/// The subdirectory that holds the uploaded records. `docs/develop/data-files.md` describes its
+/// files.
 const RECORDS: &str = "tier";
 
 /// A directory that all brokers use as object storage.

@@ -1,6 +1,7 @@
 //! Progress messages on standard error. Reports are returned, never printed.
 
 /// Writes a progress message.
+#[macro_export]
 macro_rules! progress {
     ($($arg:tt)*) => {{
         use std::io::Write as _;
@@ -8,4 +9,3 @@ macro_rules! progress {
         let _ = writeln!(std::io::stderr(), $($arg)*);
     }};
 }
-pub(crate) use progress;

@@ -17,7 +17,6 @@ pub use crate::{
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Report {
-    /// Name of the drill.
     pub drill: String,
     /// A description of the cluster that the drill ran on.
     pub cluster: String,
@@ -55,7 +54,6 @@ pub struct Report {
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RecordsReport {
-    /// The partition.
     pub partition: PartitionId,
     /// The verdict on its records.
     #[serde(flatten)]
@@ -84,13 +82,12 @@ pub struct Timing {
     pub p95_ms: f64,
     /// 99th percentile.
     pub p99_ms: f64,
-    /// Maximum.
     pub max_ms: f64,
 }
 
 impl Timing {
     /// Summarizes samples. Percentiles use the nearest rank.
-    pub(crate) fn of(samples: &[Duration]) -> Self {
+    pub fn of(samples: &[Duration]) -> Self {
         let mut sorted: Vec<f64> = samples.iter().map(|sample| sample.as_secs_f64() * 1000.0).collect();
         sorted.sort_by(f64::total_cmp);
         let at = |percent: usize| {

@@ -18,7 +18,6 @@ pub(crate) struct RestClient {
     http: HttpClient,
     /// The base URLs.
     brokers: Vec<String>,
-    /// Timeout for one attempt.
     attempt_timeout: Duration,
 }
 

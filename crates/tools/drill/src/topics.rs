@@ -28,15 +28,14 @@ pub(crate) fn is_of_drill(name: &str) -> bool {
 
 /// Deletes a topic and purges its records. Otherwise, the topic would remain restorable and keep
 /// using disk space.
-pub(crate) async fn delete(client: &MetadataClient, name: &str) -> Result<(), CallError> {
+pub async fn delete(client: &MetadataClient, name: &str) -> Result<(), CallError> {
     client.call(&api::delete_topic(name)).await?;
     purge(client, |deleted| deleted == name).await
 }
 
 /// Deletes the records of the deleted topics that `is_own` selects by name.
-pub(crate) async fn purge(client: &MetadataClient, is_own: impl Fn(&str) -> bool) -> Result<(), CallError> {
-    // A cluster of an earlier release does not support this request, and keeps no records.
-    let Ok(deleted) = client.call(&api::deleted_topics()).await else { return Ok(()) };
+pub async fn purge(client: &MetadataClient, is_own: impl Fn(&str) -> bool) -> Result<(), CallError> {
+    let deleted = client.call(&api::deleted_topics()).await?;
     for DeletedTopic { topic, .. } in deleted {
         if is_own(topic.topic_name.as_str()) {
             client.call(&api::purge_topic(topic.topic_id)).await?;

@@ -40,13 +40,11 @@ pub enum ClusterError {
     Io {
         /// The failed operation.
         what: String,
-        /// The error of the operating system.
         source: io::Error,
     },
     /// The services file cannot be written.
     #[error(transparent)]
     ServicesFile(#[from] WriteError),
-    /// The configuration is invalid.
     #[error("the configuration of the cluster is invalid:\n{0}")]
     Config(#[from] ConfigErrors),
     /// A process cannot be started or stopped.
@@ -61,7 +59,6 @@ pub enum ClusterError {
     /// A process exited unexpectedly.
     #[error("{name} exited with {status}; the end of its log:\n{log}")]
     Ended {
-        /// Its name.
         name: String,
         /// Its exit status, in words.
         status: String,
@@ -70,7 +67,6 @@ pub enum ClusterError {
         /// The last lines of its log.
         log: String,
     },
-    /// The cluster has no process with this name.
     #[error("the cluster has no process `{name}`; it has {known}")]
     Unknown {
         /// The requested name.
@@ -341,7 +337,6 @@ impl LocalCluster {
         ended.collect()
     }
 
-    /// The cluster's configuration.
     pub fn config(&self) -> &ClusterConfig {
         &self.launch.config
     }

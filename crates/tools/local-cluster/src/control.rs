@@ -60,7 +60,6 @@ const RESPONSE_DEADLINE: Duration = Duration::from_secs(30);
 pub struct ClusterState {
     /// Process id of `dmq up`.
     pub pid: u32,
-    /// All members.
     pub members: Vec<Member>,
 }
 
@@ -74,7 +73,6 @@ pub enum ControlError {
     NotRunning {
         /// The missing file or socket.
         path: String,
-        /// The error of the operating system.
         source: io::Error,
     },
     /// An operation on the socket, the state file or a process failed.
@@ -82,7 +80,6 @@ pub enum ControlError {
     Io {
         /// The path of the file, or the name of the process.
         path: String,
-        /// The error of the operating system.
         source: io::Error,
     },
     /// `dmq up` refused the request.
@@ -111,7 +108,6 @@ pub struct ControlServer {
 /// A request to start, stop or add a process. It requires a response.
 #[derive(Debug)]
 pub struct ControlRequest {
-    /// The name of the process.
     pub name: String,
     /// The requested change.
     pub action: Action,
@@ -121,7 +117,6 @@ pub struct ControlRequest {
 /// The action requested for a process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Action {
-    /// Start it.
     Start,
     /// Send SIGTERM or SIGKILL, and do not restart it.
     Stop(Signal),
@@ -129,7 +124,6 @@ pub enum Action {
     Add {
         /// The port of the REST API.
         port: u16,
-        /// The port of the Kafka listener.
         kafka_port: u16,
     },
     /// Do not start this removed broker with the next `dmq up`.
@@ -264,7 +258,6 @@ impl ControlClient {
         Ok(controller)
     }
 
-    /// The directory of the cluster.
     pub fn directory(&self) -> &Path {
         &self.directory
     }

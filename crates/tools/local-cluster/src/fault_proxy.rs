@@ -30,7 +30,6 @@ use peer::{PEER_BYTES_MAX, Protocol};
 /// A fault injected into a connection.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Fault {
-    /// No fault.
     #[default]
     None,
     /// Data is held back and delivered when the fault ends, as if the network dropped packets. New

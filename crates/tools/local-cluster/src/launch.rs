@@ -11,7 +11,6 @@ use crate::process::{Member, Process, Role};
 /// A line of a process's output.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OutputLine {
-    /// The name of the process.
     pub name: String,
     /// The line without its line feed.
     pub line: String,

@@ -7,6 +7,9 @@
 //! | [`cluster`] | the running cluster |
 //! | [`process`] | a process of the cluster: start, SIGTERM, SIGKILL, SIGSTOP, SIGCONT |
 //! | [`control`] | state file and socket through which drills reach the cluster of `dmq up` |
+//! | [`supervisor`] | runs the cluster of `dmq up`, and restarts processes that crash |
+//! | [`port_check`] | checks whether the ports of a cluster are free |
+//! | [`client_files`] | certificates and configuration files for clients |
 //! | [`process_search`] | finds members that were started manually |
 //! | [`observe`] | an outside view of the metadata nodes: leader and metadata |
 //! | [`ready`], [`wait`] | wait for readiness, or for any condition, with a deadline |
@@ -17,17 +20,22 @@
 //! This crate does not link any server. Tests therefore run the program that users run.
 
 pub mod certificates;
+pub mod client_files;
 pub mod cluster;
 pub mod control;
 pub mod fault_proxy;
 pub mod launch;
+mod new_broker;
 pub mod observe;
+pub mod port_check;
 pub mod ports;
 pub mod process;
 pub mod process_search;
 pub mod ready;
+mod restart_policy;
 pub mod skewed_clock;
 pub mod spec;
+pub mod supervisor;
 pub mod wait;
 
 pub use certificates::create_certificates;

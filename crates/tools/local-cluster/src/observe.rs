@@ -16,11 +16,9 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 /// The leader that all nodes agree on.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Leadership {
-    /// The leader's id.
     pub id: NodeId,
     /// Base URL of the leader's REST API.
     pub url: String,
-    /// The leader's term.
     pub term: Term,
 }
 
@@ -39,7 +37,6 @@ impl Observer {
         Self { http, nodes }
     }
 
-    /// The observer's HTTP client.
     pub fn http(&self) -> &HttpClient {
         &self.http
     }
@@ -75,7 +72,6 @@ impl Observer {
         call.send(&self.http, self.url(node)).await
     }
 
-    /// The Raft status of every node.
     pub async fn raft_statuses(&self) -> BTreeMap<NodeId, Result<RaftStatus, CallError>> {
         let request = |node: NodeId| async move { (node, self.call(node, &api::raft_status()).await) };
         join_all(self.nodes().map(request)).await.into_iter().collect()

@@ -56,7 +56,6 @@ impl ReservedPort {
         ))
     }
 
-    /// The port number.
     pub fn number(&self) -> u16 {
         self.port
     }

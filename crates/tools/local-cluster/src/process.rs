@@ -46,9 +46,7 @@ const ONE_PROCESS_VARS: [&str; 11] = [
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Role {
-    /// A metadata node.
     Metadata,
-    /// A broker.
     Broker,
 }
 
@@ -78,13 +76,11 @@ pub fn broker_name(id: BrokerId) -> String {
 pub struct Member {
     /// Its name, such as `metadata-1` or `broker-101`.
     pub name: String,
-    /// Its role.
     pub role: Role,
     /// Its node or broker id.
     pub id: u64,
     /// Base URL of its REST API.
     pub url: String,
-    /// Its log file.
     pub log: PathBuf,
     /// Its process id; `None` if it is not running.
     pub pid: Option<u32>,
@@ -93,44 +89,20 @@ pub struct Member {
 /// An error that occurred while starting, stopping or signaling a process.
 #[derive(Debug, Error)]
 pub enum ProcessError {
-    /// The program cannot be started.
     #[error("cannot start {name}: {source}")]
-    Start {
-        /// The name of the process.
-        name: String,
-        /// The error of the operating system.
-        source: io::Error,
-    },
-    /// The process is already running.
+    Start { name: String, source: io::Error },
     #[error("{name} is already running (pid {pid})")]
-    Running {
-        /// The name of the process.
-        name: String,
-        /// Its process id.
-        pid: u32,
-    },
-    /// The process is not running.
+    Running { name: String, pid: u32 },
     #[error("{name} is not running")]
-    NotRunning {
-        /// The name of the process.
-        name: String,
-    },
-    /// Signaling or waiting for the process failed.
+    NotRunning { name: String },
     #[error("cannot signal or wait for {name}: {source}")]
-    System {
-        /// The name of the process.
-        name: String,
-        /// The error of the operating system.
-        source: io::Error,
-    },
+    System { name: String, source: io::Error },
     /// The process did not exit after SIGTERM.
     #[error("{name} is still running {seconds} s after SIGTERM; see {log}", seconds = .after.as_secs())]
     DoesNotStop {
-        /// The name of the process.
         name: String,
         /// The time since SIGTERM.
         after: Duration,
-        /// Its log file.
         log: String,
     },
 }
@@ -187,7 +159,6 @@ impl Process {
         Member { pid: self.pid(), ..self.member.clone() }
     }
 
-    /// Its name.
     pub fn name(&self) -> &str {
         &self.member.name
     }
@@ -323,7 +294,6 @@ impl Process {
         Some(status)
     }
 
-    /// The last lines of its log.
     pub fn log_tail(&self, lines: usize) -> String {
         let text = std::fs::read(&self.member.log).unwrap_or_default();
         let text = String::from_utf8_lossy(&text);

@@ -47,7 +47,6 @@ pub struct ClusterSpec {
     pub security: SecurityMode,
     /// Whether ACLs are enforced. Programs on this machine log in as [`ADMIN`].
     pub authorization: AuthorizationMode,
-    /// Whether the processes log in JSON.
     pub json_logs: bool,
     /// Environment variables of all processes.
     pub variables: Vec<(String, String)>,
@@ -69,7 +68,6 @@ pub enum Database {
 /// Timings of the brokers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct BrokerTimings {
-    /// Heartbeat interval.
     pub heartbeat_ms: u64,
     /// Time without a heartbeat after which a broker is OFFLINE.
     pub session_timeout_ms: u64,

@@ -242,7 +242,7 @@ def transactional_performance():
 
 
 def share_workers():
-    """The workers of docs/share-groups.md in Java and curl share a group. The Java worker is killed while it holds a
+    """The workers of docs/use/share-groups.md in Java and curl share a group. The Java worker is killed while it holds a
     record. Then a record without an address becomes a dead letter, and one command sends it back."""
     create("emails")
     dmq("group", "config", "mailer", "--config", "share.auto.offset.reset=earliest")
@@ -281,8 +281,8 @@ def share_workers():
 
 
 def documented_workers(stall):
-    """Returns the commands that run the workers of docs/share-groups.md. The Java worker stalls if a file exists."""
-    page = (pathlib.Path(__file__).parents[3] / "docs/share-groups.md").read_text()
+    """Returns the commands that run the workers of docs/use/share-groups.md. The Java worker stalls if a file exists."""
+    page = (pathlib.Path(__file__).parents[4] / "docs/use/share-groups.md").read_text()
     block = lambda label: re.search(rf"\*\*{label}\*\*.*?```.*?\n(.*?)```", page, re.DOTALL)[1]
     broker = json.loads(pathlib.Path(os.environ["DMQ_SERVICES"]).read_text())["services"]["storage-services"][0]
     source = OUT / "Worker.java"

@@ -50,7 +50,7 @@ impl BrokerFixture {
             broker_id: BrokerId(101),
             cluster_id: ClusterId("test".into()),
             listen_host: "127.0.0.1".into(),
-            known_hosts: runtime::http::KnownHosts::default(),
+            known_hosts: http_server::KnownHosts::default(),
             listen_port: 0,
             advertised_host: "127.0.0.1".into(),
             advertised_port: 0,
@@ -113,7 +113,6 @@ impl BrokerFixture {
         self.kafka_addresses().remove(0)
     }
 
-    /// The addresses of all Kafka listeners.
     pub(crate) fn kafka_addresses(&self) -> Vec<String> {
         self.broker.kafka_ports().iter().map(|port| format!("127.0.0.1:{port}")).collect()
     }

@@ -18,10 +18,7 @@ use http_api::{
     paths,
     query::{ClusterQuery, HistoryQuery},
 };
-use metadata_core::{
-    Command, CommandOutcome,
-    command::{BROKER_KEYS_LEVEL, IsrChange, LISTENERS_LEVEL, SHARES_LEVEL},
-};
+use metadata_core::{Command, CommandOutcome, command::IsrChange};
 use uuid::Uuid;
 
 use super::{QuorumState, SharedState};
@@ -82,7 +79,6 @@ fn rejected(rejection: &metadata_core::Rejection) -> Response {
 }
 
 impl QuorumState {
-    /// The leader that a node knows.
     fn leader_known_to(&self, node: u64) -> Option<ControllerInfo> {
         let (leader, term) = match self.stale_leaders.get(&node) {
             Some(stale) => *stale,
@@ -155,12 +151,12 @@ async fn register(
     } = &mut command
     {
         *port = kafka_port;
-        *stored_capacity = capacity.filter(|_| state.metadata.feature_level() >= SHARES_LEVEL);
+        *stored_capacity = capacity;
         *stamps = if state.stores_stamps { directory_stamps } else { Vec::new() };
-        *named = if state.metadata.feature_level() >= LISTENERS_LEVEL { listeners } else { Vec::new() };
+        *named = listeners;
         let proof = headers.get(http_api::headers::BROKER_PROOF).unwrap().to_str().unwrap();
         let key = proof.parse::<common::BrokerProof>().unwrap().public_key();
-        *public_key = Some(key).filter(|_| state.metadata.feature_level() >= BROKER_KEYS_LEVEL);
+        *public_key = Some(key);
     }
     match state.apply(command).result {
         Ok(CommandOutcome::Broker { broker }) => {

@@ -18,11 +18,12 @@ use std::{
 use common::{BrokerId, ClusterId, MetadataVersion, NodeId, PartitionId, Term, TopicId, TopicName};
 pub(crate) use fixture::{BrokerFixture, eventually};
 use http_api::{ErrorCode, HeartbeatRequest, HistoryEntry, MetadataPush, PushAck, UpdateType};
+use http_server::HttpLimits;
 use metadata_core::{
-    AppliedCommand, ChangeLog, Command, CommandOutcome, Event, Proposal, State,
-    command::{FEATURE_LEVEL_MAX, IsrChange, IsrMember, ReplicaMove},
+    AppliedCommand, ChangeLog, Command, CommandOutcome, Proposal, State,
+    command::{IsrChange, IsrMember, ReplicaMove},
 };
-use runtime::{Tasks, http::HttpLimits};
+use runtime::Tasks;
 use uuid::Uuid;
 
 /// The scripted quorum.
@@ -67,9 +68,7 @@ pub(crate) struct QuorumState {
 impl Quorum {
     /// Starts this number of nodes. Node 1 is the leader in term 1.
     pub(crate) async fn start(nodes: u64) -> Self {
-        let mut metadata = State::new(ClusterId("test".into()));
-        // New clusters have the highest feature level.
-        metadata.evolve(MetadataVersion(0), &Event::FeatureLevelChanged { level: FEATURE_LEVEL_MAX });
+        let metadata = State::new(ClusterId("test".into()));
         let state = QuorumState {
             metadata,
             deltas: ChangeLog::new(MetadataVersion(0), 10_000, 1 << 20),
@@ -89,17 +88,17 @@ impl Quorum {
         };
         let mut quorum = Self { state: Arc::new(Mutex::new(state)), nodes: Vec::new() };
         for id in 1..=nodes {
-            let listener = runtime::http::bind("127.0.0.1", 0).await.unwrap();
+            let listener = runtime::listen::bind("127.0.0.1", 0).await.unwrap();
             let url = format!("http://{}", listener.local_addr().unwrap());
             quorum.state().urls.insert(id, url.clone());
             let tasks = Tasks::new();
             let router = handlers::router(id, Arc::clone(&quorum.state));
-            runtime::http::serve(
+            http_server::serve(
                 &tasks,
                 listener,
                 router,
                 HttpLimits::default(),
-                runtime::http::KnownHosts::default(),
+                http_server::KnownHosts::default(),
             );
             quorum.nodes.push(Node { url, tasks });
         }
@@ -118,7 +117,6 @@ impl Quorum {
         self.state().urls[&node].clone()
     }
 
-    /// Stops the process of a node.
     pub(crate) async fn stop(&self, node: u64) {
         let tasks = self.nodes[usize::try_from(node).unwrap() - 1].tasks.clone();
         tasks.drain(Duration::from_millis(100)).await;
@@ -131,7 +129,6 @@ impl Quorum {
         state.leader = Some(node);
     }
 
-    /// The node that accepted the last heartbeat.
     pub(crate) fn last_heartbeat_node(&self) -> Option<u64> {
         self.state().heartbeats.last().map(|(node, _)| *node)
     }

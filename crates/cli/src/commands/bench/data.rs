@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use clap::Args;
-use drill::bench::data::{
+use bench::data::{
     Bootstrap, ConsumeOptions, DataReport, EndToEndOptions, LoadOptions, ProduceOptions, TopicOptions,
     consume, end_to_end, produce,
 };
+use clap::Args;
 use kafka_client::ProducerOptions;
 
 use crate::{

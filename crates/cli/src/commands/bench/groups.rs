@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use clap::Args;
-use drill::bench::{
+use bench::{
     BenchCluster,
     groups::{self, BROKER_SETTINGS, GroupsOptions, GroupsPart},
 };
+use clap::Args;
 
 use crate::{
     commands::drill::TemporaryClusterArgs, connection::ConnectionArgs, exit::Failure, kafka::BootstrapArgs,
@@ -51,7 +51,6 @@ pub(crate) struct GroupsBench {
 }
 
 impl GroupsBench {
-    /// Runs the benchmark.
     pub(super) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         let mut cluster = if self.temporary.ephemeral {
             let settings = BROKER_SETTINGS.map(str::to_owned).to_vec();

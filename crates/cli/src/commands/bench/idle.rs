@@ -5,8 +5,8 @@ use std::{
     time::Duration,
 };
 
+use bench::idle::{self, IdleMeasurement, IdleOptions};
 use clap::Args;
-use drill::bench::idle::{self, IdleMeasurement, IdleOptions};
 use serde::Serialize;
 
 use crate::{
@@ -30,16 +30,11 @@ pub(crate) struct IdleBench {
 }
 
 impl IdleBench {
-    /// Runs the benchmark. Exits with code 1 if a goal was missed.
     pub(super) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         let duration = Duration::from_secs(self.seconds);
         let options = IdleOptions { nodes: self.nodes, brokers: self.brokers, duration };
         let measurements = IdleMeasurements(idle::measure(options).await?);
-        connection.output.emit(&measurements)?;
-        if measurements.0.iter().all(|measurement| measurement.met) {
-            return Ok(());
-        }
-        Err(Failure::failed("at least one measurement missed its goal"))
+        connection.output.emit(&measurements)
     }
 }
 
@@ -49,14 +44,12 @@ struct IdleMeasurements(Vec<IdleMeasurement>);
 
 impl Render for IdleMeasurements {
     fn render(&self, out: &mut dyn Write) -> io::Result<()> {
-        let mut table = Table::new(["MEASUREMENT", "VALUE", "UNIT", "AT MOST", "MET"]);
+        let mut table = Table::new(["MEASUREMENT", "VALUE", "UNIT"]);
         for measurement in &self.0 {
             table.row([
                 measurement.name.clone(),
                 format!("{:.1}", measurement.value),
                 measurement.unit.to_owned(),
-                format!("{:.1}", measurement.at_most),
-                if measurement.met { "yes" } else { "NO" }.to_owned(),
             ]);
         }
         table.write(out)

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use bench::jobs::{self, JobsOptions, JobsPart};
 use clap::Args;
-use drill::bench::jobs::{self, JobsOptions, JobsPart};
 
 use crate::{commands::drill::TemporaryClusterArgs, connection::ConnectionArgs, exit::Failure};
 
@@ -28,7 +28,6 @@ pub(crate) struct JobsBench {
 }
 
 impl JobsBench {
-    /// Runs the benchmark.
     pub(super) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         let (connection, mut cluster) = self.temporary.start_for(connection).await?;
         let duration = Duration::from_secs(self.seconds);

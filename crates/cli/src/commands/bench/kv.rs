@@ -2,8 +2,8 @@
 
 use std::{fs, path::PathBuf, time::Duration};
 
+use bench::kv::{self, KvOptions, KvPart};
 use clap::Args;
-use drill::bench::kv::{self, KvOptions, KvPart};
 
 use crate::{commands::drill::TemporaryClusterArgs, connection::ConnectionArgs, exit::Failure};
 
@@ -28,7 +28,6 @@ pub(crate) struct KvBench {
 }
 
 impl KvBench {
-    /// Runs the benchmark.
     pub(super) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         let (connection, mut cluster) = self.temporary.start_for(connection).await?;
         let duration = Duration::from_secs(self.seconds);

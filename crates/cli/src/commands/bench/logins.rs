@@ -1,7 +1,7 @@
 //! `dmq bench logins`.
 
+use bench::logins::{LoginsOptions, measure};
 use clap::Args;
-use drill::bench::logins::{LoginsOptions, measure};
 
 use crate::{connection::ConnectionArgs, exit::Failure, kafka::BootstrapArgs};
 

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use bench::metadata::{self, MetadataOptions, MetadataPart};
 use clap::Args;
-use drill::bench::metadata::{self, MetadataOptions, MetadataPart};
 
 use crate::{commands::drill::TemporaryClusterArgs, connection::ConnectionArgs, exit::Failure};
 
@@ -25,7 +25,6 @@ pub(crate) struct MetadataBench {
 }
 
 impl MetadataBench {
-    /// Runs the benchmark.
     pub(super) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         let (connection, mut cluster) = self.temporary.start_for(connection).await?;
         let duration = Duration::from_secs(self.seconds);

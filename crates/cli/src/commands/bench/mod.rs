@@ -43,7 +43,6 @@ pub(crate) enum BenchCommand {
 }
 
 impl BenchCommand {
-    /// Runs the command.
     pub(crate) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         match self {
             Self::Metadata(bench) => bench.run(connection).await,

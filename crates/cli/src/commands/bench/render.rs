@@ -2,24 +2,15 @@
 
 use std::io::{self, Write};
 
-use drill::bench::{Measurements, data::DataReport};
+use bench::{Measurements, data::DataReport};
 
 use crate::output::{Render, Table, or_dash};
 
 impl Render for Measurements {
     fn render(&self, out: &mut dyn Write) -> io::Result<()> {
         writeln!(out, "{}", self.setting)?;
-        let mut table = Table::new([
-            "MEASUREMENT",
-            "N",
-            "PER SECOND",
-            "P50 MS",
-            "P95 MS",
-            "P99 MS",
-            "MAX MS",
-            "REFUSED",
-            "GOAL",
-        ]);
+        let mut table =
+            Table::new(["MEASUREMENT", "N", "PER SECOND", "P50 MS", "P95 MS", "P99 MS", "MAX MS", "REFUSED"]);
         for measurement in &self.measurements {
             table.row([
                 measurement.name.clone(),
@@ -30,7 +21,6 @@ impl Render for Measurements {
                 format!("{:.2}", measurement.p99_ms),
                 format!("{:.2}", measurement.max_ms),
                 measurement.refused.to_string(),
-                measurement.goal.to_owned(),
             ]);
         }
         table.write(out)?;

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use clap::Args;
-use drill::bench::{
+use bench::{
     BenchCluster,
     share_groups::{self, ShareGroupsOptions},
 };
+use clap::Args;
 
 use crate::{
     commands::drill::TemporaryClusterArgs, connection::ConnectionArgs, exit::Failure, kafka::BootstrapArgs,
@@ -41,7 +41,6 @@ pub(crate) struct ShareGroupsBench {
 }
 
 impl ShareGroupsBench {
-    /// Runs the benchmark.
     pub(super) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         let cluster = if self.temporary.ephemeral {
             BenchCluster::temporary(self.temporary.start(|_| ()).await?).await?

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use clap::Args;
-use drill::bench::{
+use bench::{
     BenchCluster,
     transactions::{self, TransactionsOptions, TransactionsPart},
 };
+use clap::Args;
 
 use crate::{
     commands::drill::TemporaryClusterArgs, connection::ConnectionArgs, exit::Failure, kafka::BootstrapArgs,
@@ -42,7 +42,6 @@ pub(crate) struct TransactionsBench {
 }
 
 impl TransactionsBench {
-    /// Runs the benchmark.
     pub(super) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         let mut cluster = if self.temporary.ephemeral {
             BenchCluster::temporary(self.temporary.start(|_| {}).await?).await?

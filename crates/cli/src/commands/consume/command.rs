@@ -78,7 +78,6 @@ pub(crate) struct ConsumeCommand {
 }
 
 impl ConsumeCommand {
-    /// Runs the command.
     pub(crate) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         self.print_records(connection).await.map_err(|failure| self.explain_denial(failure))
     }

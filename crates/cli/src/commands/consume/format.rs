@@ -22,7 +22,6 @@ pub(super) struct RecordFormat<'a> {
 }
 
 impl RecordFormat<'_> {
-    /// Writes a record.
     pub(super) fn write(
         &self,
         out: &mut impl Write,

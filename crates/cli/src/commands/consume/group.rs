@@ -164,7 +164,6 @@ impl ReadingMember<'_> {
         Ok(others.is_empty() || ask_coordinator && self.group.is_committed(&self.view, others).await?)
     }
 
-    /// Applies a new assignment.
     async fn apply(&mut self, change: AssignmentChange) -> Result<(), Failure> {
         let partitions = &change.partitions;
         match change.kind {

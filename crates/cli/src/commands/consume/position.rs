@@ -5,7 +5,7 @@ use std::str::FromStr;
 use common::Offset;
 use kafka_client::{OffsetSpec, StartAt};
 
-use crate::commands::time::{TIME_FORMS, parse_time_ms};
+use crate::commands::shared::time::{TIME_FORMS, parse_time_ms};
 
 /// A position at which reading starts or ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

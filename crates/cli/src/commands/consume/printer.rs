@@ -13,7 +13,6 @@ const BUFFER_BYTES: usize = 64 << 10;
 
 /// Why reading stopped early.
 pub(super) enum Stop {
-    /// The command failed.
     Failed(Failure),
     /// Standard output cannot be written to.
     Output(io::Error),

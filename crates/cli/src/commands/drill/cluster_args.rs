@@ -11,11 +11,8 @@ use local_cluster::{ClusterSpec, Database};
 use settings::services_json::TimingProfile;
 
 use crate::{
-    commands::up::{CLUSTER_DIRECTORY, UpCluster},
-    connection::ConnectionArgs,
-    exit::Failure,
-    output::say,
-    security::use_local_cluster,
+    commands::up::UpCluster, connection::ConnectionArgs, exit::Failure, output::say,
+    security::use_local_cluster, services::CLUSTER_DIRECTORY,
 };
 
 /// A temporary cluster, or the one that `dmq up` runs.

@@ -70,7 +70,6 @@ pub(crate) struct RunArgs {
 }
 
 impl DrillCommand {
-    /// Runs the command.
     pub(crate) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         match self {
             Self::List => connection.output.emit(&DrillList::new()),

@@ -2,26 +2,22 @@
 
 use std::time::Duration;
 
-use common::{BackOff, BrokerStatus};
+use common::BrokerStatus;
 use http_api::{
-    BrokerInfo, Problem,
+    BrokerInfo,
     groups::{GroupListEntry, GroupsQuery},
 };
-use metadata_client::{Call, CallError, HttpClient, HttpError, HttpRequest, api};
-use tokio::time::{Instant, sleep};
+use metadata_client::{Call, HttpClient, api};
 
 use crate::{
     connection::ConnectionArgs,
     exit::{Exit, Failure},
 };
 
-/// The back-off between rounds in which every broker failed.
-const BACK_OFF: BackOff = BackOff::new(Duration::from_millis(20), Duration::from_millis(500));
-
 /// The ONLINE brokers.
 pub(in crate::commands) struct Brokers {
     http: HttpClient,
-    urls: Vec<String>,
+    pub(in crate::commands) urls: Vec<String>,
     /// How long to retry while a coordinator or a leader is not available.
     retry_time: Duration,
 }
@@ -69,28 +65,7 @@ impl Brokers {
         &self,
         call: &Call<T>,
     ) -> Result<T, Failure> {
-        let deadline = Instant::now() + self.retry_time;
-        let mut failures = 0;
-        loop {
-            let mut last = None;
-            for url in &self.urls {
-                match call.send(&self.http, url).await {
-                    Ok(response) => return Ok(response),
-                    Err(CallError::NoResponse(error))
-                        if !call.is_repeatable() && !error.was_not_received() =>
-                    {
-                        return Err(CallError::OutcomeUnknown { detail: error.to_string() }.into());
-                    }
-                    Err(error) if is_final(&error) => return Err(error.into()),
-                    Err(error) => last = Some(error),
-                }
-            }
-            match last {
-                Some(error) if is_temporary(&error) && Instant::now() < deadline => failures += 1,
-                last => return Err(no_response(last)),
-            }
-            sleep(BACK_OFF.jittered_pause(failures, fastrand::f64())).await;
-        }
+        Ok(call.send_to_any(&self.http, &self.urls, self.retry_time).await?)
     }
 
     /// Returns all groups with their lag. `timeout` applies to each page.
@@ -105,58 +80,13 @@ impl Brokers {
         .await
     }
 
-    /// Requests a non-JSON response from each broker in turn until one responds.
+    /// Requests a response that is not JSON.
     pub(in crate::commands) async fn get_bytes(
         &self,
         path: &str,
         timeout: Duration,
     ) -> Result<Vec<u8>, Failure> {
-        let mut last = None;
-        for url in &self.urls {
-            let request = HttpRequest::get(format!("{url}{path}")).timeout(timeout);
-            let error = match self.http.send(request).await {
-                Ok(response) if response.status.is_success() => return Ok(response.body.into()),
-                Ok(response) => match response.json::<Problem>() {
-                    Ok(problem) => CallError::Problem(Box::new(problem)),
-                    Err(error) => CallError::InvalidResponse {
-                        url: url.clone(),
-                        status: response.status.as_u16(),
-                        detail: error.to_string(),
-                    },
-                },
-                Err(error) => CallError::NoResponse(error),
-            };
-            if is_final(&error) {
-                return Err(error.into());
-            }
-            last = Some(error);
-        }
-        Err(no_response(last))
-    }
-}
-
-/// Returns the error from the last broker tried, or a generic error if there is none.
-fn no_response(last: Option<CallError>) -> Failure {
-    last.map_or_else(|| Failure::new(Exit::Unavailable, "no broker responds"), Failure::from)
-}
-
-/// Whether another broker would return the same error.
-fn is_final(error: &CallError) -> bool {
-    match error {
-        CallError::Problem(problem) => !problem.is_temporary(),
-        CallError::OutcomeUnknown { .. } => true,
-        _ => false,
-    }
-}
-
-/// Whether the same request may succeed soon.
-fn is_temporary(error: &CallError) -> bool {
-    match error {
-        CallError::Problem(problem) => problem.is_temporary(),
-        CallError::NoResponse(error) => {
-            !matches!(error, HttpError::InvalidUrl { .. } | HttpError::BodyTooLarge { .. })
-        }
-        _ => false,
+        self.call(&Call::read_bytes(path).timeout(timeout)).await
     }
 }
 

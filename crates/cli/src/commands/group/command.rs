@@ -10,7 +10,7 @@ use super::{
     render::{GroupList, GroupView, ResetView},
 };
 use crate::{
-    commands::{
+    commands::shared::{
         configs::{ConfigArgs, ConfigOwner},
         execution::{ExecutionArgs, print_execution},
         time::{TIME_FORMS, local, parse_time_ms},
@@ -77,7 +77,6 @@ pub(crate) struct ResetArgs {
 }
 
 impl GroupCommand {
-    /// Runs the command.
     pub(crate) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         match self {
             Self::Config { group, change } => change.run(ConfigOwner::Group(group), connection).await,

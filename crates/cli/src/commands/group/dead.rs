@@ -15,9 +15,11 @@ use serde::Serialize;
 use super::brokers::Brokers;
 use crate::{
     commands::{
-        execution::{ExecutionArgs, print_execution},
+        shared::{
+            execution::{ExecutionArgs, print_execution},
+            time::utc_or_number,
+        },
         summary,
-        time::utc_or_number,
     },
     connection::ConnectionArgs,
     exit::Failure,
@@ -65,7 +67,6 @@ pub(crate) struct RedriveArgs {
 }
 
 impl DeadCommand {
-    /// Runs the command.
     pub(super) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         let brokers = Brokers::find(connection).await?;
         match self {

@@ -37,7 +37,7 @@ impl Render for GroupList {
                 summary.state.clone(),
                 or_unknown(group.members),
                 or_unknown(group.lag),
-                or_unknown(group.lag_ms.map(format_seconds)),
+                or_unknown(group.lag_ms.map(format_lag)),
                 summary.group_type.clone(),
                 or_dash(protocol),
                 summary.coordinator_id.to_string(),
@@ -118,7 +118,7 @@ fn offsets_table(offsets: &[GroupOffset]) -> Table<7> {
             or_dash(offset.offset),
             or_dash(offset.log_end_offset),
             or_dash(offset.lag),
-            or_dash(offset.lag_ms.map(format_seconds)),
+            or_dash(offset.lag_ms.map(format_lag)),
             or_dash(offset.member_id.as_ref()),
         ]);
     }
@@ -130,9 +130,8 @@ fn or_unknown<T: ToString>(value: Option<T>) -> String {
     value.map_or_else(|| "unknown".to_owned(), |value| value.to_string())
 }
 
-/// Formats milliseconds as seconds with one decimal place.
-fn format_seconds(ms: i64) -> String {
-    format!("{}.{} s", ms / 1000, ms % 1000 / 100)
+fn format_lag(ms: i64) -> String {
+    explain::text::duration(ms.max(0).unsigned_abs())
 }
 
 /// The old and new offsets of a group.

@@ -26,6 +26,7 @@ use serde::de::DeserializeOwned;
 use uuid::Uuid;
 
 use super::{
+    calls::call,
     lease::{AckArgs, FailArgs, TakeArgs},
     redrive::RedriveArgs,
     render::{JobTable, JobView, QueueTable, ScheduleTable},
@@ -34,8 +35,8 @@ use super::{
 use crate::{
     commands::{
         group::Brokers,
-        time::{parse_age, parse_due_time},
-        trim::count_records,
+        shared::time::{parse_age, parse_due_time},
+        topic::trim::count_records,
     },
     connection::ConnectionArgs,
     exit::{Exit, Failure, QUEUE_ADVICE},
@@ -214,9 +215,12 @@ pub(crate) struct ScheduleArgs {
     /// Interval, such as 15m
     #[arg(long, value_name = "TIME", value_parser = parse_age, required_unless_present = "cron")]
     every: Option<Duration>,
-    /// Cron expression in UTC (minute, hour, day, month, weekday), such as '0 9 * * 1-5'
+    /// Cron expression (minute, hour, day, month, weekday), such as '0 9 * * MON-FRI' or @daily
     #[arg(long, value_name = "EXPRESSION", conflicts_with = "every")]
     cron: Option<String>,
+    /// Time zone of the cron expression, such as Europe/Berlin [default: UTC]
+    #[arg(long, value_name = "NAME", requires = "cron", conflicts_with = "every")]
+    timezone: Option<String>,
 }
 
 /// The job states by which a list can be filtered.
@@ -240,7 +244,6 @@ impl From<StateArg> for JobState {
 }
 
 impl JobCommand {
-    /// Runs the command.
     pub(crate) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         let output = connection.output;
         let command = match self {
@@ -389,6 +392,7 @@ impl ScheduleArgs {
         let request = PutScheduleRequest {
             every_ms: self.every.map(clock::as_signed_ms),
             cron: self.cron,
+            timezone: self.timezone,
             body,
             priority: 0,
             max_attempts: None,
@@ -420,26 +424,6 @@ async fn list_jobs(
             return Ok(list);
         }
     }
-}
-
-/// Sends a request to any broker.
-pub(super) async fn call<T>(connection: &ConnectionArgs, call: Call<T>) -> Result<T, Failure>
-where
-    T: DeserializeOwned + 'static,
-{
-    call_within(connection, call, connection.retry_time()).await
-}
-
-/// Sends a request to any broker and waits up to `timeout` for the response.
-pub(super) async fn call_within<T>(
-    connection: &ConnectionArgs,
-    call: Call<T>,
-    timeout: Duration,
-) -> Result<T, Failure>
-where
-    T: DeserializeOwned + 'static,
-{
-    Brokers::find(connection).await?.call(&call.timeout(timeout)).await
 }
 
 /// Sends a read that only improves a message. Returns `None` if the broker refuses it.

@@ -9,11 +9,11 @@ use runtime::clock;
 use uuid::Uuid;
 
 use super::{
-    command::{call, call_within},
+    calls::{call, call_within},
     render::{AckedJobs, FailedJobs, TakenJobs},
 };
 use crate::{
-    commands::time::{parse_age, parse_timeout},
+    commands::shared::time::{parse_age, parse_timeout},
     connection::ConnectionArgs,
     exit::Failure,
     output::say,

@@ -1,5 +1,6 @@
 //! `dmq job`: job queues, schedules and delay topics. Any broker can serve these requests.
 
+mod calls;
 mod command;
 mod lease;
 mod redrive;

@@ -8,9 +8,9 @@ use metadata_client::api::queues;
 use runtime::clock;
 use tokio::time::Instant;
 
-use super::{command::call, render::RedrivenJobs};
+use super::{calls::call, render::RedrivenJobs};
 use crate::{
-    commands::execution::{ExecutionArgs, print_execution},
+    commands::shared::execution::{ExecutionArgs, print_execution},
     connection::ConnectionArgs,
     exit::Failure,
     output::say,

@@ -9,7 +9,7 @@ use http_api::queues::{
 use serde::Serialize;
 
 use crate::{
-    commands::{summary, time::utc_or_number},
+    commands::{shared::time::utc_or_number, summary},
     output::{Render, Table, as_value, count, highlighted, or_dash},
 };
 
@@ -180,9 +180,10 @@ impl Render for ScheduleTable {
                 0 => format!("every {} s", ms / 1_000),
                 _ => format!("every {ms} ms"),
             });
+            let zone = schedule.timezone.as_ref().map(|zone| format!(" ({zone})")).unwrap_or_default();
             table.row([
                 schedule.name.clone(),
-                or_dash(schedule.cron.clone().or(interval)),
+                or_dash(schedule.cron.clone().or(interval)) + &zone,
                 if schedule.pause_reason.is_some() {
                     highlighted("paused".to_owned())
                 } else {
@@ -227,6 +228,7 @@ mod tests {
             name: "report".to_owned(),
             every_ms: Some(every_ms),
             cron: None,
+            timezone: None,
             next_at: 0,
             owner: None,
             pause_reason: (every_ms == 1_500).then(|| "the owner was deleted".to_owned()),

@@ -27,9 +27,9 @@ use tokio::{
 };
 use uuid::Uuid;
 
-use super::command::call_within;
+use super::calls::call_within;
 use crate::{
-    commands::{group::Brokers, time::parse_timeout},
+    commands::{group::Brokers, shared::time::parse_timeout},
     connection::ConnectionArgs,
     exit::{Exit, Failure},
     output::say,

@@ -21,7 +21,7 @@ use super::{
     lock::{ElectArgs, LockArgs},
     sender::{KvSender, SenderArgs},
 };
-use crate::{commands::time::parse_age, connection::ConnectionArgs, exit::Failure, watch::WatchArgs};
+use crate::{commands::shared::time::parse_age, connection::ConnectionArgs, exit::Failure, watch::WatchArgs};
 
 /// Commands for the key-value store.
 #[derive(Debug, Subcommand)]
@@ -110,7 +110,6 @@ pub(crate) enum KvCommand {
 }
 
 impl KvCommand {
-    /// Runs the command.
     pub(crate) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         let output = connection.output;
         match self {

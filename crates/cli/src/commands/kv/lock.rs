@@ -21,7 +21,7 @@ use tokio::time::{Instant, sleep};
 
 use super::command::parse_value;
 use crate::{
-    commands::time::parse_timeout,
+    commands::shared::time::parse_timeout,
     connection::ConnectionArgs,
     exit::Failure,
     output::say,

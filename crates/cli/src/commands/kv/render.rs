@@ -2,11 +2,12 @@
 
 use std::io::{self, Write};
 
+use explain::text;
 use http_api::kv::{BatchResult, DeleteResult, KeyChangeInfo, KeyInfo, KeyList, KvStatus, WriteResult};
 use metadata_core::kv::JsonText;
 
 use crate::{
-    commands::{byte_size, summary},
+    commands::summary,
     output::{Render, Table, or_dash},
 };
 
@@ -83,7 +84,7 @@ impl Render for KeyChangeInfo {
 
 impl Render for KvStatus {
     fn render(&self, out: &mut dyn Write) -> io::Result<()> {
-        let size = |bytes: usize| byte_size(bytes as u64);
+        let size = |bytes: usize| text::size(bytes as u64);
         let known = |value: Option<String>| value.unwrap_or_else(|| "-".to_owned());
         let mut table = Table::new(["REVISION", "KEYS", "SIZE", "SESSIONS"]);
         table.row([

@@ -62,7 +62,6 @@ struct BatchList<'a> {
     records: bool,
 }
 
-/// Runs the command.
 pub(super) fn run(args: &InspectArgs, format: Format) -> Result<(), Failure> {
     let dirs = LogDirs::find(&args.dir)?;
     let unreadable = Cell::new(0);

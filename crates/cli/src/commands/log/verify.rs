@@ -41,7 +41,6 @@ struct PartitionView {
     found: Verification,
 }
 
-/// Runs the command.
 pub(super) fn run(dir: &Path, format: Format) -> Result<(), Failure> {
     let LogDirs { dirs, journal, .. } = LogDirs::find(dir)?;
     let bad = Cell::new(0);

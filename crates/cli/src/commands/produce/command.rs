@@ -19,7 +19,7 @@ use tokio::{sync::mpsc, time::Instant};
 
 use super::input::{InputOptions, ParsedRecord, separator_in_format};
 use crate::{
-    commands::time::parse_timeout,
+    commands::shared::time::parse_timeout,
     connection::ConnectionArgs,
     exit::{Exit, Failure},
     kafka::{AcksArg, BootstrapArgs, CompressionArg, find_topic},
@@ -80,7 +80,6 @@ pub(crate) struct ProduceCommand {
 }
 
 impl ProduceCommand {
-    /// Runs the command.
     pub(crate) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         let cluster = self.bootstrap.cluster(connection)?;
         if self.key_separator.as_deref() == Some("") {

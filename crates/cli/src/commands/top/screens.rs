@@ -3,13 +3,11 @@
 use std::io::{self, Write};
 
 use console::{ClusterState, ROWS_MAX};
+use explain::text;
 use serde::{Serialize, Serializer};
 use serde_json::Value;
 
-use crate::{
-    commands::byte_size,
-    output::{Render, Table, count, highlighted},
-};
+use crate::output::{Render, Table, count, highlighted};
 
 /// The keys that open the screens.
 pub(super) const KEYS: &str = "o overview  t topics  g groups  b brokers  r Raft quorum  q quit";
@@ -37,7 +35,6 @@ pub(super) struct TopView<'a> {
 pub(super) struct CompleteView(pub(super) ClusterState);
 
 impl Screen {
-    /// Returns the screen that a key opens.
     pub(super) fn of(key: u8) -> Option<Self> {
         match key {
             b'o' => Some(Self::Overview),
@@ -49,7 +46,6 @@ impl Screen {
         }
     }
 
-    /// Whether the screen shows problems of this kind.
     fn has_problem(self, kind: &str) -> bool {
         match self {
             Self::Overview => true,
@@ -262,7 +258,7 @@ fn latency(broker: &Value) -> String {
 }
 
 fn size(value: &Value, path: &str) -> String {
-    number(value, path).map_or_else(|| "-".to_owned(), |bytes| byte_size(bytes as u64))
+    number(value, path).map_or_else(|| "-".to_owned(), |bytes| text::size(bytes as u64))
 }
 
 #[cfg(test)]
@@ -319,7 +315,7 @@ mod tests {
     fn each_screen_has_its_table() {
         for (screen, lines) in [
             (Screen::Overview, ["1     LEADER       -", "2     NO RESPONSE  -", "bil?ling  72.0 s"]),
-            (Screen::Topics, ["a      7", "2.0 KiB", "and 20 more topics"]),
+            (Screen::Topics, ["a      7", "2.0 kB", "and 20 more topics"]),
             (Screen::Groups, ["bil?ling", "72.0 s", "5"]),
             (Screen::Brokers, ["101", "ONLINE  12", "no: it leads a partition"]),
             (Screen::Quorum, ["1     LEADER       8     40          39       yes", "2     NO RESPONSE", "-"]),

@@ -13,7 +13,7 @@ use runtime::clock;
 
 use super::render::{HangingList, TransactionList, TransactionView};
 use crate::{
-    commands::time::parse_age,
+    commands::shared::time::parse_age,
     connection::ConnectionArgs,
     exit::Failure,
     kafka::{BootstrapArgs, find_topic},
@@ -93,7 +93,6 @@ pub(crate) struct AbortArgs {
 }
 
 impl TransactionCommand {
-    /// Runs the command.
     pub(crate) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         match self {
             Self::List(args) => {

@@ -3,10 +3,13 @@
 use std::path::Path;
 
 use common::BrokerId;
-use local_cluster::process::{broker_name, node_name};
+use local_cluster::{
+    port_check,
+    process::{broker_name, node_name},
+};
 use settings::services_json::{BrokerEntry, ClusterConfig, MetadataNodeEntry};
 
-use super::{UpCommand, earlier_options::LastRun, ports};
+use super::{UpCommand, earlier_options::LastRun};
 use crate::{
     exit::{Exit, Failure},
     output::{self, say},
@@ -92,7 +95,7 @@ pub(super) fn find_port_offset(config: &ClusterConfig) -> Option<u16> {
     (100..=PORT_OFFSET_MAX).step_by(100).find(|offset| {
         let mut moved = config.clone();
         set_port_offset(&mut moved, *offset);
-        ports::are_free(&moved)
+        port_check::are_free(&moved)
     })
 }
 
@@ -182,7 +185,10 @@ mod tests {
     use clap::Parser as _;
 
     use super::*;
-    use crate::commands::up::{CLUSTER_DIRECTORY, SERVICES_FILE, earlier_options::record_start};
+    use crate::{
+        commands::up::earlier_options::record_start,
+        services::{CLUSTER_DIRECTORY, SERVICES_FILE},
+    };
 
     #[derive(clap::Parser)]
     struct Up {
@@ -219,7 +225,6 @@ mod tests {
         let base = directory.path();
         let mut config = built_in("", base).unwrap();
         assert_eq!(config, ClusterConfig::local(3, 3));
-        // Earlier releases used this port.
         config.brokers[2].kafka_port = Some(39_092);
         run(&config, base);
         assert_eq!(built_in("", base).unwrap(), config);

@@ -1,9 +1,9 @@
 //! The flags of `dmq up` and the order of its steps.
 
-use std::{collections::BTreeSet, path::PathBuf};
+use std::path::PathBuf;
 
 use clap::Args;
-use local_cluster::{ControlServer, LocalCluster};
+use local_cluster::{ClusterError, ControlServer, LocalCluster, supervisor::Supervisor};
 use runtime::{Tasks, telemetry::LogOptions};
 use tokio::sync::mpsc;
 
@@ -13,8 +13,6 @@ use super::{
     earlier_options::record_start,
     plan::ClusterPlan,
     render::{LineFormatter, UpView},
-    running::{RunningCluster, failure_of},
-    supervisor::Supervisor,
 };
 use crate::{
     connection::ConnectionArgs,
@@ -101,13 +99,8 @@ impl UpCommand {
         let launch = plan.launch((!quiet).then_some(echo));
         let console =
             if self.no_console { None } else { Some(LocalConsole::bind(self.console_port, &launch).await?) };
-        let mut running = RunningCluster {
-            cluster: LocalCluster::launch(launch).map_err(failure_of)?,
-            control,
-            formatter: LineFormatter::new(),
-            supervisor: Supervisor::default(),
-            not_stopped: BTreeSet::new(),
-        };
+        let cluster = LocalCluster::launch(launch).map_err(failure_of)?;
+        let mut running = Supervisor::new(cluster, control, Box::new(LineFormatter::new()));
         let mut lines = if quiet { None } else { Some(lines) };
         let result = match running.start(&tasks, &mut lines).await {
             Ok(Some(duration)) => {
@@ -123,10 +116,10 @@ impl UpCommand {
                 printed
             }
             Ok(None) => Ok(()),
-            Err(failure) => Err(failure),
+            Err(error) => Err(failure_of(error)),
         };
         running.stop(lines).await;
-        let result = result.and_then(|()| running.check_exits());
+        let result = result.and_then(|()| running.check_exits().map_err(Failure::failed));
         plan.finish(result.is_ok()).await;
         result
     }
@@ -139,4 +132,14 @@ impl UpCommand {
         }
         failure
     }
+}
+
+fn failure_of(error: ClusterError) -> Failure {
+    let exit = match &error {
+        ClusterError::Config(_) => Exit::Usage,
+        ClusterError::Ended { code: Some(2), .. } => Exit::Usage,
+        ClusterError::Ended { code: Some(3), .. } => Exit::Refused,
+        _ => Exit::Failed,
+    };
+    Failure::new(exit, error.to_string())
 }

@@ -7,11 +7,9 @@ use clap::ValueEnum as _;
 use common::Endpoint;
 use console::{ConsoleOptions, DrillInfo, DrillProgram};
 use drill::Drill;
+use http_server::KnownHosts;
 use local_cluster::LaunchOptions;
-use runtime::{
-    Tasks,
-    http::{BindError, KnownHosts},
-};
+use runtime::{Tasks, listen::BindError};
 use settings::services_json::SecurityMode;
 
 use crate::{
@@ -46,8 +44,8 @@ impl LocalConsole {
     /// is in use.
     pub(super) async fn bind(port: Option<u16>, launch: &LaunchOptions) -> Result<Self, Failure> {
         let config = &launch.config;
-        let listener = match runtime::http::bind(HOST, port.unwrap_or(DEFAULT_PORT)).await {
-            Err(BindError::InUse { .. }) if port.is_none() => runtime::http::bind(HOST, 0).await,
+        let listener = match runtime::listen::bind(HOST, port.unwrap_or(DEFAULT_PORT)).await {
+            Err(BindError::InUse { .. }) if port.is_none() => runtime::listen::bind(HOST, 0).await,
             result => result,
         };
         let refused =

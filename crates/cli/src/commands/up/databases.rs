@@ -11,7 +11,6 @@ const NAME_BYTES_MAX: usize = 63;
 /// An error that occurred while preparing the databases.
 #[derive(Debug, Error)]
 pub(super) enum DatabasesError {
-    /// The URL is not a Postgres URL.
     #[error("--postgres: {0}")]
     Url(String),
     /// The databases cannot be created or dropped.
@@ -65,7 +64,6 @@ impl Databases {
         Ok(self.server.has_raft_log(self.names()).await?)
     }
 
-    /// Creates missing databases. Returns their names.
     pub(super) async fn create_missing(&self) -> Result<Vec<&str>, DatabasesError> {
         Ok(self.server.create_missing(self.names()).await?)
     }
@@ -88,7 +86,6 @@ fn identifier(cluster_id: &str) -> String {
     if plain.starts_with(|c: char| c.is_ascii_digit()) { format!("dmq_{plain}") } else { plain }
 }
 
-/// Replaces the database name in a URL.
 fn with_database(url: &str, name: &str) -> String {
     let (head, query) = url.split_once('?').map_or((url, None), |(head, query)| (head, Some(query)));
     let (scheme, rest) = head.split_once("://").unwrap_or(("postgres", head));

@@ -9,10 +9,10 @@ use broker::quorum_file;
 use common::QuorumId;
 use settings::services_json::{AuthorizationMode, ClusterConfig, SecurityMode};
 
-use super::SERVICES_FILE;
 use crate::{
     exit::{Exit, Failure},
     output::say,
+    services::SERVICES_FILE,
 };
 
 /// An empty file that exists once the cluster has been ready, even without brokers. After a first

@@ -7,8 +7,7 @@ use std::{
 };
 
 use common::QuorumId;
-use local_cluster::{LaunchOptions, OutputLine, certificates::ADMIN};
-use runtime::services_json::{UP_DIRECTORY, UP_SERVICES_FILE};
+use local_cluster::{LaunchOptions, OutputLine, certificates::ADMIN, client_files, port_check};
 use settings::services_json::{
     AuthorizationMode, BrokerEntry, ClusterConfig, DatabaseUrl, MetadataNodeEntry, SecurityConfig,
     SecurityMode, join_paths,
@@ -21,22 +20,14 @@ use super::{
     built_in::{add_earlier_brokers, built_in_cluster, find_port_offset},
     databases::{Databases, DatabasesError},
     earlier_options::{LastRun, quorum_of_brokers},
-    ports, secure,
 };
 use crate::{
     connection::ConnectionArgs,
     exit::{Exit, Failure},
     output::say,
     security,
-    services::DEFAULT_FILE,
+    services::{CLUSTER_DIRECTORY, DEFAULT_FILE, SERVICES_FILE},
 };
-
-/// The directory for logs, and for the files through which drills find the cluster. It is in the
-/// base directory.
-pub(crate) const CLUSTER_DIRECTORY: &str = UP_DIRECTORY;
-
-/// The configuration of the running cluster, in [`CLUSTER_DIRECTORY`].
-pub(crate) const SERVICES_FILE: &str = UP_SERVICES_FILE;
 
 /// A cluster that is ready to be started.
 pub(super) struct ClusterPlan {
@@ -149,7 +140,7 @@ impl ClusterPlan {
     /// Reports all addresses that are in use. A process whose address is taken later refuses to
     /// start.
     pub(super) async fn check_ports(&self) -> Result<(), Failure> {
-        let mut unusable = ports::find_unusable(&self.config).await;
+        let mut unusable = port_check::find_unusable(&self.config, |text| say!("{text}")).await;
         if unusable.is_empty() {
             return Ok(());
         }
@@ -232,7 +223,7 @@ impl ClusterPlan {
     pub(super) fn prepare_security(&self) -> Result<(), Failure> {
         let security = &self.config.security;
         if self.is_secure {
-            secure::create_files(&self.config).map_err(Failure::failed)?;
+            client_files::create_files(&self.config).map_err(Failure::failed)?;
         }
         match security.mode {
             SecurityMode::Off => Ok(()),

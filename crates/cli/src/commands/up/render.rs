@@ -6,16 +6,16 @@ use std::{
     time::Duration,
 };
 
-use local_cluster::{LocalCluster, OutputLine};
+use local_cluster::{
+    LocalCluster, OutputLine,
+    client_files::{CURL_FILE, JAVA_FILE, LIBRDKAFKA_FILE},
+    supervisor::{Reporter, relative},
+};
 use serde::Serialize;
 use settings::services_json::SecurityMode;
 
-use super::{
-    console::LocalConsole,
-    plan::ClusterPlan,
-    secure::{CURL_FILE, JAVA_FILE, LIBRDKAFKA_FILE},
-};
-use crate::output::{Render, Table, count, or_dash};
+use super::{console::LocalConsole, plan::ClusterPlan};
+use crate::output::{Render, Table, count, or_dash, say};
 
 /// The endpoints of a cluster.
 #[derive(Serialize)]
@@ -150,12 +150,6 @@ impl Render for UpView {
     }
 }
 
-/// The path relative to the working directory, if it is inside that directory.
-pub(super) fn relative(path: &std::path::Path) -> PathBuf {
-    let here = std::env::current_dir().ok();
-    here.and_then(|here| path.strip_prefix(here).ok()).unwrap_or(path).to_owned()
-}
-
 /// Formats log lines, with colors if the terminal supports them.
 pub(super) struct LineFormatter {
     colored: bool,
@@ -163,6 +157,20 @@ pub(super) struct LineFormatter {
 
 /// Colors that are readable on dark and on light backgrounds.
 const COLORS: [u8; 6] = [36, 33, 32, 35, 34, 31];
+
+impl Reporter for LineFormatter {
+    fn inform(&self, text: &str) {
+        say!("{text}");
+    }
+
+    fn warn(&self, text: &str) {
+        say!("{} {text}", self.warning());
+    }
+
+    fn log(&self, line: &OutputLine) {
+        say!("{}", self.line(line));
+    }
+}
 
 impl LineFormatter {
     pub(super) fn new() -> Self {
@@ -180,7 +188,6 @@ impl LineFormatter {
         format!("{} {}", self.paint(color, &format!("{:<11}|", line.name)), line.line)
     }
 
-    /// The prefix of a warning.
     pub(super) fn warning(&self) -> String {
         self.paint(31, "warning:")
     }

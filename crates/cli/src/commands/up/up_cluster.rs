@@ -6,12 +6,15 @@ use common::{BrokerId, Endpoint, NodeId, endpoint::is_loopback};
 use local_cluster::{
     ControlClient, Member, Role,
     process_search::{command_line, find_server},
+    supervisor::start_command,
 };
 use runtime::services_json::LoadError;
 use settings::services_json::BrokerEntry;
 
-use super::{CLUSTER_DIRECTORY, SERVICES_FILE, render::relative};
-use crate::connection::{ConnectionArgs, is_same_address};
+use crate::{
+    connection::{ConnectionArgs, is_same_address},
+    services::{CLUSTER_DIRECTORY, SERVICES_FILE},
+};
 
 /// The cluster of a running `dmq up`.
 pub(crate) struct UpCluster {
@@ -81,14 +84,4 @@ fn directory_of_node(url: &str) -> Option<PathBuf> {
     let arguments = command_line(find_server(address.port(), Role::Metadata)?);
     let file = arguments.into_iter().skip_while(|argument| argument != "--services").nth(1)?;
     Path::new(&file).parent().map(Path::to_owned)
-}
-
-/// The command that starts a process without `dmq up`.
-pub(super) fn start_command(member: &Member, services: &Path) -> String {
-    let command = match member.role {
-        Role::Broker => "broker",
-        Role::Metadata => "metadata-node",
-    };
-    let services = std::path::absolute(services).unwrap_or_else(|_| services.to_owned());
-    format!("dmq {command} --id {} --services {}", member.id, relative(&services).display())
 }

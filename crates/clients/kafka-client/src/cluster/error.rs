@@ -19,42 +19,19 @@ pub enum ClusterError {
     UnknownBroker(BrokerId),
     /// The topic cannot be used.
     #[error("topic `{topic}`: {code}")]
-    Topic {
-        /// The name of the topic.
-        topic: String,
-        /// The error code from the broker.
-        code: ErrorCode,
-    },
-    /// The topic has no such partition.
+    Topic { topic: String, code: ErrorCode },
     #[error("topic `{topic}` has no partition {partition}; it has {partitions} partitions")]
     UnknownPartition {
-        /// The topic.
         topic: String,
-        /// The partition.
         partition: PartitionId,
         /// The number of partitions of the topic.
         partitions: usize,
     },
-    /// The partition has no leader.
     #[error("partition {topic}-{partition} has no leader ({code})")]
-    NoLeader {
-        /// The topic.
-        topic: String,
-        /// The partition.
-        partition: PartitionId,
-        /// The error code from the broker.
-        code: ErrorCode,
-    },
+    NoLeader { topic: String, partition: PartitionId, code: ErrorCode },
     /// The broker rejected the request.
     #[error("{action}: {code}{}", .message.as_ref().map(|text| format!(" ({text})")).unwrap_or_default())]
-    Refused {
-        /// The action that failed.
-        action: String,
-        /// The error code from the broker.
-        code: ErrorCode,
-        /// The error message from the broker.
-        message: Option<String>,
-    },
+    Refused { action: String, code: ErrorCode, message: Option<String> },
     /// A broker returned no valid response.
     #[error(transparent)]
     Call(#[from] RequestError),

@@ -1,7 +1,7 @@
 //! The cluster handle: requests metadata on demand and shares connections.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeSet,
     sync::{
         Arc, Mutex, MutexGuard, PoisonError,
         atomic::{AtomicUsize, Ordering},
@@ -19,6 +19,7 @@ use tokio::time::{Instant, timeout};
 
 use super::{ClusterError, ClusterOptions, Leader, LeaderHint, Metadata, PartitionMetadata, TopicMetadata};
 use crate::{
+    BrokerConnections,
     address::Address,
     connection::{Connection, ConnectionOptions, RequestError, SharedConnection},
     single_flight::SingleFlight,
@@ -29,10 +30,8 @@ use crate::{
 #[derive(Debug, Clone)]
 pub struct Cluster {
     inner: Arc<Inner>,
-    connections: Arc<Mutex<BrokerConnections>>,
+    connections: BrokerConnections,
 }
-
-type BrokerConnections = BTreeMap<BrokerId, Arc<SharedConnection<ClusterError>>>;
 
 #[derive(Debug)]
 struct Inner {
@@ -82,6 +81,7 @@ impl Retries {
 impl Cluster {
     /// Creates a client. It does not connect to a bootstrap broker until the first request.
     pub fn new(bootstrap: impl IntoIterator<Item = Address>, options: ClusterOptions) -> Self {
+        let connections = BrokerConnections::new(options.connection.clone());
         let inner = Inner {
             options,
             bootstrap: bootstrap.into_iter().collect(),
@@ -92,16 +92,18 @@ impl Cluster {
             any_broker: SharedConnection::default(),
             next_broker: AtomicUsize::new(fastrand::usize(..)),
         };
-        Self { inner: Arc::new(inner), connections: Arc::default() }
+        Self { inner: Arc::new(inner), connections }
     }
 
     /// Returns a client with the same metadata, but with its own [connections](Self::connection).
     #[must_use]
     pub fn with_own_connections(&self) -> Self {
-        Self { inner: Arc::clone(&self.inner), connections: Arc::default() }
+        Self {
+            inner: Arc::clone(&self.inner),
+            connections: BrokerConnections::new(self.options().connection.clone()),
+        }
     }
 
-    /// The options of this client.
     pub fn options(&self) -> &ClusterOptions {
         &self.inner.options
     }
@@ -375,13 +377,7 @@ impl Cluster {
     /// # Errors
     /// Returns an error if the broker is unknown or unreachable.
     pub async fn connection(&self, broker: BrokerId) -> Result<Arc<Connection>, ClusterError> {
-        let address = self.address(broker)?;
-        let shared = {
-            let mut connections = self.connections.lock().unwrap_or_else(PoisonError::into_inner);
-            connections.entry(broker).or_default().clone()
-        };
-        let cluster = self.clone();
-        shared.get(|open| *open.address() == address, async move { cluster.open(broker).await }).await
+        Ok(self.connections.shared(broker, &self.address(broker)?).await?)
     }
 
     /// Opens a dedicated connection to a broker. Use it for requests, such as fetches, that would

@@ -17,7 +17,6 @@ use crate::address::Address;
 /// The leader of a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Leader {
-    /// The broker.
     pub broker: BrokerId,
     /// The leader epoch; -1 if the broker does not report it.
     pub epoch: LeaderEpoch,
@@ -39,7 +38,6 @@ pub struct PartitionMetadata {
 /// A topic in a metadata response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TopicMetadata {
-    /// The name of the topic.
     pub name: Arc<str>,
     /// The topic id; nil if the broker does not report it.
     pub id: Uuid,
@@ -53,7 +51,6 @@ impl TopicMetadata {
         self.partitions.get(usize::try_from(id.0).ok()?)
     }
 
-    /// The ids of all partitions.
     pub fn partition_ids(&self) -> impl Iterator<Item = PartitionId> + use<> {
         (0..i32::try_from(self.partitions.len()).unwrap_or(i32::MAX)).map(PartitionId)
     }
@@ -71,7 +68,6 @@ pub struct LeaderHint {
 /// The cached metadata of a cluster. An older leader epoch never replaces a newer one.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Metadata {
-    /// The cluster id.
     pub cluster_id: Option<String>,
     /// The address of each broker.
     pub brokers: BTreeMap<BrokerId, Address>,
@@ -84,7 +80,6 @@ pub struct Metadata {
 }
 
 impl Metadata {
-    /// Applies a metadata response.
     pub fn apply(&mut self, response: &MetadataResponse) {
         self.generation += 1;
         self.cluster_id.clone_from(&response.cluster_id);

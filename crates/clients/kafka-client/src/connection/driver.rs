@@ -87,7 +87,6 @@ pub(super) struct ConnectionState {
     in_flight: Mutex<InFlightRequests>,
     /// Notifies [`enforce_deadlines`] of new requests in flight.
     request_added: Notify,
-    /// Why the connection ended.
     end_reason: OnceLock<Arc<str>>,
 }
 

@@ -14,7 +14,6 @@ pub enum RequestError {
     /// The connection failed before the first byte of the request was written.
     #[error("broker {address}: {reason}")]
     NotSent {
-        /// The broker.
         address: Address,
         /// Why the connection failed.
         reason: Arc<str>,
@@ -22,7 +21,6 @@ pub enum RequestError {
     /// The request was written at least partially, but no response arrived.
     #[error("broker {address}: {reason}; it may have received the request")]
     NoResponse {
-        /// The broker.
         address: Address,
         /// Why the connection failed.
         reason: Arc<str>,
@@ -30,37 +28,22 @@ pub enum RequestError {
     /// The response is larger than the limit.
     #[error("broker {address}: {}", describe_size(*.size_bytes, *.response_bytes_max))]
     ResponseTooLarge {
-        /// The broker.
         address: Address,
         /// The size declared in the frame's length prefix.
         size_bytes: usize,
         /// [`ConnectionOptions::response_bytes_max`](super::ConnectionOptions::response_bytes_max).
         response_bytes_max: usize,
     },
-    /// The response is malformed.
     #[error("broker {address} sent an invalid response: {source}")]
-    InvalidResponse {
-        /// The broker.
-        address: Address,
-        /// The decoding error.
-        source: DecodeError,
-    },
-    /// The broker and this client have no common version of the API.
+    InvalidResponse { address: Address, source: DecodeError },
     #[error("broker {address} and this client support no common version of {}", .api.name())]
-    Version {
-        /// The broker.
-        address: Address,
-        /// The API.
-        api: ApiKey,
-    },
+    Version { address: Address, api: ApiKey },
     /// The broker does not accept this process's credentials.
     #[error("broker {address} refused the login of `{user}`: {reason}")]
     Login {
-        /// The broker.
         address: Address,
         /// The name of the user, without `User:`.
         user: String,
-        /// The reason.
         reason: String,
     },
     /// The request sets a field that the negotiated version cannot encode.

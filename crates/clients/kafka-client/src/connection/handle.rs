@@ -195,7 +195,6 @@ impl Connection {
         &self.versions
     }
 
-    /// The address of the broker.
     pub fn address(&self) -> &Address {
         &self.state.address
     }

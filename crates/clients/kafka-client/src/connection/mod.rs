@@ -8,13 +8,15 @@ mod driver;
 mod error;
 mod handle;
 mod options;
+mod pool;
 mod shared_connection;
 mod write_buffer;
 
 pub use error::RequestError;
 pub use handle::{Connection, PendingResponse, PendingWrite};
 pub use options::ConnectionOptions;
-pub use shared_connection::SharedConnection;
+pub use pool::BrokerConnections;
+pub(crate) use shared_connection::SharedConnection;
 
 #[cfg(test)]
 mod tests;

@@ -7,7 +7,7 @@ use crate::single_flight::SingleFlight;
 
 /// A connection that is opened on demand. Concurrent callers share one attempt to open it.
 #[derive(Debug)]
-pub struct SharedConnection<E> {
+pub(crate) struct SharedConnection<E> {
     current: Mutex<Option<Arc<Connection>>>,
     opening: SingleFlight<Result<Arc<Connection>, E>>,
 }
@@ -23,7 +23,7 @@ impl<E: Clone + Send + 'static> SharedConnection<E> {
     ///
     /// # Errors
     /// Returns the error of `open`, or of the attempt that was already in progress.
-    pub async fn get(
+    pub(crate) async fn get(
         &self,
         is_usable: impl Fn(&Connection) -> bool,
         open: impl Future<Output = Result<Connection, E>> + Send + 'static,

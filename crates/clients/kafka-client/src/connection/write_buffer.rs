@@ -13,7 +13,6 @@ pub(super) struct WriteBuffer {
 }
 
 impl WriteBuffer {
-    /// Appends a frame.
     pub(super) fn push(&mut self, frame: &Frame) {
         for piece in frame.pieces() {
             // Only broker responses contain records by reference.

@@ -11,7 +11,6 @@ pub(super) struct AssignedPartition {
     pub(super) topic: Arc<str>,
     pub(super) partition: PartitionId,
     pub(super) position: Offset,
-    /// Whether a fetch of this partition is in flight.
     pub(super) is_fetching: bool,
     /// Whether the partition is stopped because of an error. The next seek resumes it.
     pub(super) is_stopped: bool,

@@ -15,9 +15,7 @@ pub enum ConsumeError {
     /// The offset does not exist: its record was deleted or has not been written yet.
     #[error("{topic}-{partition} has no offset {offset}")]
     OffsetOutOfRange {
-        /// The topic.
         topic: Arc<str>,
-        /// The partition.
         partition: PartitionId,
         /// The position of the consumer.
         offset: Offset,
@@ -26,13 +24,10 @@ pub enum ConsumeError {
     /// `max.block.ms`.
     #[error("{topic}-{partition} cannot be read at offset {offset}: {code}")]
     Refused {
-        /// The topic.
         topic: Arc<str>,
-        /// The partition.
         partition: PartitionId,
         /// The position of the consumer.
         offset: Offset,
-        /// The error code from the broker.
         code: ErrorCode,
     },
     /// The next batch exceeds the maximum response size.
@@ -41,13 +36,10 @@ pub enum ConsumeError {
          {size_bytes} bytes long; the maximum is {response_bytes_max}"
     )]
     BatchTooLarge {
-        /// The topic.
         topic: Arc<str>,
-        /// The partition.
         partition: PartitionId,
         /// The position of the consumer.
         offset: Offset,
-        /// The size of the response.
         size_bytes: usize,
         /// [`ConnectionOptions::response_bytes_max`](crate::ConnectionOptions::response_bytes_max).
         response_bytes_max: usize,
@@ -55,9 +47,7 @@ pub enum ConsumeError {
     /// The broker sent an invalid batch.
     #[error("{topic}-{partition} has an invalid batch at offset {offset}: {source}")]
     InvalidBatch {
-        /// The topic.
         topic: Arc<str>,
-        /// The partition.
         partition: PartitionId,
         /// The position of the consumer.
         offset: Offset,

@@ -9,15 +9,12 @@ use record_batch::{AbortedFilter, Batch, BatchError, ProducerId, Record};
 /// Consecutive records of one partition.
 #[derive(Debug, Clone)]
 pub struct FetchedRecords {
-    /// The topic.
     pub topic: Arc<str>,
-    /// The partition.
     pub partition: PartitionId,
     /// The offset that was fetched. Earlier records of the first batch are skipped.
     pub from: Offset,
     /// The offset after the last record.
     pub next: Offset,
-    /// The high watermark of the partition.
     pub high_watermark: Offset,
     /// Complete batches.
     pub(super) batches: Bytes,

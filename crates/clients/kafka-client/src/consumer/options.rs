@@ -72,7 +72,6 @@ impl IsolationLevel {
 /// Where to start reading a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StartAt {
-    /// At this offset.
     Offset(Offset),
     /// At an offset looked up with ListOffsets. If all records are older than the requested
     /// timestamp, reading starts at the end of the log.

@@ -70,7 +70,6 @@ struct State {
     sessions: BTreeMap<(i32, i32), Session>,
     /// Whether the brokers accept new sessions.
     has_room: bool,
-    /// Whether all fetches fail.
     rejects_fetches: bool,
     created_sessions: i32,
     received: Vec<ReceivedFetch>,
@@ -193,7 +192,6 @@ impl Leaders {
         Self { state, _brokers: brokers }
     }
 
-    /// Creates a consumer of all partitions.
     async fn consumer(&self, options: ConsumerOptions, response_bytes_max: usize) -> Consumer {
         let connection = ConnectionOptions { response_bytes_max, ..ConnectionOptions::default() };
         let cluster = ClusterOptions { connection, ..ClusterOptions::default() };

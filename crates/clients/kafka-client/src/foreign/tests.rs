@@ -1,4 +1,5 @@
-//! Settings files, and brokers that misbehave. `scripts/mirror-secured` tests successful logins.
+//! Settings files, and brokers that misbehave. `scripts/compat/mirror-secured` tests successful
+//! logins.
 
 use std::{fs, future::ready};
 

@@ -72,8 +72,10 @@ async fn request(
     scope: Option<&str>,
 ) -> Result<(String, Duration), String> {
     let fields = [("grant_type", Some("client_credentials")), ("scope", scope)];
-    let form = serde_urlencoded::to_string(fields).map_err(|error| error.to_string())?;
-    let body = web::post_form(connector, url, &format!("{}:{}", client.user, client.password), form).await?;
+    let body = web::fetch(connector, |http| {
+        http.post(url).basic_auth(&client.user, Some(&client.password)).form(&fields)
+    })
+    .await?;
     let response: Value = serde_json::from_slice(&body).unwrap_or_default();
     let token = response.get("access_token").and_then(Value::as_str);
     let token = token.ok_or_else(|| format!("the response of {url} has no `access_token`"))?;

@@ -22,7 +22,6 @@ use super::{
     subscription::{Subscription, decode_assignment},
 };
 
-/// The protocol type of consumer groups.
 const PROTOCOL_TYPE: &str = "consumer";
 
 /// Added to the rebalance timeout when waiting for the end of a rebalance.

@@ -12,26 +12,12 @@ pub enum GroupError {
     Cluster(#[from] ClusterError),
     /// The coordinator rejected the request.
     #[error("group `{group_id}`: {action}: {code}")]
-    Refused {
-        /// The group.
-        group_id: String,
-        /// The action that failed.
-        action: &'static str,
-        /// The error code from the coordinator.
-        code: ErrorCode,
-    },
+    Refused { group_id: String, action: &'static str, code: ErrorCode },
     /// The member has not joined the group yet, or has lost its assignment.
     #[error("the client is not currently a member of group `{group_id}`")]
-    NotInGroup {
-        /// The group.
-        group_id: String,
-    },
-    /// The member has stopped.
+    NotInGroup { group_id: String },
     #[error("the member of group `{group_id}` has stopped")]
-    Ended {
-        /// The group.
-        group_id: String,
-    },
+    Ended { group_id: String },
 }
 
 impl GroupError {

@@ -43,9 +43,7 @@ pub struct GroupMember {
 /// A change of the member's assignment. Drop it once the change has been applied.
 #[derive(Debug)]
 pub struct AssignmentChange {
-    /// The kind of the change.
     pub kind: ChangeKind,
-    /// The affected partitions.
     pub partitions: Partitions,
     /// The generation or member epoch of the assignment; -1 after the member has lost it.
     pub epoch: i32,
@@ -57,7 +55,6 @@ pub struct AssignmentChange {
 /// The kind of assignment change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ChangeKind {
-    /// The partitions are assigned to the member.
     Assigned,
     /// The member must give up the partitions. Stop processing them before dropping the
     /// [`AssignmentChange`]. Until then, their offsets can be committed.
@@ -100,7 +97,6 @@ impl GroupMember {
         self.membership.identity().epoch
     }
 
-    /// The options of this member.
     pub fn options(&self) -> &GroupOptions {
         &self.options
     }

@@ -78,7 +78,6 @@ impl Membership {
         self.losses() == losses && self.valid_identity().is_some()
     }
 
-    /// Records the loss of the assignment.
     pub(super) fn record_loss(&self) {
         self.state.send_modify(|state| (state.identity.epoch, state.losses) = (-1, state.losses + 1));
     }

@@ -6,7 +6,6 @@
 pub struct GroupMetadata {
     /// `group.id`.
     pub group_id: String,
-    /// The member id.
     pub member_id: String,
     /// The generation or member epoch.
     pub epoch: i32,

@@ -56,7 +56,6 @@ pub(super) async fn commit(
     check_code(group_id, "committing offsets", commit_code(&response))
 }
 
-/// The first error code in a response.
 pub(super) fn commit_code(response: &OffsetCommitResponse) -> ErrorCode {
     let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
     let mut codes = partitions.map(|partition| partition.error_code);
@@ -97,7 +96,6 @@ pub(super) async fn fetch(
     Ok(offsets)
 }
 
-/// The first error code in a response.
 pub(super) fn fetch_code(response: &OffsetFetchResponse) -> ErrorCode {
     let Some(group) = response.groups.first() else { return ErrorCode::UNKNOWN_SERVER_ERROR };
     let partitions = group.topics.iter().flat_map(|topic| &topic.partitions);

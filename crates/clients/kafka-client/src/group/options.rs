@@ -11,7 +11,6 @@ pub struct GroupOptions {
     pub instance_id: Option<String>,
     /// The subscribed topics.
     pub topics: Vec<String>,
-    /// The group protocol: `group.protocol`.
     pub protocol: GroupProtocol,
     /// The coordinator removes a member after this long without a heartbeat. In the classic
     /// protocol, the member chooses the timeout (`session.timeout.ms`). In the KIP-848 protocol,

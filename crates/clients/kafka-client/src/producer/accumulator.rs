@@ -97,7 +97,6 @@ impl Accumulator {
         self.queues().for_each(|(_, _, queue)| queue.forget_sequence(checked));
     }
 
-    /// The names of all topics.
     pub(super) fn names(&self) -> Vec<Arc<str>> {
         self.topics.iter().map(|topic| topic.metadata.name.clone()).collect()
     }
@@ -106,7 +105,6 @@ impl Accumulator {
         self.topics.get(queue_id.topic).map(|topic| &topic.metadata)
     }
 
-    /// The topic name and partition id of a queue.
     pub(super) fn topic_partition(&self, queue_id: QueueId) -> Option<TopicPartition> {
         let partition = PartitionId(i32::try_from(queue_id.partition).ok()?);
         Some(TopicPartition::new(&*self.topic(queue_id)?.name, partition))

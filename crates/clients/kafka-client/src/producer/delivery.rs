@@ -21,7 +21,6 @@ use crate::cluster::ClusterError;
 /// Confirms that a record was written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Ack {
-    /// The partition of the record.
     pub partition: PartitionId,
     /// The offset of the record. `None` with `acks=0`, and if the broker detects a duplicate of a
     /// batch whose offset it no longer remembers.
@@ -53,7 +52,6 @@ impl Delivery {
         self.batch.outcome.get().map(|outcome| self.ack(outcome))
     }
 
-    /// The partition of the record.
     pub fn partition(&self) -> PartitionId {
         self.batch.partition
     }
@@ -83,7 +81,6 @@ pub(super) struct LastError {
 }
 
 impl LastError {
-    /// An error that a broker reported.
     pub(super) fn from_broker(code: ErrorCode, message: Option<Arc<str>>) -> Self {
         let reason = message.map_or_else(|| code.to_string(), |message| format!("{code} ({message})"));
         Self { reason: reason.into(), code: Some(code) }

@@ -12,22 +12,11 @@ use crate::cluster::ClusterError;
 pub enum ProduceError {
     /// The broker rejected the record. It was not written.
     #[error("partition {topic}-{partition} rejected the record: {code}{}", .message.as_ref().map(|text| format!(" ({text})")).unwrap_or_default())]
-    Refused {
-        /// The topic.
-        topic: Arc<str>,
-        /// The partition.
-        partition: PartitionId,
-        /// The error code from the broker.
-        code: ErrorCode,
-        /// The error message from the broker.
-        message: Option<Arc<str>>,
-    },
+    Refused { topic: Arc<str>, partition: PartitionId, code: ErrorCode, message: Option<Arc<str>> },
     /// No broker accepted the record in time. It was not written.
     #[error("{topic}-{partition}: the record was not written: {reason}")]
     NotWritten {
-        /// The topic.
         topic: Arc<str>,
-        /// The partition.
         partition: PartitionId,
         /// The last error code from a broker.
         code: Option<ErrorCode>,
@@ -37,9 +26,7 @@ pub enum ProduceError {
     /// The record may or may not have been written.
     #[error("{topic}-{partition}: it is unknown whether the record was written: {reason}")]
     Unknown {
-        /// The topic.
         topic: Arc<str>,
-        /// The partition.
         partition: PartitionId,
         /// The last error.
         reason: Arc<str>,

@@ -172,7 +172,6 @@ pub(super) enum PendingProduce {
     WithoutResponse(PendingWrite),
 }
 
-/// Sends a request.
 pub(super) async fn send(
     connection: &Connection,
     request: &PreparedRequest,

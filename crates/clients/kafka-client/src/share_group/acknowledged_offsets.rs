@@ -47,7 +47,6 @@ impl AcknowledgedOffsets {
         self.0.insert(first, (last, kind));
     }
 
-    /// Whether any acknowledgement is a renewal.
     pub(super) fn has_renewals(&self) -> bool {
         self.0.values().any(|(_, kind)| *kind == RENEW)
     }

@@ -18,9 +18,7 @@ const RANGES_MAX: usize = 1 << 20;
 /// Records of one partition. Other consumers do not receive them until their locks expire.
 #[derive(Debug, Clone)]
 pub struct AcquiredRecords {
-    /// The topic.
     pub topic: Arc<str>,
-    /// The partition.
     pub partition: PartitionId,
     /// The records, in ascending order. There is at least one.
     pub ranges: Vec<AcquiredRange>,
@@ -37,16 +35,13 @@ pub struct AcquiredRecords {
 /// Consecutive records with the same delivery count.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AcquiredRange {
-    /// The first offset.
     pub first: Offset,
-    /// The last offset.
     pub last: Offset,
     /// The number of times the records were delivered, including this delivery.
     pub delivery_count: i16,
 }
 
 impl AcquiredRecords {
-    /// The number of records.
     pub fn count(&self) -> u64 {
         let lengths = self.ranges.iter().map(|range| (range.last - range.first).saturating_add(1));
         lengths.map(|length| u64::try_from(length).unwrap_or(0)).sum()

@@ -46,7 +46,6 @@ pub struct ShareConsumer {
     pub(super) member_id: String,
     /// `None` if the partitions are fixed, or if the member has stopped because of an error.
     member: Option<ShareMember>,
-    /// The topics to read.
     pub(super) topics: BTreeSet<Arc<str>>,
     /// The names of all topics that the consumer has read, by id.
     pub(super) topic_names: BTreeMap<Uuid, Arc<str>>,

@@ -19,32 +19,13 @@ pub enum ShareError {
     Cluster(#[from] ClusterError),
     /// A broker rejected an entire request, rather than individual partitions.
     #[error("share group `{group_id}` cannot read from broker {broker}: {code}")]
-    Broker {
-        /// The group.
-        group_id: String,
-        /// The broker.
-        broker: BrokerId,
-        /// The error code from the broker.
-        code: ErrorCode,
-    },
-    /// A partition cannot be read.
+    Broker { group_id: String, broker: BrokerId, code: ErrorCode },
     #[error("share group `{group_id}` cannot read {topic}-{partition}: {code}")]
-    Partition {
-        /// The group.
-        group_id: String,
-        /// The topic.
-        topic: Arc<str>,
-        /// The partition.
-        partition: PartitionId,
-        /// The error code from the broker.
-        code: ErrorCode,
-    },
+    Partition { group_id: String, topic: Arc<str>, partition: PartitionId, code: ErrorCode },
     /// Acknowledgements have failed. The records may be delivered again.
     #[error("failed to acknowledge records in {topic}-{partition}: {code}")]
     Acknowledgement {
-        /// The topic.
         topic: String,
-        /// The partition.
         partition: PartitionId,
         /// The error code from the broker, or NETWORK_EXCEPTION if there was no response.
         code: ErrorCode,
@@ -52,9 +33,7 @@ pub enum ShareError {
     /// The broker sent an invalid batch. Its records are delivered again when their locks expire.
     #[error("{topic}-{partition} has an invalid batch: {source}")]
     InvalidBatch {
-        /// The topic.
         topic: Arc<str>,
-        /// The partition.
         partition: PartitionId,
         /// Why the batch is invalid.
         source: BatchError,

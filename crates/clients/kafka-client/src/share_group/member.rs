@@ -60,7 +60,6 @@ impl ShareMember {
         Self { group_id, member_id, link, topics, assigned, task }
     }
 
-    /// The member id.
     pub fn id(&self) -> &str {
         &self.member_id
     }

@@ -24,11 +24,8 @@ use crate::{
 /// A transaction that is open in a partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OpenTransaction {
-    /// The partition.
     pub partition: TopicPartition,
-    /// The id of its producer.
     pub producer_id: i64,
-    /// The epoch of its producer.
     pub producer_epoch: i16,
     /// The epoch of the coordinator that ended the previous transaction; -1 if there was none.
     pub coordinator_epoch: i32,

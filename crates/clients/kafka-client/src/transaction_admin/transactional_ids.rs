@@ -23,7 +23,6 @@ use crate::{
 pub struct TransactionFilter {
     /// States with Kafka's names, such as `Ongoing`.
     pub states: Vec<String>,
-    /// Producer ids.
     pub producer_ids: Vec<i64>,
     /// Matches only transactions that have been running for longer than this.
     pub longer_than: Option<Duration>,
@@ -32,11 +31,9 @@ pub struct TransactionFilter {
 /// An entry in a ListTransactions result.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ListedTransaction {
-    /// The transactional id.
     pub transactional_id: String,
     /// The broker that coordinates its transactions.
     pub coordinator: BrokerId,
-    /// The id of its producer.
     pub producer_id: i64,
     /// The state, as Kafka names it.
     pub state: String,
@@ -45,13 +42,10 @@ pub struct ListedTransaction {
 /// The last transaction of a transactional id.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TransactionDescription {
-    /// The transactional id.
     pub transactional_id: String,
     /// The state, as Kafka names it.
     pub state: String,
-    /// The id of its producer.
     pub producer_id: i64,
-    /// The epoch of its producer.
     pub producer_epoch: i16,
     /// The coordinator aborts a transaction that stays open longer than this.
     pub timeout: Duration,

@@ -10,6 +10,7 @@ use std::{
 };
 
 use access::quota::QuotaKey;
+use auth::quotas::exhausted;
 use axum::{
     Json, Router,
     body::Body,
@@ -19,11 +20,8 @@ use axum::{
 };
 use common::{NodeId, Term};
 use http_api::{ControllerInfo, ErrorCode, Problem, headers};
-use runtime::{
-    Tasks,
-    http::{HttpLimits, ProblemResponse},
-    quotas::exhausted,
-};
+use http_server::{HttpLimits, ProblemResponse};
+use runtime::Tasks;
 use tokio::{sync::Notify, time::timeout};
 use transport::Listener;
 
@@ -42,7 +40,6 @@ pub(crate) enum MockResponse {
     NotController(String),
     /// 307 to the same path at this URL.
     Redirect(String),
-    /// No response.
     NoResponse,
     /// The connection is closed during the response.
     Break,
@@ -55,7 +52,6 @@ struct Script {
     controller: Mutex<Option<ControllerInfo>>,
     /// The responses to all requests except `/controller`, in order. Afterwards 200 with `null`.
     responses: Mutex<VecDeque<MockResponse>>,
-    /// The headers of these requests.
     requests: Mutex<Vec<HeaderMap>>,
     /// Notified of each request except `/controller`.
     request_received: Notify,
@@ -72,22 +68,21 @@ pub(crate) struct Node {
 
 impl Node {
     pub(crate) async fn start() -> Self {
-        let listener = runtime::http::bind("127.0.0.1", 0).await.unwrap();
+        let listener = runtime::listen::bind("127.0.0.1", 0).await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
         let script = Arc::new(Script::default());
         let tasks = Tasks::new();
         let router = Router::new().fallback(respond).with_state(Arc::clone(&script));
-        runtime::http::serve(
+        http_server::serve(
             &tasks,
             listener,
             router,
             HttpLimits::default(),
-            runtime::http::KnownHosts::default(),
+            http_server::KnownHosts::default(),
         );
         Self { url, script, _tasks: tasks }
     }
 
-    /// Sets the controller that the node reports.
     pub(crate) fn set_controller(&self, url: &str, id: u64, term: u64) {
         *self.script.controller.lock().unwrap() = Some(ControllerInfo {
             controller_id: NodeId(id),
@@ -116,7 +111,6 @@ impl Node {
         timeout(DEADLINE, self.script.request_received.notified()).await.unwrap();
     }
 
-    /// Waits for a request for `/controller`.
     pub(crate) async fn wait_for_controller_request(&self) {
         timeout(DEADLINE, self.script.controller_request_received.notified()).await.unwrap();
     }
@@ -166,7 +160,7 @@ fn problem(code: ErrorCode) -> (StatusCode, Json<Problem>) {
 
 /// Returns a listener and its URL. Clients get no response until the test accepts their connection.
 pub(crate) async fn listen() -> (Listener, String) {
-    let listener = runtime::http::bind("127.0.0.1", 0).await.unwrap();
+    let listener = runtime::listen::bind("127.0.0.1", 0).await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     (listener, url)
 }

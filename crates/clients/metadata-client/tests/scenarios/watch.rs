@@ -5,8 +5,9 @@ use std::{pin::pin, process::Stdio, sync::Arc, time::Duration};
 use axum::{middleware::map_response, response::Response};
 use common::IncarnationId;
 use http_api::{Livez, ProcessRole};
+use http_server::HttpLimits;
 use metadata_client::{PeerLost, PeerWatch, PeerWatchOptions};
-use runtime::{Tasks, http::HttpLimits};
+use runtime::Tasks;
 use testkit::with_paused_clock;
 use tokio::{
     io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader},
@@ -63,19 +64,13 @@ async fn accept(listener: &Listener, incarnation: u128) -> Stream {
 /// Serves `/livez` until the process is killed.
 async fn run_child() {
     let tasks = Tasks::new();
-    let listener = runtime::http::bind("127.0.0.1", 0).await.unwrap();
+    let listener = runtime::listen::bind("127.0.0.1", 0).await.unwrap();
     println!("{LISTENING}http://{}", listener.local_addr().unwrap());
-    let router = runtime::http::livez(&tasks, livez(1)).layer(map_response(|response: Response| {
+    let router = http_server::livez(&tasks, livez(1)).layer(map_response(|response: Response| {
         println!("{WATCHED}");
         std::future::ready(response)
     }));
-    runtime::http::serve(
-        &tasks,
-        listener,
-        router,
-        HttpLimits::default(),
-        runtime::http::KnownHosts::default(),
-    );
+    http_server::serve(&tasks, listener, router, HttpLimits::default(), http_server::KnownHosts::default());
     std::future::pending().await
 }
 
@@ -155,21 +150,15 @@ fn a_restart_is_detected_by_the_incarnation() {
 #[tokio::test]
 async fn a_graceful_shutdown_is_reported_by_the_peer() {
     let tasks = Tasks::new();
-    let listener = runtime::http::bind("127.0.0.1", 0).await.unwrap();
+    let listener = runtime::listen::bind("127.0.0.1", 0).await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     let watched = Arc::new(Notify::new());
     let notify = Arc::clone(&watched);
-    let router = runtime::http::livez(&tasks, livez(1)).layer(map_response(move |response: Response| {
+    let router = http_server::livez(&tasks, livez(1)).layer(map_response(move |response: Response| {
         notify.notify_one();
         std::future::ready(response)
     }));
-    runtime::http::serve(
-        &tasks,
-        listener,
-        router,
-        HttpLimits::default(),
-        runtime::http::KnownHosts::default(),
-    );
+    http_server::serve(&tasks, listener, router, HttpLimits::default(), http_server::KnownHosts::default());
     let watcher = watch();
     let stops = async {
         watched.notified().await;
@@ -212,16 +201,10 @@ async fn a_listener_that_closes_late_is_checked_again() {
 #[tokio::test]
 async fn other_servers_cannot_be_watched() {
     let tasks = Tasks::new();
-    let listener = runtime::http::bind("127.0.0.1", 0).await.unwrap();
+    let listener = runtime::listen::bind("127.0.0.1", 0).await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     let router = axum::Router::new().fallback(|| async { "hello\n" });
-    runtime::http::serve(
-        &tasks,
-        listener,
-        router,
-        HttpLimits::default(),
-        runtime::http::KnownHosts::default(),
-    );
+    http_server::serve(&tasks, listener, router, HttpLimits::default(), http_server::KnownHosts::default());
     let lost = watch().lost(&url, None).await;
     assert!(matches!(lost, PeerLost::Unwatchable { .. }), "{lost:?}");
     assert!(!lost.has_process_ended());

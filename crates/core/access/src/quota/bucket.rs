@@ -5,7 +5,6 @@ use std::time::Duration;
 /// A rate with a tolerance for bursts.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Rate {
-    /// Units per second.
     pub per_second: f64,
     /// The maximum idle time over which a client can accumulate units.
     pub burst: Duration,

@@ -58,26 +58,15 @@ pub struct QuotaEntity {
 /// The reason why an entity is not valid.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum InvalidQuotaEntity {
-    /// The entity is empty.
     #[error("the quota must specify a user, a client id or an address")]
     Empty,
-    /// The entity combines an address with a user or a client id.
     #[error("a quota for an address cannot also name a user or a client id")]
     Combination,
     /// A name is empty or too long.
     #[error("the quota's {field} is {bytes} bytes long; it must be 1 to {QUOTA_TARGET_BYTES_MAX} bytes")]
-    Length {
-        /// The field.
-        field: &'static str,
-        /// Its length.
-        bytes: usize,
-    },
-    /// The address is not an IP address in its shortest form.
+    Length { field: &'static str, bytes: usize },
     #[error("`{text}` is not an IP address in its shortest form, such as `10.0.0.1` or `::1`")]
-    Address {
-        /// The text.
-        text: String,
-    },
+    Address { text: String },
 }
 
 impl QuotaEntity {
@@ -122,9 +111,7 @@ pub enum TargetFilter {
 /// Selects entities, as in Kafka's `DescribeClientQuotas`. An omitted field matches all entities.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct QuotaFilter {
-    /// Selects users.
     pub user: Option<TargetFilter>,
-    /// Selects client ids.
     pub client_id: Option<TargetFilter>,
     /// Selects addresses.
     pub ip: Option<TargetFilter>,
@@ -133,7 +120,6 @@ pub struct QuotaFilter {
 }
 
 impl QuotaFilter {
-    /// Whether the filter selects an entity.
     pub fn matches(&self, entity: &QuotaEntity) -> bool {
         let pairs =
             [(&self.user, &entity.user), (&self.client_id, &entity.client_id), (&self.ip, &entity.ip)];

@@ -25,7 +25,6 @@ pub enum QuotaKey {
 }
 
 impl QuotaKey {
-    /// All keys.
     pub const VALUES: [Self; 5] = [
         Self::ProducerByteRate,
         Self::ConsumerByteRate,
@@ -45,7 +44,6 @@ impl QuotaKey {
         }
     }
 
-    /// Returns the key with this name.
     pub fn from_name(name: &str) -> Option<Self> {
         Self::VALUES.into_iter().find(|key| key.name() == name)
     }
@@ -73,16 +71,9 @@ const VALUE_MAX: u64 = 1_000_000_000_000;
 pub enum InvalidQuota {
     /// The value is out of range.
     #[error("the quota is {value}; it must be between 0.001 and {VALUE_MAX}")]
-    Value {
-        /// The value.
-        value: String,
-    },
-    /// The key does not apply to the entity.
+    Value { value: String },
     #[error("`{}` does not apply to this entity; only `connection_creation_rate` applies to addresses", key.name())]
-    Key {
-        /// The key.
-        key: QuotaKey,
-    },
+    Key { key: QuotaKey },
 }
 
 impl QuotaValue {
@@ -104,7 +95,6 @@ impl QuotaValue {
         Err(InvalidQuota::Value { value: value.to_string() })
     }
 
-    /// The value.
     #[expect(clippy::cast_precision_loss, reason = "the maximum is an exact f64")]
     pub fn get(self) -> f64 {
         self.0 as f64 / 1_000.0

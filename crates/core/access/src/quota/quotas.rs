@@ -2,9 +2,8 @@
 
 use common::CowMap;
 
-use crate::{digest::digest, limits::QUOTA_TARGET_BYTES_MAX};
-
 use super::{QuotaEntity, QuotaKey, QuotaLimits, QuotaTarget, QuotaValue};
+use crate::{digest::digest, limits::QUOTA_TARGET_BYTES_MAX};
 
 /// The maximum size of a fetch response, expressed in seconds' worth of the quota, as in Kafka.
 const FETCH_SECONDS: u64 = 10;
@@ -21,9 +20,7 @@ pub struct Quotas {
 /// The clients that share a limit on a broker. A field that is `None` matches any value.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct QuotaBucket {
-    /// The user name.
     pub user: Option<String>,
-    /// The client id.
     pub client_id: Option<String>,
 }
 
@@ -70,7 +67,6 @@ impl Quotas {
         before
     }
 
-    /// A digest of all quotas.
     pub fn digest(&self) -> u64 {
         self.digest
     }

@@ -15,7 +15,6 @@ use crate::{
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ScramCredential {
-    /// The mechanism.
     pub mechanism: ScramMechanism,
     /// The number of PBKDF2 iterations.
     pub iterations: u32,
@@ -29,7 +28,6 @@ pub struct ScramCredential {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ScramKeys {
-    /// The salt.
     #[serde(with = "secret::stored")]
     pub salt: SecretBytes,
     /// `StoredKey` in RFC 5802: verifies a client's proof.
@@ -47,20 +45,15 @@ pub enum InvalidScramCredential {
     #[error(
         "iterations is {iterations}; it must be between {SCRAM_ITERATIONS_MIN} and {SCRAM_ITERATIONS_MAX}"
     )]
-    Iterations {
-        /// The number of iterations.
-        iterations: u32,
-    },
+    Iterations { iterations: u32 },
     /// The salt is empty or too long.
     #[error("the salt is {bytes} bytes long; it must be 1 to {SCRAM_SALT_BYTES_MAX} bytes")]
     Salt {
         /// The length of the salt.
         bytes: usize,
     },
-    /// A key has the wrong length for the mechanism.
     #[error("a key is {bytes} bytes long; {mechanism} requires {}", mechanism.key_length())]
     Key {
-        /// The mechanism.
         mechanism: ScramMechanism,
         /// The length of the key.
         bytes: usize,

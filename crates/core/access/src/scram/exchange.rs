@@ -64,7 +64,6 @@ pub struct Exchange {
 /// A successful login.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ScramLogin {
-    /// The user.
     pub principal: Principal,
     /// The key that checked the proof. It identifies the password.
     pub stored_key: SecretBytes,

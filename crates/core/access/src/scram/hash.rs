@@ -19,7 +19,6 @@ pub enum ScramMechanism {
 }
 
 impl ScramMechanism {
-    /// All mechanisms.
     pub const VALUES: [Self; 2] = [Self::Sha256, Self::Sha512];
 
     /// The name in the SASL handshake.
@@ -30,7 +29,6 @@ impl ScramMechanism {
         }
     }
 
-    /// Returns the mechanism with this name.
     pub fn from_name(name: &str) -> Option<Self> {
         Self::VALUES.into_iter().find(|mechanism| mechanism.name() == name)
     }

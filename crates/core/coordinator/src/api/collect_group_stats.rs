@@ -9,7 +9,6 @@ use crate::{GroupId, share_records::SharedTopic};
 /// Collects statistics of all groups of one coordinator.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CollectGroupStats {
-    /// Whether to return the committed offsets.
     pub with_offsets: bool,
     /// The ids of the groups to return. `None`: all.
     pub ids: Option<RangeInclusive<GroupId>>,
@@ -21,9 +20,7 @@ pub type CollectGroupStatsReply = Vec<GroupStats>;
 /// The statistics of a group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupStats {
-    /// The group id.
     pub group_id: GroupId,
-    /// The number of members.
     pub members: usize,
     /// The committed offsets, sorted by topic and partition. Empty unless they were requested.
     pub offsets: Vec<PartitionOffset>,
@@ -37,10 +34,7 @@ pub struct GroupStats {
 /// An offset of a partition.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct PartitionOffset {
-    /// The topic.
     pub topic: TopicName,
-    /// The partition.
     pub partition: i32,
-    /// The offset.
     pub offset: Offset,
 }

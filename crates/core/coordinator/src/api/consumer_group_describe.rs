@@ -9,7 +9,6 @@ use crate::{GroupError, GroupId, GroupState, InstanceId, MemberId};
 /// Describes a consumer group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConsumerGroupDescribe {
-    /// The group id.
     pub group_id: GroupId,
 }
 
@@ -19,7 +18,6 @@ pub type ConsumerGroupDescribeReply = Result<ConsumerGroupDescription, GroupErro
 /// The description of a consumer group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConsumerGroupDescription {
-    /// The state of the group.
     pub state: GroupState,
     /// The group epoch. It increases with each change that requires a new target assignment.
     pub group_epoch: i32,
@@ -34,25 +32,19 @@ pub struct ConsumerGroupDescription {
 /// A member of a consumer group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConsumerMemberDescription {
-    /// The member id.
     pub member_id: MemberId,
     /// The instance id, if the member is static.
     pub instance_id: Option<InstanceId>,
-    /// The client's rack.
     pub rack_id: Option<String>,
     /// The group epoch that the member has reached.
     pub member_epoch: i32,
-    /// The client id.
     pub client_id: String,
-    /// The client's address.
     pub client_host: String,
     /// The topics that the member subscribes to by name.
     pub subscribed_topic_names: Vec<String>,
     /// A regular expression for the topics that the member subscribes to, in RE2 syntax.
     pub subscribed_topic_regex: Option<String>,
-    /// The current assignment.
     pub assignment: Vec<TopicPartitions>,
-    /// The target assignment.
     pub target_assignment: Vec<TopicPartitions>,
     /// Whether the member uses the classic protocol. In v1, this is member type 0 instead of 1.
     pub is_classic: bool,

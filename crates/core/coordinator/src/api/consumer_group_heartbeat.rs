@@ -12,7 +12,6 @@ use crate::{GroupError, GroupId, InstanceId, MemberId};
 /// A heartbeat of a member. Fields that are `None` have not changed since the last heartbeat.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConsumerGroupHeartbeat {
-    /// The group id.
     pub group_id: GroupId,
     /// The member id. The client generates it (v1+) or leaves it empty in its first heartbeat (v0).
     pub member_id: MemberId,
@@ -21,7 +20,6 @@ pub struct ConsumerGroupHeartbeat {
     pub member_epoch: i32,
     /// The instance id, if the member is static.
     pub instance_id: Option<InstanceId>,
-    /// The client's rack.
     pub rack_id: Option<String>,
     /// The maximum time that the member needs to revoke partitions, in ms.
     pub rebalance_timeout_ms: Option<i32>,
@@ -79,7 +77,6 @@ impl Eq for TopicFilter {}
 /// Partitions of one topic, in ascending order.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TopicPartitions {
-    /// The topic id.
     pub topic_id: TopicId,
     /// The partition numbers.
     pub partitions: Vec<i32>,
@@ -91,7 +88,6 @@ pub type ConsumerGroupHeartbeatReply = Result<MemberUpdate, GroupError>;
 /// The coordinator's instructions for a member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemberUpdate {
-    /// The member id.
     pub member_id: MemberId,
     /// The member epoch for the next heartbeat.
     pub member_epoch: i32,

@@ -7,7 +7,6 @@ use crate::{GroupError, GroupId};
 /// Deletes a group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeleteGroup {
-    /// The group id.
     pub group_id: GroupId,
 }
 

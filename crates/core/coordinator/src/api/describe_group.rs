@@ -9,7 +9,6 @@ use crate::{GroupError, GroupId, GroupState, GroupType, InstanceId, MemberId};
 /// Describes a group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DescribeGroup {
-    /// The group id.
     pub group_id: GroupId,
 }
 
@@ -24,7 +23,6 @@ pub type DescribeGroupReply = Result<GroupDescription, GroupError>;
 pub struct GroupDescription {
     /// The protocol of the group.
     pub group_type: GroupType,
-    /// The state of the group.
     pub state: GroupState,
     /// The time elapsed since the group entered this state, in ms.
     pub state_age_ms: i64,
@@ -46,13 +44,10 @@ pub struct GroupDescription {
 /// A member of a group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemberDescription {
-    /// The member id.
     pub member_id: MemberId,
     /// The instance id, if the member is static.
     pub group_instance_id: Option<InstanceId>,
-    /// The client id.
     pub client_id: String,
-    /// The client's address.
     pub client_host: String,
     /// The member's metadata for the protocol of the generation. Empty unless the group is stable.
     pub metadata: Bytes,

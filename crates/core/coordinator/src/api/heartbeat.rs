@@ -5,13 +5,10 @@ use crate::{GroupError, GroupId, InstanceId, MemberId};
 /// A heartbeat of a classic member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Heartbeat {
-    /// The group id.
     pub group_id: GroupId,
-    /// The member id.
     pub member_id: MemberId,
     /// The instance id, if the member is static.
     pub group_instance_id: Option<InstanceId>,
-    /// The generation of the member.
     pub generation_id: i32,
 }
 

@@ -9,7 +9,6 @@ use crate::{GroupError, GroupId, InstanceId, MemberId};
 /// Joins the next generation of a group.
 #[derive(Debug, Clone, PartialEq)]
 pub struct JoinGroup {
-    /// The group id.
     pub group_id: GroupId,
     /// The member id. Empty for a new member.
     pub member_id: MemberId,
@@ -52,7 +51,6 @@ pub type JoinGroupReply = Result<JoinedGeneration, JoinRejection>;
 /// The error of a rejected join.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct JoinRejection {
-    /// The error.
     pub error: GroupError,
     /// The member id from the request, or, with MEMBER_ID_REQUIRED, the id to rejoin with.
     pub member_id: MemberId,
@@ -61,15 +59,11 @@ pub struct JoinRejection {
 /// The generation that a member has joined.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct JoinedGeneration {
-    /// The generation number.
     pub generation_id: i32,
-    /// The protocol type of the group.
     pub protocol_type: String,
-    /// The protocol that the group selected.
     pub protocol_name: String,
     /// The member that computes the assignment.
     pub leader: MemberId,
-    /// The id of the member that joined.
     pub member_id: MemberId,
     /// All members. Empty unless the member is the leader.
     pub members: Vec<JoinedMember>,
@@ -80,7 +74,6 @@ pub struct JoinedGeneration {
 /// A member, as the leader sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct JoinedMember {
-    /// The member id.
     pub member_id: MemberId,
     /// The instance id, if the member is static.
     pub group_instance_id: Option<InstanceId>,
@@ -89,7 +82,6 @@ pub struct JoinedMember {
 }
 
 impl JoinedGeneration {
-    /// Whether the member that joined is the leader.
     pub fn is_leader(&self) -> bool {
         self.leader == self.member_id
     }

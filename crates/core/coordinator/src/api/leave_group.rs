@@ -5,7 +5,6 @@ use crate::{GroupError, GroupId, InstanceId, MemberId};
 /// Removes members from a group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LeaveGroup {
-    /// The group id.
     pub group_id: GroupId,
     /// The members to remove. Versions below 3 name exactly one.
     pub members: Vec<LeavingMember>,

@@ -17,11 +17,9 @@ pub type ListGroupsReply = Vec<ListedGroup>;
 /// A group in a list.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ListedGroup {
-    /// The group id.
     pub group_id: GroupId,
     /// `consumer`, `connect`, ..., or empty if the group never had members.
     pub protocol_type: String,
-    /// The state of the group.
     pub state: GroupState,
     /// The protocol of the group.
     pub group_type: GroupType,

@@ -7,7 +7,6 @@ use crate::{GroupError, GroupId, InstanceId, MemberId};
 /// Commits offsets. The caller has already rejected topics that do not exist.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OffsetCommit {
-    /// The group id.
     pub group_id: GroupId,
     /// The member id. Empty for a client outside the group; the group must then have no members.
     pub member_id: MemberId,
@@ -27,18 +26,15 @@ pub struct OffsetCommit {
 /// The offsets of one topic.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OffsetCommitTopic {
-    /// The topic name.
     pub name: TopicName,
     /// The topic id. It prevents offsets from applying to a later topic with the same name.
     pub topic_id: Option<TopicId>,
-    /// The partitions of the topic.
     pub partitions: Vec<OffsetCommitPartition>,
 }
 
 /// The offset of one partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OffsetCommitPartition {
-    /// The partition.
     pub partition: i32,
     /// The next offset to read.
     pub offset: Offset,
@@ -54,16 +50,13 @@ pub type OffsetCommitReply = Result<Vec<CommittedTopic>, GroupError>;
 /// The results for one topic, in the order of the request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CommittedTopic {
-    /// The topic name.
     pub name: TopicName,
-    /// The partitions of the topic.
     pub partitions: Vec<CommittedPartition>,
 }
 
 /// The result for one partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CommittedPartition {
-    /// The partition.
     pub partition: i32,
     /// Whether the offset was committed.
     pub result: Result<(), GroupError>,

@@ -6,7 +6,6 @@ use crate::{GroupError, GroupId};
 /// Deletes offsets.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OffsetDelete {
-    /// The group id.
     pub group_id: GroupId,
     /// The partitions whose offsets are to be deleted.
     pub topics: Vec<OffsetFetchTopic>,

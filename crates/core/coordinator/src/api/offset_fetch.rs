@@ -24,9 +24,7 @@ pub struct OffsetFetch {
 /// Partitions of one topic.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OffsetFetchTopic {
-    /// The topic name.
     pub name: TopicName,
-    /// The partitions.
     pub partitions: Vec<i32>,
 }
 
@@ -36,7 +34,6 @@ pub type OffsetFetchReply = Result<Vec<FetchedTopic>, GroupError>;
 /// Offsets of one topic.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FetchedTopic {
-    /// The topic name.
     pub name: TopicName,
     /// The partitions, in the order of the request. If all were requested: in ascending order.
     pub partitions: Vec<FetchedPartition>,
@@ -45,7 +42,6 @@ pub struct FetchedTopic {
 /// The offset of one partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FetchedPartition {
-    /// The partition.
     pub partition: i32,
     /// The committed offset. `None`: there is none, or it has expired. Kafka returns -1 without an
     /// error.

@@ -6,7 +6,6 @@ use crate::{GroupError, GroupId, GroupState, MemberId, share_records::SharedTopi
 /// Describes a share group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ShareGroupDescribe {
-    /// The group id.
     pub group_id: GroupId,
 }
 
@@ -16,9 +15,7 @@ pub type ShareGroupDescribeReply = Result<ShareGroupDescription, GroupError>;
 /// The description of a share group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ShareGroupDescription {
-    /// The state of the group.
     pub state: GroupState,
-    /// The group epoch.
     pub group_epoch: i32,
     /// The epoch of the target assignment.
     pub assignment_epoch: i32,
@@ -31,18 +28,11 @@ pub struct ShareGroupDescription {
 /// A member of a share group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ShareMemberDescription {
-    /// The member id.
     pub member_id: MemberId,
-    /// The client's rack.
     pub rack_id: Option<String>,
-    /// The epoch that the member has reached.
     pub member_epoch: i32,
-    /// The client id.
     pub client_id: String,
-    /// The client's address.
     pub client_host: String,
-    /// The topics that the member subscribes to.
     pub subscribed_topic_names: Vec<String>,
-    /// The current assignment.
     pub assignment: Vec<TopicPartitions>,
 }

@@ -6,15 +6,12 @@ use crate::{GroupError, GroupId, MemberId};
 /// A heartbeat of a member. Fields that are `None` have not changed since the last heartbeat.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ShareGroupHeartbeat {
-    /// The group id.
     pub group_id: GroupId,
     /// The member id, which the client generates.
     pub member_id: MemberId,
     /// 0 to join, -1 to leave, otherwise the epoch from the last response.
     pub member_epoch: i32,
-    /// The client's rack.
     pub rack_id: Option<String>,
-    /// The topics that the member subscribes to.
     pub subscribed_topic_names: Option<Vec<String>>,
     /// The client id in the request header, or empty if there is none.
     pub client_id: String,

@@ -18,11 +18,8 @@ use crate::{GroupError, GroupId, share_records::SharedTopic};
 /// Creates the group if partitions are added.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ChangeShareStates {
-    /// The group id.
     pub group_id: GroupId,
-    /// The partitions to add.
     pub added: Vec<SharedTopic>,
-    /// The topics to remove.
     pub removed: Vec<TopicId>,
 }
 
@@ -33,7 +30,6 @@ pub type ChangeShareStatesReply = Result<(), GroupError>;
 /// if it does not exist, and converts a group of another type if it has no members.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConvertToShareGroup {
-    /// The group id.
     pub group_id: GroupId,
     /// The partitions.
     pub topics: Vec<SharedTopic>,
@@ -45,7 +41,6 @@ pub type ConvertToShareGroupReply = Result<Vec<FetchedTopic>, GroupError>;
 /// Deletes the committed offsets that a share group had before it was converted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeleteConvertedOffsets {
-    /// The group id.
     pub group_id: GroupId,
     /// The partitions.
     pub topics: Vec<OffsetFetchTopic>,

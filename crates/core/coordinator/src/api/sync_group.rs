@@ -7,9 +7,7 @@ use crate::{GroupError, GroupId, InstanceId, MemberId};
 /// Fetches a member's assignment. The leader's request also carries the assignments of all members.
 #[derive(Debug, Clone, PartialEq)]
 pub struct SyncGroup {
-    /// The group id.
     pub group_id: GroupId,
-    /// The member id.
     pub member_id: MemberId,
     /// The instance id, if the member is static.
     pub group_instance_id: Option<InstanceId>,
@@ -29,9 +27,7 @@ pub type SyncGroupReply = Result<SyncedAssignment, GroupError>;
 /// The assignment of a member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SyncedAssignment {
-    /// The protocol type of the group.
     pub protocol_type: String,
-    /// The protocol of the generation.
     pub protocol_name: String,
     /// The assignment that the leader sent. Empty if the leader sent none for this member.
     pub assignment: Bytes,

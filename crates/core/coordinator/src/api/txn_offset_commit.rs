@@ -6,7 +6,6 @@ use crate::{GroupId, InstanceId, MemberId, Transaction};
 /// Commits offsets as part of a transaction. They become visible when the transaction commits.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TxnOffsetCommit {
-    /// The group id.
     pub group_id: GroupId,
     /// The transaction. The caller has checked that it is open.
     pub transaction: Transaction,

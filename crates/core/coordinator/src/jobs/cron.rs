@@ -1,82 +1,55 @@
-//! Cron expressions: `minute hour day month weekday`, in UTC.
+//! Cron expressions, such as `0 9 * * MON-FRI` or `@daily`, in a time zone.
 //!
-//! Each field is `*` or a list of numbers and ranges, with an optional step: `*/15`, `9-17`,
-//! `1,15`. Weekdays 0 and 7 both mean Sunday. If both the day and the weekday are restricted, a
-//! date matches if either matches, as in cron.
+//! If a clock change skips an hour that the expression names, it matches once at the end of the
+//! gap. If that hour occurs twice, only the first pass matches. An expression for all hours keeps
+//! its interval.
 
 use std::{fmt, str::FromStr};
 
+use croner::{
+    Cron,
+    parser::{CronParser, FixedTimeRule, Seconds, Year},
+};
+use jiff::{
+    Timestamp, ZonedDateTime,
+    tz::{TimeZone, TimeZoneDatabase},
+};
 use thiserror::Error;
 
-const MS_PER_MINUTE: i64 = 60_000;
-const MINUTES_PER_DAY: i64 = 24 * 60;
+/// A time in the year 4948. croner searches until the year 5000, so a search from here ends soon.
+/// It still covers the 40 years that can pass until February 29 falls on a given weekday.
+const PROBE_START_MS: i64 = 94_000_000_000_000;
 
-/// The number of days to search. The next February 29 on a given weekday can be 40 years away.
-const DAYS_MAX: i64 = 41 * 366;
-
-/// A cron expression.
+/// A valid cron expression with its time zone, which is UTC by default.
+///
+/// It keeps only the text, because the parsed form would multiply the memory of a schedule.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CronExpression {
     text: String,
-    minutes: Numbers,
-    hours: Numbers,
-    days: Numbers,
-    months: Numbers,
-    weekdays: Numbers,
+    time_zone: Option<TimeZone>,
 }
 
-/// The numbers that a field allows.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Numbers {
-    /// Bit n is set if the field allows n.
-    bits: u64,
-    /// Whether the field starts with `*`.
-    is_any: bool,
-}
-
-/// The reason why a string is not a valid cron expression.
+/// The reason why a cron expression or its time zone is not valid.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum InvalidCron {
-    /// The number of fields is wrong.
     #[error("the expression has {0} fields; it must have 5: minute, hour, day, month and weekday")]
     Fields(usize),
-    /// A field is invalid.
-    #[error("{field}: `{part}` is invalid; use numbers from {min} to {max}, `*`, or a list such as `1,3-5`")]
-    Field {
-        /// The name of the field.
-        field: &'static str,
-        /// The invalid part.
-        part: String,
-        /// The lowest number.
-        min: u32,
-        /// The highest number.
-        max: u32,
-    },
-    /// No date matches the day and the month.
+    #[error("`{text}` is invalid ({reason}); use a form such as `*/15 9-17 * * MON-FRI` or `@daily`")]
+    Field { text: String, reason: String },
     #[error("no date matches the day and the month")]
     Never,
+    #[error("`{0}` is not a time zone; use an IANA name such as `Europe/Berlin`")]
+    TimeZone(String),
 }
 
 impl FromStr for CronExpression {
     type Err = InvalidCron;
 
     fn from_str(text: &str) -> Result<Self, InvalidCron> {
-        let fields: Vec<&str> = text.split_whitespace().collect();
-        let [minutes, hours, days, months, weekdays] = fields.as_slice() else {
-            return Err(InvalidCron::Fields(fields.len()));
-        };
-        let mut weekdays = Numbers::parse("weekday", weekdays, 0, 7)?;
-        // Both 0 and 7 mean Sunday.
-        weekdays.bits |= u64::from(weekdays.allows(7));
-        let expression = Self {
-            text: fields.join(" "),
-            minutes: Numbers::parse("minute", minutes, 0, 59)?,
-            hours: Numbers::parse("hour", hours, 0, 23)?,
-            days: Numbers::parse("day", days, 1, 31)?,
-            months: Numbers::parse("month", months, 1, 12)?,
-            weekdays,
-        };
-        expression.next_after(0).map(|_| expression).ok_or(InvalidCron::Never)
+        let expression =
+            Self { text: text.split_whitespace().collect::<Vec<_>>().join(" "), time_zone: None };
+        expression.pattern()?;
+        expression.next_after(PROBE_START_MS).map(|_| expression).ok_or(InvalidCron::Never)
     }
 }
 
@@ -87,99 +60,63 @@ impl fmt::Display for CronExpression {
 }
 
 impl CronExpression {
+    /// Sets the time zone by its IANA name. `None` means UTC.
+    ///
+    /// # Errors
+    /// Returns [`InvalidCron::TimeZone`] if the name is unknown.
+    pub fn in_time_zone(self, name: Option<&str>) -> Result<Self, InvalidCron> {
+        let find = |name: &str| {
+            let zone = TimeZoneDatabase::bundled().get(name).ok().filter(|zone| zone.iana_name().is_some());
+            zone.ok_or_else(|| InvalidCron::TimeZone(name.to_owned()))
+        };
+        Ok(Self { time_zone: name.map(find).transpose()?, ..self })
+    }
+
+    /// The IANA name of the time zone, if one was set.
+    pub fn time_zone(&self) -> Option<&str> {
+        self.time_zone.as_ref()?.iana_name()
+    }
+
     /// Returns the first matching minute after `unix_ms`, in ms since 1970.
     pub(super) fn next_after(&self, unix_ms: i64) -> Option<i64> {
-        let minute = unix_ms.div_euclid(MS_PER_MINUTE).saturating_add(1);
-        let (first_day, first_minute) =
-            (minute.div_euclid(MINUTES_PER_DAY), minute.rem_euclid(MINUTES_PER_DAY));
-        for day in first_day..first_day.saturating_add(DAYS_MAX) {
-            if !self.allows_day(day) {
-                continue;
-            }
-            let from = if day == first_day { first_minute } else { 0 };
-            let found = (from..MINUTES_PER_DAY).find(|minute| self.allows_minute(*minute));
-            if let Some(minute) = found {
-                return day.checked_mul(MINUTES_PER_DAY)?.checked_add(minute)?.checked_mul(MS_PER_MINUTE);
-            }
-        }
-        None
+        let zone = self.time_zone.clone().unwrap_or(TimeZone::UTC);
+        let start = ZonedDateTime::new(Timestamp::from_second(unix_ms.div_euclid(1_000)).ok()?, zone);
+        let next = self.pattern().ok()?.find_next_occurrence(&start, false).ok()?;
+        Some(next.timestamp().as_millisecond())
     }
 
-    fn allows_minute(&self, minute_of_day: i64) -> bool {
-        self.hours.allows(minute_of_day / 60) && self.minutes.allows(minute_of_day % 60)
-    }
-
-    /// Whether the expression allows a day, given as the number of days since 1970.
-    fn allows_day(&self, day: i64) -> bool {
-        let (month, day_of_month) = month_and_day(day);
-        // January 1, 1970 was a Thursday.
-        let weekday = day.saturating_add(4).rem_euclid(7);
-        let (by_day, by_weekday) = (self.days.allows(day_of_month), self.weekdays.allows(weekday));
-        let is_either = !self.days.is_any && !self.weekdays.is_any;
-        self.months.allows(month) && if is_either { by_day || by_weekday } else { by_day && by_weekday }
+    fn pattern(&self) -> Result<Cron, InvalidCron> {
+        let fields: Vec<&str> = self.text.split_whitespace().collect();
+        let parser =
+            CronParser::builder().seconds(Seconds::Disallowed).year(Year::Disallowed).sloppy_ranges(true);
+        let parser = match fields[..] {
+            [nickname] if nickname.starts_with('@') => parser,
+            [_, hour, day, _, weekday] => parser
+                .fixed_time_rule(if matches_all_hours(hour) {
+                    FixedTimeRule::SingleValue
+                } else {
+                    FixedTimeRule::All
+                })
+                // As in Vixie cron, one match is enough only if neither field starts with `*`.
+                .dom_and_dow(day.starts_with('*') || weekday.starts_with('*')),
+            _ => return Err(InvalidCron::Fields(fields.len())),
+        };
+        let pattern = parser.build().parse(&self.text);
+        pattern.map_err(|error| InvalidCron::Field { text: self.text.clone(), reason: error.to_string() })
     }
 }
 
-impl Numbers {
-    fn parse(field: &'static str, text: &str, min: u32, max: u32) -> Result<Self, InvalidCron> {
-        let mut bits = 0;
-        for part in text.split(',') {
-            let invalid = || InvalidCron::Field { field, part: part.to_owned(), min, max };
-            bits |= parse_part(part, min, max).ok_or_else(invalid)?;
-        }
-        Ok(Self { bits, is_any: text.starts_with('*') })
-    }
-
-    fn allows(self, number: i64) -> bool {
-        u32::try_from(number)
-            .ok()
-            .and_then(|number| self.bits.checked_shr(number))
-            .is_some_and(|it| it & 1 == 1)
-    }
-}
-
-/// Parses `*`, `3`, `3-5`, `*/2` or `3-9/2`. Returns the numbers as bits.
-fn parse_part(part: &str, min: u32, max: u32) -> Option<u64> {
-    // `u32::from_str` would accept a leading plus sign.
-    let number = |text: &str| text.parse::<u32>().ok().filter(|_| !text.starts_with('+'));
-    let (range, step) = match part.split_once('/') {
-        Some((range, step)) => (range, Some(number(step).filter(|step| *step > 0)?)),
-        None => (part, None),
-    };
-    let (first, last) = match range.split_once('-') {
-        _ if range == "*" => (min, max),
-        Some((first, last)) => (number(first)?, number(last)?),
-        None => {
-            let first = number(range)?;
-            (first, if step.is_some() { max } else { first })
-        }
-    };
-    if first < min || last > max || first > last {
-        return None;
-    }
-    let step = usize::try_from(step.unwrap_or(1)).ok()?;
-    Some((first..=last).step_by(step).fold(0, |bits, number| bits | (1 << number)))
-}
-
-/// Returns the month and the day of the month in the Gregorian calendar, both starting at 1. `day`
-/// is the number of days since 1970.
-fn month_and_day(day: i64) -> (i64, i64) {
-    const DAYS_PER_ERA: i64 = 146_097;
-    // Eras have 400 years and start on March 1, so that the leap day is the last day of a year.
-    let day_of_era = day.saturating_add(719_468).rem_euclid(DAYS_PER_ERA);
-    let year_of_era = (day_of_era - day_of_era / 1_460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let month_from_march = (5 * day_of_year + 2) / 153;
-    let day_of_month = day_of_year - (153 * month_from_march + 2) / 5 + 1;
-    (if month_from_march < 10 { month_from_march + 3 } else { month_from_march - 9 }, day_of_month)
+fn matches_all_hours(field: &str) -> bool {
+    let hourly = CronParser::builder().sloppy_ranges(true).build().parse(&format!("0 {field} * * *"));
+    hourly.is_ok_and(|cron| (0..24).all(|hour| cron.pattern.hour_match(hour).unwrap_or(false)))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const MINUTE: i64 = MS_PER_MINUTE;
-    const DAY: i64 = MINUTES_PER_DAY * MINUTE;
+    const MINUTE: i64 = 60_000;
+    const DAY: i64 = 24 * 60 * MINUTE;
 
     fn next(text: &str, after: i64) -> i64 {
         text.parse::<CronExpression>().unwrap().next_after(after).unwrap()
@@ -203,8 +140,7 @@ mod tests {
         assert_eq!(next("0 0 1 3 *", 0), (31 + 28) * DAY);
         assert_eq!(next("0 0 29 2 *", 0), (2 * 365 + 31 + 28) * DAY, "1972 was a leap year");
         // 2000-03-01 is day 11,017, and 2000 was a leap year.
-        assert_eq!(month_and_day(11_016), (2, 29));
-        assert_eq!(month_and_day(11_017), (3, 1));
+        assert_eq!(next("0 0 29 2 *", 11_000 * DAY), 11_016 * DAY);
         // The second of a month or a Friday: 1970-01-02 was both, 1970-01-09 the next Friday.
         assert_eq!(next("0 0 2 * 5", 0), DAY);
         assert_eq!(next("0 0 2 * 5", DAY), 8 * DAY);
@@ -216,9 +152,46 @@ mod tests {
     }
 
     #[test]
+    fn names_and_nicknames_are_accepted() {
+        assert_eq!(next("0 0 * * MON-FRI", DAY), 4 * DAY);
+        assert_eq!(next("0 0 1 feb *", 0), 31 * DAY);
+        assert_eq!(next("@daily", 0), DAY);
+    }
+
+    #[test]
+    fn clock_changes_neither_lose_nor_repeat_a_time() {
+        // Berlin skips the hour after 2:00 on 2027-03-28, and repeats it on 2027-10-31. Times are
+        // UTC.
+        for (text, times) in [
+            ("0 9 * * *", ["03-27T08:00", "03-28T07:00", "03-29T07:00"]),
+            ("30 2 * * *", ["03-27T01:30", "03-28T01:00", "03-29T00:30"]),
+            ("30 2 * * *", ["10-30T00:30", "10-31T00:30", "11-01T01:30"]),
+            ("*/30 2 * * *", ["10-31T00:00", "10-31T00:30", "11-01T01:00"]),
+            ("30 * * * *", ["10-31T00:30", "10-31T01:30", "10-31T02:30"]),
+            ("30 * * * *", ["03-28T00:30", "03-28T01:30", "03-28T02:30"]),
+            ("30 */1 * * *", ["10-31T00:30", "10-31T01:30", "10-31T02:30"]),
+            ("30 0-23 * * *", ["10-31T00:30", "10-31T01:30", "10-31T02:30"]),
+            ("@daily", ["10-29T22:00", "10-30T22:00", "10-31T23:00"]),
+        ] {
+            let expression =
+                text.parse::<CronExpression>().unwrap().in_time_zone(Some("Europe/Berlin")).unwrap();
+            let ms = times.map(|time| format!("2027-{time}Z").parse::<Timestamp>().unwrap().as_millisecond());
+            for pair in ms.windows(2) {
+                // A coordinator can take over at any time in between.
+                for now in (pair[0]..pair[1]).step_by(7 * 60_000) {
+                    assert_eq!(expression.next_after(now), Some(pair[1]), "{text} at {now}: {times:?}");
+                }
+            }
+        }
+    }
+
+    #[test]
     fn invalid_expressions_are_rejected() {
         let error = |text: &str| text.parse::<CronExpression>().unwrap_err();
         assert_eq!(error("* * * *"), InvalidCron::Fields(4));
+        for zone in ["", "Berlin", "../UTC", "Etc/Unknown"] {
+            assert!("@daily".parse::<CronExpression>().unwrap().in_time_zone(Some(zone)).is_err(), "{zone}");
+        }
         assert_eq!(error("0 0 30 2 *"), InvalidCron::Never);
         for text in ["60 * * * *", "* 24 * * *", "* * 0 * *", "* * * 13 *", "* * * * 8", "5-3 * * * *"] {
             assert!(matches!(error(text), InvalidCron::Field { .. }), "{text}");

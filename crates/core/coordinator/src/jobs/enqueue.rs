@@ -17,7 +17,6 @@ use crate::JobId;
 pub struct NewJob {
     /// The job id. If a job with this id already exists, it is not enqueued again.
     pub id: JobId,
-    /// The body.
     pub body: JobBody,
     /// The priority, from 0 to 9. Higher priorities run first.
     pub priority: u8,
@@ -53,9 +52,7 @@ impl JobStart {
 /// The state of a job after a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct JobStatus {
-    /// The id.
     pub id: JobId,
-    /// The state.
     pub state: JobState,
     /// The time of the next attempt, in ms since 1970. `None` if there is none.
     pub run_at_ms: Option<i64>,
@@ -66,7 +63,6 @@ pub struct JobStatus {
 /// The records of a delay topic that a request enqueues.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SourceRange {
-    /// The partition.
     pub partition: SourcePartition,
     /// The offset from which the records were read. `None` if the queue had no position.
     pub from: Option<Offset>,

@@ -10,13 +10,11 @@ use crate::JobId;
 /// The reason why a request to a queue is refused.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum JobsError {
-    /// The queue does not exist.
     #[error("the queue does not exist")]
     UnknownQueue,
     /// The job does not exist, or it ended and is no longer remembered.
     #[error("the job does not exist")]
     UnknownJob,
-    /// The schedule does not exist.
     #[error("the schedule does not exist")]
     UnknownSchedule,
     /// The job is neither ready nor scheduled.
@@ -27,7 +25,6 @@ pub enum JobsError {
     /// The job is done or has expired, so it cannot be canceled.
     #[error("job `{id}` {reason}, so it can no longer be canceled")]
     HasEnded {
-        /// The job.
         id: JobId,
         /// How the job has ended.
         reason: &'static str,
@@ -43,13 +40,11 @@ pub enum JobsError {
         /// The job of the later record.
         later: JobId,
     },
-    /// A different job with this id already exists.
     #[error("a job with this id but a different body already exists or has just ended; use another id")]
     JobExists,
     /// The lease no longer holds any of the jobs.
     #[error("the lease has expired, and its jobs are available to other workers")]
     LeaseExpired,
-    /// A share of the memory for jobs is exhausted.
     #[error(
         "the jobs of {owner} use {held} bytes on this broker, and no more fit into their share of the \
          {max} bytes of `group.coordinator.memory.max.bytes`; finish or delete jobs, or raise the limit"
@@ -72,12 +67,8 @@ pub enum JobsError {
     /// quota.
     #[error("{0}")]
     Paused(String),
-    /// Too many workers are waiting for jobs from the queue.
     #[error("{max} workers are already waiting for jobs from this queue, which is the maximum")]
-    TooManyWorkers {
-        /// The maximum.
-        max: usize,
-    },
+    TooManyWorkers { max: usize },
     /// The request does not match the kind of queue: a worker queue or a delay topic's queue.
     #[error("the queue belongs to a delay topic; write to the topic, and read from its target")]
     Delivers,

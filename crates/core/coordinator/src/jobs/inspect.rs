@@ -16,9 +16,7 @@ use crate::JobId;
 /// A queue.
 #[derive(Debug, Clone, PartialEq)]
 pub struct QueueDescription {
-    /// The name.
     pub name: TopicName,
-    /// The settings.
     pub settings: QueueSettings,
     /// The user for whom a delay topic's queue delivers records.
     pub owner: Option<Arc<WorkOwner>>,
@@ -41,9 +39,7 @@ pub struct QueueDescription {
 /// A job.
 #[derive(Debug, Clone, PartialEq)]
 pub struct JobDescription {
-    /// The id.
     pub id: JobId,
-    /// The state.
     pub state: JobState,
     /// The remaining fields. `None` if the job has ended.
     pub details: Option<JobDetails>,
@@ -52,13 +48,10 @@ pub struct JobDescription {
 /// The details of a job that has not ended.
 #[derive(Debug, Clone, PartialEq)]
 pub struct JobDetails {
-    /// The body.
     pub body: JobBody,
-    /// The priority.
     pub priority: u8,
     /// The number of attempts, including the current one.
     pub attempt: u32,
-    /// The maximum number of attempts.
     pub max_attempts: u32,
     /// When the job was enqueued, in ms since 1970.
     pub enqueued_ms: i64,
@@ -77,7 +70,6 @@ pub struct JobDetails {
 /// A page of jobs.
 #[derive(Debug, Clone, PartialEq)]
 pub struct JobPage {
-    /// The jobs.
     pub jobs: Vec<JobDescription>,
     /// The sort key after which the next page starts. `None` on the last page.
     pub next: Option<JobPlace>,

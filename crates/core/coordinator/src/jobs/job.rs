@@ -63,7 +63,6 @@ pub(super) struct Job {
 /// A job's sort key in its queue: first by state, then in the order in which workers take jobs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct JobPlace {
-    /// The state.
     pub state: JobState,
     /// The rank. Lower ranks come first.
     pub rank: i64,
@@ -191,7 +190,6 @@ impl Job {
         settings.deliver_to.is_none() && self.progress.attempt >= self.max_attempts(settings)
     }
 
-    /// Returns the maximum number of attempts.
     pub(super) fn max_attempts(&self, settings: &QueueSettings) -> u32 {
         self.content.max_attempts.unwrap_or(settings.max_attempts)
     }

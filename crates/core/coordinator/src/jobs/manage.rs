@@ -16,7 +16,6 @@ use crate::JobId;
 /// The jobs that were redriven.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RedrivenJobs {
-    /// The ids of the jobs.
     pub jobs: Vec<JobId>,
     /// Whether more dead jobs match. Repeat the request to redrive them.
     pub has_more: bool,

@@ -7,7 +7,6 @@ const SECONDS: usize = 60;
 /// The queue events whose rates are tracked.
 #[derive(Debug, Default)]
 pub(super) struct JobRates {
-    /// Jobs that were enqueued.
     pub(super) enqueued: RateCounter,
     /// Jobs that workers have finished.
     pub(super) done: RateCounter,
@@ -31,7 +30,6 @@ impl Default for RateCounter {
 }
 
 impl RateCounter {
-    /// Counts an event.
     pub(super) fn count(&mut self, now: Now) {
         self.advance(now);
         let slot = usize::try_from(self.last_second.rem_euclid(60)).unwrap_or(0);

@@ -20,7 +20,6 @@ const RECORD_BYTES: usize = 128;
 /// The key that identifies a job or a schedule.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct JobKey {
-    /// The queue.
     pub queue: TopicName,
     /// The id within the queue.
     pub id: JobId,
@@ -29,13 +28,10 @@ pub struct JobKey {
 /// A record with its key and value. A value of `None` removes the entry.
 #[derive(Debug, Clone, PartialEq)]
 pub enum JobRecord {
-    /// A queue.
     Queue(TopicName, Option<StoredQueue>),
     /// The content of a job. `None`: the job has ended.
     Job(JobKey, Option<StoredJob>),
-    /// The progress of a job.
     Progress(JobKey, Option<JobProgress>),
-    /// A schedule.
     Schedule(JobKey, Option<Schedule>),
     /// The next offset that a queue reads from a delay topic.
     Position(TopicName, SourcePartition, Option<Offset>),
@@ -69,7 +65,6 @@ impl JobRecord {
 pub struct StoredQueue {
     /// Jobs with a lower number belong to a deleted queue with the same name.
     pub number: u64,
-    /// The settings.
     pub settings: QueueSettings,
     /// The user who last set the target, or else the creator. `None` for the cluster itself.
     pub owner: Option<Arc<WorkOwner>>,
@@ -100,7 +95,6 @@ impl StoredJob {
 pub struct JobContent {
     /// The sequence number, which reflects enqueue order. It is unique within the partition.
     pub number: u64,
-    /// The body.
     pub body: JobBody,
     /// The priority, from 0 to 9. Higher priorities run first.
     pub priority: u8,
@@ -128,7 +122,6 @@ pub enum JobBody {
 }
 
 impl JobBody {
-    /// Returns the size of the body, in bytes.
     pub fn size_bytes(&self) -> u64 {
         match self {
             Self::Inline(bytes) => u64::try_from(bytes.len()).unwrap_or(u64::MAX),
@@ -169,7 +162,6 @@ impl JobBody {
 pub struct StoredBody {
     /// The upload id, which is part of each record's key.
     pub upload: Uuid,
-    /// The size of the body, in bytes.
     pub size_bytes: u64,
     /// A hash of the body.
     pub digest: u64,
@@ -188,7 +180,6 @@ impl StoredBody {
 /// A part of a large body.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct BodyChunk {
-    /// The upload id of the body.
     pub upload: Uuid,
     /// The index of this part within the body.
     pub index: u32,
@@ -210,7 +201,6 @@ pub struct JobLease(pub Uuid);
 /// The progress of a job.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct JobProgress {
-    /// The phase.
     pub phase: JobPhase,
     /// When the job became or will become ready, in ms since 1970.
     pub run_at_ms: i64,
@@ -229,9 +219,7 @@ pub struct JobProgress {
 /// ones, because only that partition recognizes a duplicate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PartitionCounts {
-    /// The number of partitions of the delay topic.
     pub delay_topic: usize,
-    /// The number of partitions of its target.
     pub target: usize,
     /// The target. The numbers do not apply to another one.
     pub target_id: TopicId,
@@ -268,7 +256,6 @@ pub struct JobFailure {
 pub struct FinishedJob {
     /// The job's sequence number.
     pub number: u64,
-    /// The result.
     pub result: JobResult,
     /// When the job ended, in ms since 1970.
     pub finished_ms: i64,
@@ -297,6 +284,5 @@ pub enum JobResult {
 pub struct SourcePartition {
     /// The topic id. A recreated topic has a different id.
     pub topic_id: TopicId,
-    /// The partition.
     pub partition: i32,
 }

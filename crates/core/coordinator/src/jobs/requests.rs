@@ -14,7 +14,6 @@ use crate::{JobId, calls::calls};
 /// Creates a queue, or changes its settings.
 #[derive(Debug, Clone, PartialEq)]
 pub struct PutQueue {
-    /// The queue.
     pub queue: TopicName,
     /// The changes. New queues start with the defaults.
     pub changes: QueueChanges,
@@ -26,7 +25,6 @@ pub struct PutQueue {
 /// Deletes a queue and all its jobs.
 #[derive(Debug, Clone, PartialEq)]
 pub struct DeleteQueue {
-    /// The queue.
     pub queue: TopicName,
 }
 
@@ -37,7 +35,6 @@ pub struct ListQueues {
     pub after: Option<TopicName>,
     /// The maximum number of queues.
     pub limit: usize,
-    /// Whether to list only the queues of delay topics.
     pub only_delay_topics: bool,
 }
 
@@ -52,14 +49,12 @@ impl ListQueues {
 /// Describes a queue.
 #[derive(Debug, Clone, PartialEq)]
 pub struct DescribeQueue {
-    /// The queue.
     pub queue: TopicName,
 }
 
 /// Adds jobs.
 #[derive(Debug, Clone, PartialEq)]
 pub struct EnqueueJobs {
-    /// The queue.
     pub queue: TopicName,
     /// Whether to create the queue if it does not exist.
     pub creates_queue: bool,
@@ -73,7 +68,6 @@ pub struct EnqueueJobs {
 /// the same jobs.
 #[derive(Debug, Clone, PartialEq)]
 pub struct TakeJobs {
-    /// The queue.
     pub queue: TopicName,
     /// The lease id, which is unique to this request.
     pub lease: JobLease,
@@ -93,27 +87,21 @@ pub struct TakeJobs {
 /// it.
 #[derive(Debug, Clone, PartialEq)]
 pub struct StopWaiting {
-    /// The queue.
     pub queue: TopicName,
-    /// The lease.
     pub lease: JobLease,
 }
 
 /// Ends a waiting [`TakeJobs`] request, and releases the jobs that the worker never received.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ReturnJobs {
-    /// The queue.
     pub queue: TopicName,
-    /// The lease.
     pub lease: JobLease,
 }
 
 /// Acknowledges jobs as done.
 #[derive(Debug, Clone, PartialEq)]
 pub struct AckJobs {
-    /// The queue.
     pub queue: TopicName,
-    /// The lease.
     pub lease: JobLease,
     /// The finished jobs. `None`: all jobs of the lease.
     pub jobs: Option<Vec<JobId>>,
@@ -124,13 +112,10 @@ pub struct AckJobs {
 /// Reports failed attempts.
 #[derive(Debug, Clone, PartialEq)]
 pub struct FailJobs {
-    /// The queue.
     pub queue: TopicName,
-    /// The lease.
     pub lease: JobLease,
     /// The failed jobs. `None`: all jobs of the lease.
     pub jobs: Option<Vec<JobId>>,
-    /// The error.
     pub error: String,
     /// The delay before the next attempt, in ms. `None` uses the queue's back-off.
     pub retry_in_ms: Option<i64>,
@@ -141,9 +126,7 @@ pub struct FailJobs {
 /// Changes a ready or scheduled job. Fields that are `None` are left unchanged.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ChangeJob {
-    /// The queue.
     pub queue: TopicName,
-    /// The job.
     pub id: JobId,
     /// The priority, from 0 to 9.
     pub priority: Option<u8>,
@@ -156,25 +139,20 @@ pub struct ChangeJob {
 /// Deletes a job.
 #[derive(Debug, Clone, PartialEq)]
 pub struct CancelJob {
-    /// The queue.
     pub queue: TopicName,
-    /// The job.
     pub id: JobId,
 }
 
 /// Describes a job.
 #[derive(Debug, Clone, PartialEq)]
 pub struct DescribeJob {
-    /// The queue.
     pub queue: TopicName,
-    /// The job.
     pub id: JobId,
 }
 
 /// Lists jobs in the order in which workers take them.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ListJobs {
-    /// The queue.
     pub queue: TopicName,
     /// List only jobs in this state.
     pub state: Option<JobState>,
@@ -187,7 +165,6 @@ pub struct ListJobs {
 /// Redrives dead jobs.
 #[derive(Debug, Clone, PartialEq)]
 pub struct RedriveJobs {
-    /// The queue.
     pub queue: TopicName,
     /// Redrive only these jobs.
     pub jobs: Option<Vec<JobId>>,
@@ -215,9 +192,7 @@ pub struct BeginUpload {
 /// Creates or replaces a schedule. The sender becomes its owner.
 #[derive(Debug, Clone, PartialEq)]
 pub struct PutSchedule {
-    /// The queue.
     pub queue: TopicName,
-    /// The name.
     pub name: JobId,
     /// The interval or cron expression.
     pub recurrence: Recurrence,
@@ -232,16 +207,13 @@ pub struct PutSchedule {
 /// Deletes a schedule. Jobs that it has already enqueued are kept.
 #[derive(Debug, Clone, PartialEq)]
 pub struct DeleteSchedule {
-    /// The queue.
     pub queue: TopicName,
-    /// The name.
     pub name: JobId,
 }
 
 /// Lists the schedules of a queue.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ListSchedules {
-    /// The queue.
     pub queue: TopicName,
     /// List only schedules whose names sort after this one.
     pub after: Option<JobId>,
@@ -252,14 +224,12 @@ pub struct ListSchedules {
 /// Returns how many records a queue can read from its delay topic now, or why it must wait.
 #[derive(Debug, Clone, PartialEq)]
 pub struct CountReadable {
-    /// The queue.
     pub queue: TopicName,
 }
 
 /// Returns the positions of a queue in all topics that it has read.
 #[derive(Debug, Clone, PartialEq)]
 pub struct FetchPositions {
-    /// The queue.
     pub queue: TopicName,
 }
 

@@ -50,9 +50,7 @@ pub struct Schedule {
 /// A schedule with its state.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ScheduleDescription {
-    /// The name.
     pub name: JobId,
-    /// The schedule.
     pub schedule: Schedule,
     /// Why the schedule cannot enqueue a job now.
     pub pause_reason: Option<String>,
@@ -93,6 +91,14 @@ pub enum Recurrence {
 }
 
 impl Recurrence {
+    /// The IANA name of the time zone of a cron expression, if one was set.
+    pub fn time_zone(&self) -> Option<String> {
+        match self {
+            Self::Every(_) => None,
+            Self::Cron(expression) => expression.time_zone().map(str::to_owned),
+        }
+    }
+
     /// Returns the first due time after `now_ms`. Intervals are counted from `last_ms`. Missed
     /// occurrences are skipped.
     fn next_ms(&self, last_ms: i64, now_ms: i64) -> i64 {

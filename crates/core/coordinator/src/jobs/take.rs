@@ -25,15 +25,11 @@ const WAITING_BYTES: usize = 1_024;
 /// A leased job.
 #[derive(Debug, Clone, PartialEq)]
 pub struct TakenJob {
-    /// The id.
     pub id: JobId,
-    /// The body.
     pub body: JobBody,
-    /// The priority.
     pub priority: u8,
     /// The number of this attempt, starting at 1.
     pub attempt: u32,
-    /// The maximum number of attempts.
     pub max_attempts: u32,
     /// When the job was enqueued, in ms since 1970.
     pub enqueued_ms: i64,

@@ -7,9 +7,7 @@ use super::SourcePartition;
 /// The progress of a queue in a partition of a current or former delay topic.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SourcePosition {
-    /// The partition.
     pub source: SourcePartition,
-    /// The next offset to read.
     pub next: Offset,
     /// The first offset of [`UnreadRecords`]. Their jobs have no topic id, which a restore would
     /// change, so they count for each topic in which the queue has passed their offset.
@@ -22,12 +20,10 @@ pub struct SourcePosition {
 pub struct UnreadRecords {
     /// The partition of the delay topic.
     pub partition: i32,
-    /// The first offset.
     pub first: Offset,
 }
 
 impl UnreadRecords {
-    /// Returns the id of the job.
     pub fn job_id(self) -> String {
         format!("unread-{}-{}", self.partition, self.first)
     }

@@ -15,7 +15,6 @@ pub(super) struct WaitingWorkers {
 }
 
 impl WaitingWorkers {
-    /// Returns the number of workers.
     pub(super) fn len(&self) -> usize {
         self.requests.len()
     }
@@ -32,7 +31,6 @@ impl WaitingWorkers {
         Some((token, request, memory))
     }
 
-    /// Removes the worker with this lease.
     pub(super) fn remove(&mut self, lease: JobLease) -> Option<Token> {
         let token = self.tokens.remove(&lease)?;
         self.requests.remove(&token);

@@ -51,7 +51,6 @@ const PARTITION_BYTES: usize = 64;
 /// A transactional id with its timer and its place in the order of eviction, without any text.
 const TRANSACTIONAL_ID_BYTES: usize = 704;
 
-/// A partition of a transaction.
 const TRANSACTION_PARTITION_BYTES: usize = 96;
 
 /// The minimum size charged for a transaction's partitions. A typical transaction that has begun
@@ -76,7 +75,6 @@ pub(crate) fn of_member_id(member_id: &MemberId) -> usize {
     3 * member_id.as_str().len()
 }
 
-/// A consumer group member's metadata.
 pub(crate) fn of_consumer_metadata(metadata: &ConsumerGroupMemberMetadataValue) -> usize {
     let ConsumerGroupMemberMetadataValue { client_id, client_host, instance_id, .. } = metadata;
     let instance_id = instance_id.as_ref().map_or("", InstanceId::as_str);
@@ -90,7 +88,6 @@ pub(crate) fn of_consumer_metadata(metadata: &ConsumerGroupMemberMetadataValue) 
     of_member(of_ids([client_id, client_host, instance_id]) + subscriptions + protocols)
 }
 
-/// A share group member's metadata.
 pub(crate) fn of_share_member(metadata: &ShareMemberMetadata) -> usize {
     let ShareMemberMetadata { rack_id, client_id, client_host, subscribed_topic_names, .. } = metadata;
     let rack = rack_id.as_ref().map_or(0, String::len);

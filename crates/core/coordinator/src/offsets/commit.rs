@@ -18,7 +18,6 @@ pub(crate) struct CommitOptions {
 }
 
 impl Offsets {
-    /// Commits offsets.
     pub(crate) fn commit(
         &mut self,
         ctx: &mut Context<'_>,

@@ -18,7 +18,6 @@ pub(crate) enum RetentionStart {
 }
 
 impl Offsets {
-    /// The number of offsets of a group.
     pub(crate) fn count(&self, group_id: &GroupId) -> usize {
         let topics = self.groups.get(group_id).into_iter().flatten();
         topics.map(|(_, partitions)| partitions.len()).sum()

@@ -9,7 +9,6 @@ use crate::{Now, TransactionalId};
 /// next transaction if it supports KIP-890.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AbortTransaction {
-    /// The transactional id.
     pub transactional_id: TransactionalId,
 }
 

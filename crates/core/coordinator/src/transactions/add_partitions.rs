@@ -30,7 +30,6 @@ pub struct TransactionPartition {
     pub topic: TopicName,
     /// The topic that gets the marker. It can be deleted and restored under another name.
     pub topic_id: TopicId,
-    /// The partition.
     pub partition: i32,
 }
 
@@ -44,11 +43,8 @@ pub struct TransactionPartition {
 /// and returns OPERATION_NOT_ATTEMPTED for the others.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AddPartitionsToTxn {
-    /// The transactional id.
     pub transactional_id: TransactionalId,
-    /// The identity of the producer.
     pub producer: ProducerIdentity,
-    /// The partitions.
     pub partitions: Vec<TransactionPartition>,
 }
 
@@ -62,11 +58,8 @@ pub type AddPartitionsToTxnReply = Result<(), TransactionError>;
 /// request adds the partitions of the new topic.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct VerifyPartitions {
-    /// The transactional id.
     pub transactional_id: TransactionalId,
-    /// The identity of the producer.
     pub producer: ProducerIdentity,
-    /// The partitions.
     pub partitions: Vec<TransactionPartition>,
 }
 

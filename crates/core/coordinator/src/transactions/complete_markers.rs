@@ -11,13 +11,10 @@ use crate::{Now, TransactionalId};
 /// A marker for one partition. Writing it a second time also succeeds.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Marker {
-    /// The transactional id.
     pub transactional_id: TransactionalId,
-    /// The producer identity that the marker carries.
     pub producer: ProducerIdentity,
     /// Whether to commit or abort.
     pub verdict: Verdict,
-    /// The partition.
     pub partition: TransactionPartition,
     /// The leader epoch of the coordinator. A partition rejects epochs lower than the highest that
     /// it has seen.
@@ -41,7 +38,6 @@ impl Marker {
 /// Reports markers that are replicated, or whose topic was deleted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CompleteMarkers {
-    /// The markers.
     pub markers: Vec<Marker>,
     /// Whether their topics are deleted but can be restored. The coordinator then returns the
     /// markers as postponed ones. Report those when they are replicated or their topic is purged.

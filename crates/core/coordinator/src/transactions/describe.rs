@@ -6,7 +6,6 @@ use crate::{Now, ProducerId, TransactionalId};
 /// Describes a transactional id. A Kafka request for several ids becomes several requests.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DescribeTransaction {
-    /// The transactional id.
     pub transactional_id: TransactionalId,
 }
 
@@ -16,11 +15,9 @@ pub type DescribeTransactionReply = Result<TransactionDescription, TransactionEr
 /// The description of a transactional id.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TransactionDescription {
-    /// The state.
     pub status: TransactionStatus,
     /// The producer's identity, or the markers' identity while they are being written.
     pub producer: ProducerIdentity,
-    /// The transaction timeout, in ms.
     pub timeout_ms: i32,
     /// The start time of the last transaction, in ms since 1970. `None` (-1 in the response) in
     /// state `Empty`.
@@ -46,11 +43,8 @@ pub type ListTransactionsReply = Result<Vec<ListedTransaction>, TransactionError
 /// A transactional id in a list.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ListedTransaction {
-    /// The transactional id.
     pub transactional_id: TransactionalId,
-    /// The producer id.
     pub producer_id: ProducerId,
-    /// The state.
     pub status: TransactionStatus,
 }
 

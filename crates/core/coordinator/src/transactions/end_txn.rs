@@ -9,9 +9,7 @@ use crate::{Now, TransactionalId};
 /// Commits or aborts a transaction.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EndTxn {
-    /// The transactional id.
     pub transactional_id: TransactionalId,
-    /// The identity of the producer.
     pub producer: ProducerIdentity,
     /// Whether the client commits or aborts.
     pub verdict: Verdict,

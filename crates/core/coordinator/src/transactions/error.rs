@@ -9,17 +9,13 @@ use super::transactional::TRANSACTIONAL_ID_BYTES_MAX;
 pub enum TransactionError {
     /// INVALID_REQUEST (42).
     #[error("{reason}")]
-    InvalidRequest {
-        /// The reason.
-        reason: &'static str,
-    },
+    InvalidRequest { reason: &'static str },
     /// INVALID_REQUEST (42).
     #[error("the transactional id must be 1 to {TRANSACTIONAL_ID_BYTES_MAX} bytes long")]
     InvalidTransactionalId,
     /// INVALID_TRANSACTION_TIMEOUT (50).
     #[error("transaction timeout is {requested} ms; it must be 1 to {max} ms (transaction.max.timeout.ms)")]
     InvalidTransactionTimeout {
-        /// The value in the request.
         requested: i32,
         /// `transaction.max.timeout.ms`.
         max: i32,

@@ -8,9 +8,7 @@ use crate::ProducerId;
 /// The producer id and epoch of a transactional producer. A higher epoch fences the lower ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ProducerIdentity {
-    /// The producer id.
     pub id: ProducerId,
-    /// The epoch.
     pub epoch: i16,
 }
 

@@ -12,9 +12,7 @@ use crate::{Now, ProducerId, TransactionalId, memory::of_transactional_id};
 /// Initializes a producer with a transactional id. The caller handles requests without one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct InitProducerId {
-    /// The transactional id.
     pub transactional_id: TransactionalId,
-    /// The timeout for the transactions of the producer, in ms.
     pub transaction_timeout_ms: i32,
     /// The producer's current identity (v3+, KIP-360). `None`: the process has just started.
     /// [`ProducerIdentity::parse`] checks the fields of the request.

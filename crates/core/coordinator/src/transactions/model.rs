@@ -34,7 +34,6 @@ use self::{
 
 /// The number of transactional ids.
 const IDS: usize = 3;
-/// The number of partitions.
 const PARTITIONS: usize = 3;
 
 /// An injected bug that the model has to detect.
@@ -71,7 +70,6 @@ enum Step {
     FailOver(usize),
     /// An append fails, and the coordinator loads its state again.
     Reload,
-    /// The leader of a partition changes.
     ChangeLeader(usize),
     Wait(i64),
 }

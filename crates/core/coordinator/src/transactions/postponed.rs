@@ -17,7 +17,6 @@ pub struct PostponedMarkers {
     pub topic: TopicName,
     /// The id of the topic, which a restoration keeps.
     pub topic_id: TopicId,
-    /// The partitions.
     pub partitions: BTreeSet<i32>,
     /// See [`Marker::producer`].
     pub producer: ProducerIdentity,

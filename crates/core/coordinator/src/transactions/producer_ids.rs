@@ -3,13 +3,11 @@
 use super::{Action, ProducerIdentity, TransactionDecision, TransactionError, Transactions};
 use crate::ProducerId;
 
-/// The maximum number of spare ids.
 const SPARE_IDS_MAX: usize = 16;
 
 /// Adds spare producer ids that have never been assigned to a producer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AddProducerIds {
-    /// The ids.
     pub ids: Vec<ProducerId>,
 }
 

@@ -9,7 +9,6 @@ use crate::{ProducerId, TransactionalId};
 /// A record with its key and value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TransactionRecord {
-    /// The transactional id.
     pub transactional_id: TransactionalId,
     /// The state. `None`: the id has expired or was evicted.
     pub value: Option<TransactionValue>,
@@ -30,7 +29,6 @@ pub struct TransactionValue {
     /// `NextProducerId` and `NextProducerEpoch`: the client's identity, if its producer id differs
     /// from the one in the markers.
     pub next: Option<ProducerIdentity>,
-    /// The transaction timeout, in ms.
     pub timeout_ms: i32,
     /// The partitions that need a marker, sorted by topic.
     pub topics: Vec<TransactionTopic>,
@@ -53,7 +51,6 @@ pub struct TransactionValue {
 /// The partitions of a topic in a transaction.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TransactionTopic {
-    /// The topic.
     pub topic: TopicName,
     /// The id of the topic (not in Kafka).
     pub topic_id: TopicId,

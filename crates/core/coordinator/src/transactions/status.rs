@@ -52,7 +52,6 @@ impl TransactionStatus {
         }
     }
 
-    /// Returns the state with the given number.
     pub fn from_number(number: i8) -> Option<Self> {
         Self::ALL.into_iter().find(|status| status.number() == number)
     }

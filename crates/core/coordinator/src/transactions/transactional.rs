@@ -62,7 +62,6 @@ pub(super) enum State {
     },
     Ending {
         verdict: Verdict,
-        /// The producer identity that the markers carry.
         marker: ProducerIdentity,
         /// The partitions that still need a marker.
         owed: Partitions,

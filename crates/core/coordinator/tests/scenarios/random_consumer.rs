@@ -82,7 +82,6 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 
 type Partition = (TopicId, i32);
 
-/// The id of topic `t`.
 const T: TopicId = TopicId(Uuid::from_u128(1));
 
 #[derive(Debug, Clone)]

@@ -140,7 +140,6 @@ impl Simulation {
         }
     }
 
-    /// Runs the simulation until a point in time.
     fn run_until(&mut self, until_ms: i64) {
         while self.events.first_key_value().is_some_and(|((at_ms, _), _)| *at_ms <= until_ms) {
             self.step();

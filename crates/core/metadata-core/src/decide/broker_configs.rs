@@ -6,22 +6,14 @@ use common::{BrokerId, Topic};
 use settings::{
     Configs,
     broker_config::{self, InvalidBrokerConfig},
-    group_config,
 };
 
 use super::{
-    Decision, check_supported_values, done,
+    Decision, done,
     protection::check_default_change,
     topics::{apply_new_rules, expect_remote_storage},
 };
-use crate::{
-    Event, Rejection, State,
-    command::{
-        AUTO_BALANCE_LEVEL, GROUP_CONFIGS_LEVEL, SHARE_GROUPS_LEVEL, TIERED_STORAGE_LEVEL,
-        TOPIC_RESTORE_LEVEL,
-    },
-    election::ElectionRules,
-};
+use crate::{Event, Rejection, State, election::ElectionRules};
 
 /// Changes one broker's settings, or the cluster-wide settings.
 pub(super) fn configure(
@@ -33,22 +25,6 @@ pub(super) fn configure(
         && state.broker(broker_id).is_none()
     {
         return Err(Rejection::UnknownBroker { broker_id });
-    }
-    let is_known = |name: &&String| {
-        let level = state.feature_level();
-        let needed = match name.as_str() {
-            "log.deletion.retention.ms" => TOPIC_RESTORE_LEVEL,
-            name if name.starts_with("log.local.") || name.starts_with("log.remote.") => TIERED_STORAGE_LEVEL,
-            name if name.starts_with("auto.balance.") => AUTO_BALANCE_LEVEL,
-            name if name.starts_with("group.share.") || name.starts_with("errors.") => SHARE_GROUPS_LEVEL,
-            name if group_config::is_bound(name) => GROUP_CONFIGS_LEVEL,
-            _ => return true,
-        };
-        level >= needed
-    };
-    if let Some(name) = changes.keys().find(|name| !is_known(name)) {
-        // Return the same error as nodes that do not know the setting.
-        return Err(InvalidBrokerConfig::Unknown(name.clone()).into());
     }
     let before = state.broker_configs().get(broker_id);
     let mut configs = before.clone();
@@ -64,7 +40,6 @@ pub(super) fn configure(
         return done(Vec::new());
     }
     broker_config::validate(&configs, broker_id.is_some())?;
-    check_supported_values(state, &configs, |name| broker_config::setting(name).map(|it| &it.setting))?;
     check_remote_storage(state, &before, &configs)?;
     check_default_change(state, broker_id, &configs)?;
     if broker_id.is_none() {

@@ -114,7 +114,7 @@ fn replace(state: &State, broker: Broker, stamps: &[DirectoryStamp], previous_is
 
 /// Whether the stamps come from a copy of the data directory that predates the last known stamp.
 ///
-/// Processes of the previous release send no stamps. In that case an older copy cannot be detected,
+/// Scripts that register a broker send no stamps. In that case an older copy cannot be detected,
 /// either in this registration or in the next one.
 fn is_older_copy(current: &Broker, stamps: &[DirectoryStamp]) -> bool {
     current.directory_stamp.is_some_and(|last| !stamps.is_empty() && !stamps.contains(&last))
@@ -153,7 +153,6 @@ pub(super) fn expect(state: &State, index: MetadataVersion, command: &Command) -
     done(vec![Event::BrokerRegistered { broker }])
 }
 
-/// Updates the registration of the current process.
 fn update_registration(current: &Broker, broker: Broker) -> Decision {
     if current.directory_id != broker.directory_id {
         let format_id = |id: Option<DirectoryId>| id.map_or_else(|| "none".to_owned(), |id| id.to_string());

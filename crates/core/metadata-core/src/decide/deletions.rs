@@ -26,7 +26,7 @@ use crate::{
 /// it.
 pub(super) fn delete(state: &State, sender: &Sender, name: &TopicName, time_ms: Option<u64>) -> Decision {
     let topic = existing(state, name)?;
-    check_not_internal(state, name, "deleted")?;
+    check_not_internal(name, "deleted")?;
     let config = effective_config(state, &topic.configs);
     if config.deletion_protection {
         return Err(Rejection::TopicDeletionDisabled { topic_name: name.clone() });
@@ -120,7 +120,7 @@ pub(super) fn restore(state: &State, topic_id: TopicId, name: &TopicName) -> Dec
     let Some(deleted) = state.deleted_topics().get(topic_id) else {
         return Err(Rejection::UnknownTopic { topic_name: name.clone() });
     };
-    check_not_internal(state, name, "created")?;
+    check_not_internal(name, "created")?;
     check_name(state, name, topic_id)?;
     let partitions = state.total_partitions() + deleted.topic.partitions.len();
     check_limit("topics in the cluster", state.topic_count() + 1, TOPICS_MAX)?;

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use common::limits::GROUPS_WITH_CONFIGS_MAX;
-use settings::group_config::{self, DEAD_LETTER_OWNER, InvalidGroupConfig};
+use settings::group_config::{self, DEAD_LETTER_OWNER};
 
 use super::{Decision, check_limit, done};
-use crate::{Event, Rejection, State, command::SHARE_GROUPS_LEVEL};
+use crate::{Event, Rejection, State};
 
 /// Changes the settings of a group. The group does not have to exist yet.
 pub(super) fn alter(state: &State, group_id: &str, changes: &BTreeMap<String, Option<String>>) -> Decision {
@@ -16,11 +16,6 @@ pub(super) fn alter(state: &State, group_id: &str, changes: &BTreeMap<String, Op
     let before = current.get(group_id).cloned().unwrap_or_default();
     let mut configs = before.clone();
     for (name, value) in changes {
-        let is_of_share_groups = name.starts_with("share.") || name.starts_with("errors.");
-        if is_of_share_groups && state.feature_level() < SHARE_GROUPS_LEVEL {
-            // Return the same error as nodes that do not know the setting.
-            return Err(InvalidGroupConfig::Unknown(name.clone()).into());
-        }
         // Check removed settings as well: only known settings can be removed.
         if name != DEAD_LETTER_OWNER {
             group_config::setting(name)?;

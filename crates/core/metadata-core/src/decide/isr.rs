@@ -17,7 +17,7 @@ use common::{Broker, BrokerEpoch, BrokerId, BrokerStatus, Partition, limits::ISR
 use super::{Decision, candidates, check_limit, partitions::Changes};
 use crate::{
     CommandOutcome, Event, Rejection, State,
-    command::{DIRECTORY_STAMPS_LEVEL, ISR_WITHDRAWAL_LEVEL, IsrChange, IsrMember, REPLICA_RESTART_LEVEL},
+    command::{IsrChange, IsrMember},
     election::{self, ElectionRules},
     outcome::PartitionResult,
 };
@@ -59,10 +59,10 @@ fn alter_one(
         return Err(Rejection::FencedLeaderEpoch { detail });
     }
     let rules = ElectionRules::of(state, topic);
-    if change.new_isr.is_empty() && state.feature_level() >= DIRECTORY_STAMPS_LEVEL {
+    if change.new_isr.is_empty() {
         check_epochs(current, change)?;
         let after = remove_incomplete_replica(state, current, rules, sender);
-        let after = start_leader_epoch(state, current, after, sender);
+        let after = start_leader_epoch(current, after, sender);
         let partition = after.as_ref().unwrap_or(current).clone();
         changed.add(topic, after);
         return Ok(partition);
@@ -75,8 +75,7 @@ fn alter_one(
     // are ONLINE.
     let leader = current.leader.filter(is_requested).or_else(|| isr.first().copied());
     let mut after = election::with_leader_and_isr(current, rules, leader, isr);
-    let starts_leader_epoch =
-        state.feature_level() >= ISR_WITHDRAWAL_LEVEL && only_removes_sender(current, sender, change);
+    let starts_leader_epoch = only_removes_sender(current, sender, change);
     if let Some(after) = after.as_mut().filter(|_| starts_leader_epoch) {
         after.leader_epoch = current.leader_epoch.next();
     }
@@ -104,14 +103,9 @@ fn remove_incomplete_replica(
 
 /// Raises the leader epoch for a follower that requests an empty ISR. Otherwise, the leader could
 /// add the follower to the ISR based on fetches from before its log was emptied.
-fn start_leader_epoch(
-    state: &State,
-    current: &Partition,
-    after: Option<Partition>,
-    sender: BrokerId,
-) -> Option<Partition> {
+fn start_leader_epoch(current: &Partition, after: Option<Partition>, sender: BrokerId) -> Option<Partition> {
     let follows = current.replicas.contains(&sender) && current.leader.is_some_and(|leader| leader != sender);
-    if !follows || state.feature_level() < REPLICA_RESTART_LEVEL {
+    if !follows {
         return after;
     }
     let partition_epoch = current.partition_epoch.next();

@@ -18,12 +18,8 @@ mod tiers;
 mod topics;
 
 use common::{Broker, BrokerEpoch, BrokerId, MetadataVersion};
-use settings::{Configs, Setting, ValueKind};
 
-use crate::{
-    Command, CommandOutcome, Event, Rejection, Sender, State, command::RELAXED_CONFIGS_LEVEL,
-    election::ElectionCandidates,
-};
+use crate::{Command, CommandOutcome, Event, Rejection, Sender, State, election::ElectionCandidates};
 
 /// The outcome of a command and its events, or the rejection.
 pub type Decision = Result<(CommandOutcome, Vec<Event>), Rejection>;
@@ -114,34 +110,9 @@ fn done(events: Vec<Event>) -> Decision {
     Ok((CommandOutcome::Done { changed: !events.is_empty() }, events))
 }
 
-/// Rejects a value above a limit.
 fn check_limit(what: &str, value: usize, max: usize) -> Result<(), Rejection> {
     if value <= max {
         return Ok(());
     }
     Err(Rejection::LimitExceeded { what: what.to_owned(), value: value as u64, bound: max as u64 })
-}
-
-/// Rejects values that nodes at the initial feature level do not accept, as long as the cluster may
-/// contain such nodes.
-fn check_supported_values(
-    state: &State,
-    configs: &Configs,
-    setting: fn(&str) -> Option<&'static Setting>,
-) -> Result<(), Rejection> {
-    if state.feature_level() >= RELAXED_CONFIGS_LEVEL {
-        return Ok(());
-    }
-    let is_later = |name: &str, value: &str| match setting(name) {
-        Some(Setting { kind: ValueKind::ListOf(_), .. }) => value.trim().is_empty(),
-        Some(Setting { name: "replica.alter.log.dirs.io.max.bytes.per.second", default, .. }) => {
-            value.trim() != *default
-        }
-        _ => false,
-    };
-    let Some((name, value)) = configs.iter().find(|(name, value)| is_later(name, value)) else {
-        return Ok(());
-    };
-    let detail = format!("`{name}` is {value:?}, which requires feature level {RELAXED_CONFIGS_LEVEL}");
-    Err(Rejection::InvalidConfig { name: name.clone(), detail })
 }

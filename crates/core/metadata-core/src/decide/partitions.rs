@@ -21,7 +21,7 @@ use crate::{
 /// Increases the leader epochs of a topic without changing its leaders.
 pub(super) fn raise_leader_epochs(state: &State, name: &TopicName, epoch: LeaderEpoch) -> Decision {
     let topic = existing(state, name)?;
-    check_alterable(state, topic)?;
+    check_alterable(topic)?;
     check_limit("leader epoch", usize::try_from(epoch.0).unwrap_or(0), FIRST_LEADER_EPOCH_MAX)?;
     let lower = topic.partitions.iter().filter(|partition| partition.leader_epoch < epoch);
     let raised = lower.map(|partition| Partition {

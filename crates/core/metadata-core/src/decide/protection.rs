@@ -16,7 +16,6 @@ use crate::{Rejection, State};
 
 const PROTECTION: &str = "deletion.protection";
 
-/// Checks new settings of a topic.
 pub(super) fn check_topic_change(state: &State, before: &Topic, after: &Topic) -> Result<(), Rejection> {
     // AlterConfigs and `dmq cluster apply --prune` remove each setting that they do not name.
     if TopicConfig::new(&before.configs).deletion_protection && !after.configs.contains_key(PROTECTION) {

@@ -3,17 +3,17 @@
 use std::collections::BTreeSet;
 
 use common::{
-    BrokerId, BrokerStatus, Partition,
+    BrokerId, Partition,
     limits::{REASSIGNMENTS_PER_COMMAND_MAX, REPLICATION_FACTOR_MAX},
 };
 
 use super::{Decision, check_limit, partitions::Changes};
 use crate::{
     CommandOutcome, Rejection, State,
-    command::{ABSENT_BROKERS_LEVEL, ReplicaMove},
+    command::ReplicaMove,
     election::ElectionRules,
     outcome::PartitionResult,
-    reassignment::{self, TooFewCopies, settled},
+    reassignment::{self, TooFewCopies},
 };
 
 /// Starts, cancels or rejects each move independently.
@@ -39,7 +39,7 @@ fn reassign_one(
     let rules = ElectionRules::of(state, topic);
     let after = match replicas {
         Some(target) => {
-            check_target(state, current, requested, target)?;
+            check_target(state, requested, target)?;
             reassignment::start(current, rules, target)
         }
         None if current.reassignment.is_none() => {
@@ -64,13 +64,8 @@ fn reassign_one(
 }
 
 /// Checks that the target consists of distinct registered brokers. An absent broker gets the data
-/// when it returns. Below [`ABSENT_BROKERS_LEVEL`], new replicas must be on ONLINE brokers.
-fn check_target(
-    state: &State,
-    current: &Partition,
-    requested: &ReplicaMove,
-    target: &[BrokerId],
-) -> Result<(), Rejection> {
+/// when it returns.
+fn check_target(state: &State, requested: &ReplicaMove, target: &[BrokerId]) -> Result<(), Rejection> {
     if target.is_empty() || target.len() > REPLICATION_FACTOR_MAX {
         let count = target.len();
         return Err(invalid(
@@ -78,23 +73,13 @@ fn check_target(
             &format!("the target has {count} replicas; it must have 1 to {REPLICATION_FACTOR_MAX}"),
         ));
     }
-    let allows_absent = state.feature_level() >= ABSENT_BROKERS_LEVEL;
     let mut seen = BTreeSet::new();
     for replica in target {
         if !seen.insert(replica) {
             return Err(invalid(requested, &format!("the target contains broker {replica} twice")));
         }
-        match state.broker(*replica) {
-            None => return Err(invalid(requested, &format!("broker {replica} is not registered"))),
-            Some(broker)
-                if broker.status != BrokerStatus::Online
-                    && !allows_absent
-                    && !settled(current).contains(replica) =>
-            {
-                let status = broker.status;
-                return Err(invalid(requested, &format!("broker {replica} is {status}, not ONLINE")));
-            }
-            Some(_) => {}
+        if state.broker(*replica).is_none() {
+            return Err(invalid(requested, &format!("broker {replica} is not registered")));
         }
     }
     Ok(())

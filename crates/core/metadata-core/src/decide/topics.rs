@@ -8,17 +8,13 @@ use std::{
 use common::{
     BrokerId, BrokerStatus, LeaderEpoch, Partition, PartitionEpoch, PartitionId, Topic, TopicId, TopicName,
     limits::{PARTITIONS_MAX, PARTITIONS_PER_TOPIC_MAX, REPLICATION_FACTOR_MAX, TOPICS_MAX},
-    topic_name::{AUDIT_TOPIC, JOBS_TOPIC, SHARE_GROUP_STATE_TOPIC},
+    topic_name::JOBS_TOPIC,
 };
 use settings::topic_config::{self, InvalidTopicConfig, TopicConfig};
 
-use super::{Decision, candidates, check_limit, check_supported_values, protection::check_topic_change};
+use super::{Decision, candidates, check_limit, protection::check_topic_change};
 use crate::{
     CommandOutcome, Event, Rejection, State,
-    command::{
-        ABSENT_BROKERS_LEVEL, ACCESS_CONTROL_LEVEL, FEATURE_LEVEL_INITIAL, JOBS_LEVEL, SHARE_GROUPS_LEVEL,
-        TIERED_STORAGE_LEVEL, TOPIC_RESTORE_LEVEL,
-    },
     election::{ElectionRules, update_leadership, with_leader_and_isr},
     placement::{Candidate, PlacementRequest, place},
 };
@@ -37,7 +33,6 @@ pub(super) struct NewTopic<'a> {
 }
 
 impl NewTopic<'_> {
-    /// Creates the topic.
     pub(super) fn create(self, state: &State) -> Decision {
         create(state, self)
     }
@@ -45,13 +40,13 @@ impl NewTopic<'_> {
 
 fn create(state: &State, new: NewTopic<'_>) -> Decision {
     if !new.internal {
-        check_not_internal(state, new.topic_name, "created")?;
+        check_not_internal(new.topic_name, "created")?;
     }
     check_name(state, new.topic_name, new.topic_id)?;
     if let Some(deleted) = state.deleted_topics().get(new.topic_id) {
         return Err(Rejection::TopicAlreadyExists { topic_name: deleted.topic.topic_name.clone() });
     }
-    check_configs(state, new.configs)?;
+    topic_config::validate(new.configs)?;
     check_remote_storage(state, &BTreeMap::new(), new.configs)?;
     check_limit("topics in the cluster", state.topic_count() + 1, TOPICS_MAX)?;
     let replicas = match new.assignments {
@@ -99,7 +94,7 @@ pub(super) fn alter(
     configs: &BTreeMap<String, Option<String>>,
 ) -> Decision {
     let topic = existing(state, name)?;
-    check_alterable(state, topic)?;
+    check_alterable(topic)?;
     let mut altered = Topic::clone(topic);
     let (topic_name, topic_id) = (topic.topic_name.clone(), topic.topic_id);
     let mut events = Vec::new();
@@ -107,14 +102,14 @@ pub(super) fn alter(
     for (setting, value) in configs {
         match value {
             Some(value) => altered.configs.insert(setting.clone(), value.clone()),
-            None if topic_config::setting(setting).is_none() || is_later_setting(state, setting) => {
+            None if topic_config::setting(setting).is_none() => {
                 return Err(InvalidTopicConfig::Unknown { name: setting.clone() }.into());
             }
             None => altered.configs.remove(setting),
         };
     }
     if altered.configs != topic.configs {
-        check_configs(state, &altered.configs)?;
+        topic_config::validate(&altered.configs)?;
         check_topic_change(state, topic, &altered)?;
         topic_config::validate_change(&topic.configs, &altered.configs)?;
         check_remote_storage(state, &topic.configs, &altered.configs)?;
@@ -130,7 +125,7 @@ pub(super) fn alter(
     if !partitions.is_empty() {
         // The partition count determines which partition holds each job queue, so it must not
         // change, even during a restore.
-        check_not_internal(state, name, "altered")?;
+        check_not_internal(name, "altered")?;
         altered.partitions.extend_from_slice(&partitions);
         events.push(Event::PartitionsAdded { topic_name, topic_id, partitions });
     }
@@ -195,44 +190,6 @@ pub(super) fn existing<'a>(state: &'a State, name: &TopicName) -> Result<&'a Arc
     state.topic(name.as_str()).ok_or_else(|| Rejection::UnknownTopic { topic_name: name.clone() })
 }
 
-/// Whether the cluster may contain nodes that do not recognize a setting.
-fn is_later_setting(state: &State, name: &str) -> bool {
-    let needed = match name {
-        "deletion.protection" | "deletion.retention.ms" | "read.only" => TOPIC_RESTORE_LEVEL,
-        "errors.deadletterqueue.group.enable" => SHARE_GROUPS_LEVEL,
-        "remote.copy.lag.bytes" | "remote.copy.lag.ms" => TIERED_STORAGE_LEVEL,
-        _ => FEATURE_LEVEL_INITIAL,
-    };
-    state.feature_level() < needed
-}
-
-fn check_configs(state: &State, configs: &BTreeMap<String, String>) -> Result<(), Rejection> {
-    if let Some(name) = configs.keys().find(|name| is_later_setting(state, name)) {
-        // Return the same error as nodes that do not know the setting.
-        return Err(InvalidTopicConfig::Unknown { name: name.clone() }.into());
-    }
-    check_tier_configs(state, configs)?;
-    topic_config::validate(configs)?;
-    check_supported_values(state, configs, topic_config::setting)
-}
-
-/// Rejects tiered storage settings while some nodes may not support them. Returns the same error as
-/// those nodes, which accept only the defaults.
-fn check_tier_configs(state: &State, configs: &BTreeMap<String, String>) -> Result<(), Rejection> {
-    if state.feature_level() >= TIERED_STORAGE_LEVEL {
-        return Ok(());
-    }
-    for name in topic_config::TIER_SETTINGS {
-        let default = topic_config::setting(name).map_or("", |setting| setting.default);
-        if let Some(value) = configs.get(name).filter(|value| value.trim() != default) {
-            let expected = format!("`{default}`, because tiered storage is not supported");
-            let (name, value) = (name.to_owned(), value.clone());
-            return Err(InvalidTopicConfig::Value { name, value, expected }.into());
-        }
-    }
-    Ok(())
-}
-
 /// Checks that all live brokers have an object store when a topic starts to use it. Without one,
 /// a broker cannot read the records that others have copied.
 fn check_remote_storage(
@@ -266,22 +223,15 @@ pub(super) fn expect_remote_storage(state: &State) -> Result<(), String> {
 }
 
 /// Rejects changes to internal topics, except to `__jobs` while it is being restored from a backup.
-pub(super) fn check_alterable(state: &State, topic: &Topic) -> Result<(), Rejection> {
+pub(super) fn check_alterable(topic: &Topic) -> Result<(), Rejection> {
     if topic.topic_name.as_str() == JOBS_TOPIC && topic_config::is_read_only(&topic.configs) {
         return Ok(());
     }
-    check_not_internal(state, &topic.topic_name, "altered")
+    check_not_internal(&topic.topic_name, "altered")
 }
 
-pub(super) fn check_not_internal(state: &State, name: &TopicName, action: &str) -> Result<(), Rejection> {
-    // Earlier builds do not know all internal topics, but all nodes must make the same decision.
-    let known_since = match name.as_str() {
-        AUDIT_TOPIC => ACCESS_CONTROL_LEVEL,
-        SHARE_GROUP_STATE_TOPIC => SHARE_GROUPS_LEVEL,
-        JOBS_TOPIC => JOBS_LEVEL,
-        _ => FEATURE_LEVEL_INITIAL,
-    };
-    if name.is_internal() && state.feature_level() >= known_since {
+pub(super) fn check_not_internal(name: &TopicName, action: &str) -> Result<(), Rejection> {
+    if name.is_internal() {
         return Err(Rejection::InternalTopic { topic_name: name.clone(), action: action.to_owned() });
     }
     Ok(())
@@ -324,8 +274,7 @@ fn check_partitions(state: &State, requested: i32, existing: usize) -> Result<us
     Ok(added)
 }
 
-/// Selects brokers for new partitions. Since [`ABSENT_BROKERS_LEVEL`], all registered brokers can
-/// be selected, as in Kafka.
+/// Selects brokers for new partitions. All registered brokers can be selected, as in Kafka.
 fn assign(
     state: &State,
     first_partition: usize,
@@ -333,13 +282,12 @@ fn assign(
     replication_factor: i16,
     seed: u64,
 ) -> Result<Vec<Vec<BrokerId>>, Rejection> {
-    let allows_absent = state.feature_level() >= ABSENT_BROKERS_LEVEL;
     let candidates = state.brokers().map(|broker| Candidate {
         broker_id: broker.broker_id,
         rack: broker.rack.as_deref(),
         is_live: broker.status == BrokerStatus::Online,
     });
-    let candidates: Vec<_> = candidates.filter(|broker| broker.is_live || allows_absent).collect();
+    let candidates: Vec<_> = candidates.collect();
     let invalid = |detail| Err(Rejection::InvalidReplicationFactor { detail });
     let replication_factor = match usize::try_from(replication_factor) {
         Ok(factor @ 1..=REPLICATION_FACTOR_MAX) => factor,
@@ -350,9 +298,9 @@ fn assign(
         }
     };
     if replication_factor > candidates.len() {
-        let (kind, count) = (if allows_absent { "registered" } else { "ONLINE" }, candidates.len());
+        let count = candidates.len();
         return invalid(format!(
-            "replicationFactor is {replication_factor}, but the number of {kind} brokers is {count}"
+            "replicationFactor is {replication_factor}, but the number of registered brokers is {count}"
         ));
     }
     if !candidates.iter().any(|broker| broker.is_live) {
@@ -393,7 +341,7 @@ fn check_assignments(
 
 /// Checks the replicas of new partitions, which start at id `first`. Each partition must have as
 /// many replicas as partition 0, on distinct registered brokers. At least one of them must be
-/// ONLINE. Below [`ABSENT_BROKERS_LEVEL`], all of them must be.
+/// ONLINE.
 fn check_replicas(
     state: &State,
     first: usize,
@@ -401,7 +349,6 @@ fn check_replicas(
     factor: usize,
 ) -> Result<Vec<Vec<BrokerId>>, Rejection> {
     let invalid = |detail| Err(Rejection::InvalidAssignment { detail });
-    let allows_absent = state.feature_level() >= ABSENT_BROKERS_LEVEL;
     for (partition, replicas) in (first..).zip(assignments) {
         if replicas.len() != factor {
             let length = replicas.len();
@@ -414,15 +361,8 @@ fn check_replicas(
             if !seen.insert(replica) {
                 return invalid(format!("partition {partition} has two replicas on broker {replica}"));
             }
-            match state.broker(*replica) {
-                Some(broker) if broker.status == BrokerStatus::Online || allows_absent => {}
-                Some(broker) => {
-                    let status = broker.status;
-                    return invalid(format!(
-                        "partition {partition}: broker {replica} is {status}, not ONLINE"
-                    ));
-                }
-                None => return invalid(format!("partition {partition}: broker {replica} is not registered")),
+            if state.broker(*replica).is_none() {
+                return invalid(format!("partition {partition}: broker {replica} is not registered"));
             }
         }
         if !replicas.iter().any(|replica| state.brokers.is_online(*replica)) {

@@ -17,9 +17,7 @@ use crate::{Sender, sender::FullShare};
 /// A change to a key, as reported to watching clients.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeyChange {
-    /// The revision of the change.
     pub revision: Revision,
-    /// The key.
     pub key: Key,
     /// The entry after the change, or `None` if the key was deleted.
     pub entry: Option<Arc<KeyEntry>>,
@@ -28,7 +26,6 @@ pub struct KeyChange {
 /// The result of applying one command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AppliedKvCommand {
-    /// The result for the client.
     pub result: KvResult,
     /// The changes, at most one per key.
     pub changes: Vec<KeyChange>,

@@ -110,7 +110,6 @@ impl Deadlines {
         }
     }
 
-    /// The next deadline.
     pub fn next(&self) -> Option<Duration> {
         self.by_time.first().map(|(deadline, _)| *deadline)
     }

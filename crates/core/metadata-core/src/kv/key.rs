@@ -48,7 +48,6 @@ impl Key {
         Ok(Self(text.into()))
     }
 
-    /// The text of the key.
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -91,7 +90,6 @@ pub struct JsonText(Arc<RawValue>);
 /// The reason why a JSON value cannot be stored.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidJson {
-    /// The value is too large.
     #[error("the value is {length} bytes long; the maximum is {VALUE_BYTES_MAX}")]
     TooLarge {
         /// The length of the value as compact JSON, in bytes.
@@ -130,7 +128,6 @@ impl JsonText {
         RawValue::from_string(compact).map(|json| Self(json.into())).map_err(syntax)
     }
 
-    /// Creates a value from an integer.
     pub fn integer(number: i64) -> Self {
         Self(RawValue::from_string(number.to_string()).expect("an integer is JSON").into())
     }

@@ -23,7 +23,6 @@ pub const KEY_SHARE_BYTES_MIN: usize = 64;
 /// The prefix of the keys with which a restore records its progress. They have their own space, so
 /// that the backup of a full store can be restored.
 pub const RESTORE_KEYS: &str = "_restores/";
-/// Maximum number of sessions.
 pub const SESSIONS_MAX: usize = 16_384;
 /// The estimated memory of a session without its keys, in bytes.
 pub const SESSION_BYTES: usize = 256;

@@ -42,9 +42,7 @@ pub enum KvOutcome {
         /// One result per `else` operation.
         results: Arc<[OperationResult]>,
     },
-    /// A session started.
     SessionStarted {
-        /// The id of the session.
         session: SessionId,
     },
     /// Sessions ended, or keys expired.
@@ -60,7 +58,6 @@ pub enum KvOutcome {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum OperationResult {
-    /// The value was set.
     Put,
     /// The new value of the counter.
     Number(i64),
@@ -105,10 +102,7 @@ impl KvOutcome {
 pub enum KvRejection {
     /// `add` requires an integer.
     #[error("the value of key `{key}` is not an integer")]
-    NotANumber {
-        /// The key.
-        key: Key,
-    },
+    NotANumber { key: Key },
     /// The store would exceed its size limit.
     #[error("the store would have {value} {what}; the maximum is {bound}. Delete keys first")]
     StoreFull {
@@ -116,7 +110,6 @@ pub enum KvRejection {
         what: String,
         /// The quantity that the change would result in.
         value: u64,
-        /// The maximum.
         bound: u64,
     },
     /// The sender would exceed its share of the store or of the sessions.
@@ -131,15 +124,11 @@ pub enum KvRejection {
         what: String,
         /// The quantity that the change would result in.
         value: u64,
-        /// The maximum.
         bound: u64,
     },
     /// The session does not exist, or belongs to another user.
     #[error("session {session} does not exist, or has ended")]
-    UnknownSession {
-        /// The session.
-        session: SessionId,
-    },
+    UnknownSession { session: SessionId },
     /// A value in the command is outside its limits.
     #[error(
         "{what}: {value} {} {bound}",
@@ -148,15 +137,9 @@ pub enum KvRejection {
     LimitExceeded {
         /// The limited quantity.
         what: String,
-        /// The value in the command.
         value: i64,
-        /// The limit.
         bound: i64,
     },
-    /// The idempotency key was already used for another request.
     #[error("idempotency key {request_id} was already used for another request; use a new key")]
-    IdempotencyKeyReused {
-        /// The idempotency key.
-        request_id: RequestId,
-    },
+    IdempotencyKeyReused { request_id: RequestId },
 }

@@ -19,18 +19,14 @@ pub enum KvRecord {
         /// The offset between revisions and Raft indexes, if any.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         skipped_revisions: Option<u64>,
-        /// The number of sessions.
         sessions: usize,
-        /// The number of keys.
         keys: usize,
         /// The number of remembered requests.
         requests: usize,
-        /// The digest of the store.
         digest: u64,
     },
     /// A session. It comes before its keys.
     Session {
-        /// The id of the session.
         id: SessionId,
         /// The user who owns the session.
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -41,11 +37,8 @@ pub enum KvRecord {
         /// The session's time to live, in ms. Each renewal restarts it.
         ttl_ms: u64,
     },
-    /// A key.
     Key {
-        /// The key.
         key: Key,
-        /// Its value.
         entry: Arc<KeyEntry>,
     },
     /// A remembered request. The oldest comes first.
@@ -60,11 +53,9 @@ pub enum KvRecord {
         owner: Owner,
         /// When the request was applied, in Unix milliseconds.
         time_ms: u64,
-        /// The command's fingerprint.
         fingerprint: u64,
         /// The revision of the request's change.
         revision: Revision,
-        /// The request's outcome.
         outcome: KvOutcome,
     },
 }

@@ -19,11 +19,9 @@ use crate::{RequestId, digest::Digest};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct KeyEntry {
-    /// The value.
     pub value: JsonText,
     /// The revision of the last write.
     pub revision: Revision,
-    /// The revision at which the key was created.
     pub created_revision: Revision,
     /// The session that owns the key. The key is deleted when the session ends.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -103,7 +101,6 @@ impl KeyValueStore {
         }
     }
 
-    /// Returns the entry of a key.
     pub fn get(&self, key: &str) -> Option<&Arc<KeyEntry>> {
         self.entries.get(key)
     }
@@ -162,7 +159,6 @@ impl KeyValueStore {
         self.shares.usage(STORE_BYTES_MAX)
     }
 
-    /// Returns the memory of the sessions.
     pub fn session_usage(&self) -> PoolUsage {
         let usage = self.session_shares.usage(SESSIONS_MAX);
         PoolUsage {
@@ -183,17 +179,14 @@ impl KeyValueStore {
         self.requests.result_usage()
     }
 
-    /// Returns a session.
     pub fn session(&self, id: SessionId) -> Option<&Session> {
         self.sessions.get(&id)
     }
 
-    /// All sessions.
     pub fn sessions(&self) -> impl Iterator<Item = (SessionId, &Session)> {
         self.sessions.iter().map(|(id, session)| (*id, session))
     }
 
-    /// The number of sessions.
     pub fn session_count(&self) -> usize {
         self.sessions.len()
     }

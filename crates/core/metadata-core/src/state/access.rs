@@ -17,7 +17,6 @@ pub struct AccessControl {
 }
 
 impl AccessControl {
-    /// The ACLs.
     pub fn acls(&self) -> &Acls {
         &self.acls
     }
@@ -27,12 +26,11 @@ impl AccessControl {
         &self.users
     }
 
-    /// The quotas.
     pub fn quotas(&self) -> &Quotas {
         &self.quotas
     }
 
-    /// Whether the access data is empty. Older builds support only this state.
+    /// Whether the access data is empty.
     pub(crate) fn is_unused(&self) -> bool {
         self.acls.is_empty()
             && self.users.is_empty()

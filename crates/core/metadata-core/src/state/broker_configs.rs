@@ -16,7 +16,6 @@ pub struct BrokerConfigs {
 }
 
 impl BrokerConfigs {
-    /// The cluster-wide broker settings.
     pub fn cluster_wide(&self) -> &Configs {
         &self.cluster_wide
     }
@@ -62,7 +61,6 @@ impl BrokerConfigs {
         before.unwrap_or_default()
     }
 
-    /// Removes the settings of a broker.
     pub(crate) fn remove(&mut self, id: BrokerId) {
         if self.by_broker.contains_key(&id) {
             Arc::make_mut(&mut self.by_broker).remove(&id);

@@ -37,7 +37,6 @@ pub enum BrokerPool {
 }
 
 impl BrokerPool {
-    /// All pools.
     pub const ALL: [Self; 2] = [Self::Memory, Self::Replicas];
 
     /// The name in metrics.

@@ -32,7 +32,6 @@ pub struct DeletedTopics {
 }
 
 impl DeletedTopics {
-    /// Returns the deleted topic with this id.
     pub fn get(&self, id: TopicId) -> Option<&DeletedTopic> {
         self.topics.get(&(*self.deleted_at.get(&id)?, id))
     }
@@ -42,12 +41,10 @@ impl DeletedTopics {
         self.topics.values()
     }
 
-    /// The number of deleted topics.
     pub fn len(&self) -> usize {
         self.topics.len()
     }
 
-    /// Whether the list of deleted topics is empty.
     pub fn is_empty(&self) -> bool {
         self.topics.is_empty()
     }
@@ -83,7 +80,6 @@ impl DeletedTopics {
         }
     }
 
-    /// The digest of all deleted topics.
     pub(crate) fn digest(&self) -> u64 {
         let add = |hash: Digest, deleted: &DeletedTopic| {
             let hash = hash.word(digest::topic(&deleted.topic));

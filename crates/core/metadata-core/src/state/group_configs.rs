@@ -21,9 +21,7 @@ pub struct GroupConfigs {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("group `{group_id}`: {error}")]
 pub struct GroupConfigConflict {
-    /// The group id.
     pub group_id: String,
-    /// The conflict.
     pub error: InvalidGroupConfig,
 }
 

@@ -64,7 +64,6 @@ pub struct State {
 }
 
 impl State {
-    /// Creates the state of a new cluster.
     pub fn new(cluster_id: ClusterId) -> Self {
         Self {
             cluster_id,

@@ -41,9 +41,7 @@ pub enum OwnedObject {
 /// A limit of the cluster that users share.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum MetadataPool {
-    /// The number of topics.
     Topics,
-    /// The number of partitions.
     Partitions,
     /// The number of groups with their own settings.
     GroupConfigs,
@@ -52,7 +50,6 @@ pub enum MetadataPool {
 }
 
 impl MetadataPool {
-    /// All pools.
     pub const ALL: [Self; 4] = [Self::Topics, Self::Partitions, Self::GroupConfigs, Self::DeletedTopics];
 
     /// The name in metrics.

@@ -11,9 +11,7 @@ use crate::digest;
 /// An index derived from the topics. Every partition change updates it through a [`Delta`].
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct PartitionIndex {
-    /// The number of partitions.
     total: usize,
-    /// Partitions without a leader.
     leaderless: TopicCounts,
     /// Partitions that are not led by their first replica.
     non_preferred: TopicCounts,

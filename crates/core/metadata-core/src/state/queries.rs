@@ -15,7 +15,6 @@ use crate::{
 };
 
 impl State {
-    /// The cluster id.
     pub fn cluster_id(&self) -> &ClusterId {
         &self.cluster_id
     }
@@ -30,7 +29,6 @@ impl State {
         self.version
     }
 
-    /// The feature level of the cluster.
     pub fn feature_level(&self) -> u16 {
         self.features.level
     }
@@ -62,12 +60,10 @@ impl State {
         self.producer_ids.next
     }
 
-    /// Returns the topic with this name.
     pub fn topic(&self, name: &str) -> Option<&Arc<Topic>> {
         self.topics.get(name)
     }
 
-    /// Returns the topic with this id.
     pub fn topic_by_id(&self, id: TopicId) -> Option<&Arc<Topic>> {
         self.topics.by_id(id)
     }
@@ -82,7 +78,6 @@ impl State {
         self.topics.iter_from(start)
     }
 
-    /// The number of topics.
     pub fn topic_count(&self) -> usize {
         self.topics.len()
     }
@@ -92,7 +87,6 @@ impl State {
         &self.deleted_topics
     }
 
-    /// Returns the broker with this id.
     pub fn broker(&self, id: BrokerId) -> Option<&Broker> {
         self.brokers.get(id)
     }
@@ -102,12 +96,10 @@ impl State {
         self.brokers.iter()
     }
 
-    /// The settings of brokers.
     pub fn broker_configs(&self) -> &BrokerConfigs {
         &self.broker_configs
     }
 
-    /// The settings of groups.
     pub fn group_configs(&self) -> &GroupConfigs {
         &self.group_configs
     }
@@ -117,7 +109,6 @@ impl State {
         &self.access
     }
 
-    /// The number of brokers.
     pub fn broker_count(&self) -> usize {
         self.brokers.len()
     }
@@ -190,8 +181,6 @@ impl State {
             .word(self.topics.digest())
             .word(self.partitions.digest())
             .word(self.requests.digest());
-        // Empty sections are omitted, so that the digest matches that of older builds, which lack
-        // them.
         let broker_configs = (!self.broker_configs.is_empty()).then(|| self.broker_configs.digest());
         let group_configs = (!self.group_configs.is_empty()).then(|| self.group_configs.digest());
         let access = (!self.access.is_unused()).then(|| self.access.digest());

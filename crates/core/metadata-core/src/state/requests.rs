@@ -17,8 +17,7 @@ use crate::{
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct RememberedRequest {
     pub(crate) request_id: RequestId,
-    /// The user who sent the request. `None` for a broker or the controller, and for any sender
-    /// before [`PRINCIPALS_LEVEL`](crate::command::PRINCIPALS_LEVEL).
+    /// The user who sent the request. `None` for a broker or the controller.
     pub(crate) principal: Option<PrincipalName>,
     pub(crate) owner: Owner,
     /// When the request was applied, according to the controller's wall clock.
@@ -28,7 +27,6 @@ pub(crate) struct RememberedRequest {
     pub(crate) result: Result<CommandOutcome, Rejection>,
 }
 
-/// All remembered requests.
 pub(crate) type Requests = RequestTable<RememberedRequest>;
 
 impl AppliedRequest for RememberedRequest {
@@ -75,19 +73,15 @@ impl AppliedRequest for RememberedRequest {
     fn digest(&self) -> u64 {
         let (upper, lower) = self.request_id.as_u64_pair();
         let digest = Digest::new(4).word(upper).word(lower).word(self.time_ms).word(self.fingerprint);
-        // Hash the principal only if there is one, to match older builds without principals.
         let principal = self.principal.as_ref().map(|name| name.as_str().as_bytes());
         principal.into_iter().fold(digest, Digest::bytes).owner(&self.owner).finish()
     }
 }
 
 impl Requests {
-    /// Returns the request of `principal` with this id. A request without a user also matches,
-    /// because a user may retry a request from before
-    /// [`PRINCIPALS_LEVEL`](crate::command::PRINCIPALS_LEVEL).
+    /// Returns the request of `principal` with this id.
     pub(crate) fn get(&self, id: RequestId, principal: Option<&PrincipalName>) -> Option<&RememberedRequest> {
-        let of_user = principal.and_then(|name| self.find(&(id, Some(name.clone()))));
-        of_user.or_else(|| self.find(&(id, None)))
+        self.find(&(id, principal.cloned()))
     }
 }
 
@@ -156,9 +150,8 @@ mod tests {
         assert!(requests.get(id, Some(&alice)).is_some());
         assert!(requests.get(id, Some(&bob)).is_none());
         assert!(requests.get(id, None).is_none(), "brokers and controllers have other keys");
-        // The sender of a request from before the feature level is unknown.
         requests.remember(entry(2, 0, 0));
-        assert!(requests.get(RequestId::from_u128(2), Some(&bob)).is_some());
+        assert!(requests.get(RequestId::from_u128(2), Some(&bob)).is_none());
         assert_eq!(requests.len(), 2);
         assert!(requests.indexes_hold());
     }

@@ -95,7 +95,6 @@ impl Topics {
         Some(before)
     }
 
-    /// Whether the indexes match the topics.
     pub(crate) fn indexes_hold(&self) -> bool {
         let mut rebuilt = Self::default();
         self.iter().for_each(|topic| rebuilt.insert(Arc::clone(topic)));

@@ -12,10 +12,7 @@ use common::{
 };
 use metadata_core::{
     Allowance, BrokerPool, Command, CommandOutcome, MetadataPool, Proposal, Rejection, Sender, State,
-    command::{
-        GROUP_CONFIGS_LEVEL, IsrChange, ReplicaMove, SHARES_LEVEL, TIERED_STORAGE_LEVEL, TOPIC_RESTORE_LEVEL,
-        TierChange,
-    },
+    command::{IsrChange, ReplicaMove, TierChange},
 };
 use uuid::Uuid;
 
@@ -77,8 +74,6 @@ fn number_of_brokers_is_limited() {
 #[test]
 fn number_of_groups_with_settings_is_limited() {
     let mut state = State::new(ClusterId("full".to_owned()));
-    let level = GROUP_CONFIGS_LEVEL;
-    apply(&mut state, Command::SetFeatureLevel { level, level_max: level }).unwrap();
     let set = |number: usize, value: Option<&str>| Command::AlterGroupConfigs {
         group_id: format!("group-{number}"),
         configs: [("consumer.session.timeout.ms".to_owned(), value.map(str::to_owned))].into(),
@@ -133,8 +128,6 @@ fn elements_of_one_command_are_limited() {
 fn uploads_do_not_enlarge_the_metadata() {
     const PARTITIONS: i32 = 100;
     let mut state = State::new(ClusterId("tiered".to_owned()));
-    let level = TIERED_STORAGE_LEVEL;
-    apply(&mut state, Command::SetFeatureLevel { level, level_max: level }).unwrap();
     apply(&mut state, register(1)).unwrap();
     let (broker_id, broker_epoch) = (BrokerId(1), state.brokers().next().unwrap().broker_epoch);
     let (topic_name, topic_id) = (TopicName::new("orders").unwrap(), TopicId(Uuid::from_u128(1)));
@@ -170,8 +163,6 @@ fn uploads_do_not_enlarge_the_metadata() {
 #[test]
 fn no_deleted_topic_makes_room_for_another_while_the_cleanup_is_paused() {
     let mut state = State::new(ClusterId("test".to_owned()));
-    let level = TOPIC_RESTORE_LEVEL.max(TIERED_STORAGE_LEVEL);
-    apply(&mut state, Command::SetFeatureLevel { level, level_max: level }).unwrap();
     apply(&mut state, register(1)).unwrap();
     let topic_name = TopicName::new("orders").unwrap();
     let delete = || Command::DeleteTopic { topic_name: topic_name.clone(), time_ms: Some(1) };
@@ -211,7 +202,6 @@ struct SharedCluster {
 impl SharedCluster {
     fn new() -> Self {
         let mut state = State::new(ClusterId("shared".to_owned()));
-        apply(&mut state, Command::SetFeatureLevel { level: SHARES_LEVEL, level_max: SHARES_LEVEL }).unwrap();
         apply(&mut state, register(1)).unwrap();
         Self { state, topics: 0 }
     }

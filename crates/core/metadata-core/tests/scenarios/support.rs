@@ -16,10 +16,7 @@ use common::{
 };
 use metadata_core::{
     AppliedCommand, Command, Proposal, Record, State,
-    command::{
-        DIRECTORY_STAMPS_LEVEL, FEATURE_LEVEL_MAX, IsrChange, IsrMember, LISTENERS_LEVEL, PRINCIPALS_LEVEL,
-        ReplicaMove, TIERED_STORAGE_LEVEL, TOPIC_RESTORE_LEVEL, TierChange, UserChange,
-    },
+    command::{FEATURE_LEVEL_MAX, IsrChange, IsrMember, ReplicaMove, TierChange, UserChange},
 };
 use proptest::prelude::*;
 use uuid::Uuid;
@@ -47,7 +44,6 @@ pub(crate) struct Step {
     clock: i16,
 }
 
-/// Creates sequences of steps.
 pub(crate) fn steps(steps_max: usize) -> impl Strategy<Value = Vec<Step>> {
     let step = (
         (0..51_u8, 0..8_u8, any::<u8>(), 0..4_u8, any::<u8>(), 0..8_u8),
@@ -67,18 +63,16 @@ pub(crate) fn steps(steps_max: usize) -> impl Strategy<Value = Vec<Step>> {
     prop::collection::vec(step, 0..steps_max)
 }
 
-/// Creates an empty state.
 pub(crate) fn new_state() -> State {
     State::new(ClusterId("test".to_owned()))
 }
 
 impl Step {
-    /// Creates the proposal of this step for the current state.
     pub(crate) fn proposal(&self, state: &State, index: u64) -> Proposal {
         Proposal {
             time_ms: (index * 1_000).saturating_add_signed(i64::from(self.clock) * 10),
             author: format!("test:{}", self.kind),
-            principal: self.principal(state),
+            principal: self.principal(),
             sender: None,
             request_id: (self.key < 16).then(|| Uuid::from_u128(self.key.into())),
             command: self.command(state),
@@ -86,10 +80,10 @@ impl Step {
     }
 
     /// A broker or one of two users.
-    fn principal(&self, state: &State) -> Option<PrincipalName> {
+    fn principal(&self) -> Option<PrincipalName> {
         let names = [None, Some("User:alice"), Some("User:bob")];
         let name = names[usize::from(self.partition) % names.len()];
-        name.filter(|_| state.feature_level() >= PRINCIPALS_LEVEL).map(|name| name.parse().unwrap())
+        name.map(|name| name.parse().unwrap())
     }
 
     fn command(&self, state: &State) -> Command {
@@ -101,7 +95,7 @@ impl Step {
             10 => self.alter(),
             11 | 46 => Command::DeleteTopic {
                 topic_name: self.topic_name(),
-                time_ms: (state.feature_level() >= TOPIC_RESTORE_LEVEL).then_some(self.seed % 1_000),
+                time_ms: (self.number > 32).then_some(self.seed % 1_000),
             },
             47 => {
                 Command::RestoreTopic { topic_id: self.deleted_topic(state), topic_name: self.topic_name() }
@@ -265,9 +259,9 @@ impl Step {
             host: if self.hostile == 0 { "a/b".to_owned() } else { format!("host-{}", self.seed % 3) },
             port: 8080,
             kafka_port: Some(9092),
-            listeners: self.listeners(state),
+            listeners: self.listeners(),
             rack: (!self.seed.is_multiple_of(5)).then(|| format!("rack-{}", self.broker % 3)),
-            remote_storage: state.feature_level() >= TIERED_STORAGE_LEVEL && self.number.is_multiple_of(2),
+            remote_storage: self.number.is_multiple_of(2),
             capacity: None,
             public_key: None,
             directory_id: match self.seed / 5 % 8 {
@@ -281,10 +275,10 @@ impl Step {
     }
 
     /// Up to two listeners. A hostile broker can give both the same name.
-    fn listeners(&self, state: &State) -> Vec<Listener> {
+    fn listeners(&self) -> Vec<Listener> {
         let second = if self.hostile == 1 { "INTERNAL" } else { "EXTERNAL" };
         let listener = |name| format!("{name}://host-{}:9092", self.number % 2).parse().unwrap();
-        let count = if state.feature_level() < LISTENERS_LEVEL { 0 } else { usize::from(self.number % 3) };
+        let count = usize::from(self.number % 3);
         ["INTERNAL", second].into_iter().take(count).map(listener).collect()
     }
 
@@ -293,7 +287,6 @@ impl Step {
         let new = DirectoryStamp(Uuid::from_u128(self.seed.into()));
         let last = state.broker(self.broker_id()).and_then(|broker| broker.directory_stamp);
         match self.seed / 40 % 8 {
-            _ if state.feature_level() < DIRECTORY_STAMPS_LEVEL && self.hostile > 0 => vec![],
             0 => vec![],
             1 | 2 => vec![new],
             _ => last.into_iter().chain([new]).collect(),

@@ -426,7 +426,6 @@ fn name(word: &str) -> TopicName {
     TopicName::new(word).unwrap()
 }
 
-/// Converts a word to a number.
 fn to_number(word: &str) -> u128 {
     word.bytes().map(u128::from).sum()
 }

@@ -13,7 +13,6 @@ const JOINING_LAG_MS: i64 = 250;
 /// A follower's position in one partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FollowerFetch {
-    /// The follower.
     pub broker_id: BrokerId,
     /// The follower's broker epoch (KIP-903).
     pub broker_epoch: BrokerEpoch,
@@ -24,7 +23,6 @@ pub struct FollowerFetch {
     pub fetch_offset: Offset,
     /// The leader epoch of the last of these records. `None` if there are none.
     pub last_fetched_epoch: Option<LeaderEpoch>,
-    /// The follower's log start offset.
     pub log_start: Offset,
     /// The high watermark that the follower knows.
     pub high_watermark: Offset,
@@ -37,7 +35,6 @@ pub enum FetchDecision {
     Read {
         /// The high watermark for the response.
         high_watermark: Offset,
-        /// The effects of the fetch.
         effects: Effects,
     },
     /// The logs diverge. Instead of records, return this epoch end as `diverging_epoch`. The
@@ -50,20 +47,10 @@ pub enum FetchDecision {
 pub enum WrongEpoch {
     /// FENCED_LEADER_EPOCH: the client has not learned of the latest election yet.
     #[error("leader epoch {requested} is outdated; the current one is {current}")]
-    Fenced {
-        /// The epoch in the request.
-        requested: LeaderEpoch,
-        /// The epoch of this replica.
-        current: LeaderEpoch,
-    },
+    Fenced { requested: LeaderEpoch, current: LeaderEpoch },
     /// UNKNOWN_LEADER_EPOCH: this broker has not learned of the latest election yet.
     #[error("leader epoch {requested} is unknown; the latest known one is {current}")]
-    Unknown {
-        /// The epoch in the request.
-        requested: LeaderEpoch,
-        /// The epoch of this replica.
-        current: LeaderEpoch,
-    },
+    Unknown { requested: LeaderEpoch, current: LeaderEpoch },
 }
 
 /// Why the leader rejects a follower's fetch. A rejected fetch confirms no records.
@@ -81,7 +68,6 @@ pub enum FetchError {
     StaleBrokerEpoch {
         /// The follower.
         broker_id: BrokerId,
-        /// The broker epoch in the request.
         requested: BrokerEpoch,
         /// The newest known broker epoch.
         current: BrokerEpoch,
@@ -89,14 +75,7 @@ pub enum FetchError {
     /// OFFSET_OUT_OF_RANGE. The response contains the log start (`log_start_offset`), from which
     /// the follower can restart.
     #[error("fetch offset {requested} is outside the log, which contains offsets {log_start} to {log_end}")]
-    OutOfRange {
-        /// The fetch offset in the request.
-        requested: Offset,
-        /// The start of the leader's log.
-        log_start: Offset,
-        /// The end of the leader's log.
-        log_end: Offset,
-    },
+    OutOfRange { requested: Offset, log_start: Offset, log_end: Offset },
 }
 
 impl Leader {

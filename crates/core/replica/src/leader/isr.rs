@@ -14,7 +14,6 @@ const RETRY_PAUSE_MS: i64 = 1_000;
 /// A member of a proposed ISR.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct IsrMember {
-    /// The broker.
     pub broker_id: BrokerId,
     /// The epoch of the broker registration that is in sync (KIP-903).
     pub broker_epoch: BrokerEpoch,

@@ -20,7 +20,6 @@ pub enum Acks {
 /// Whether a record can be acknowledged to a producer with `acks=all`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AckStatus {
-    /// The record is committed.
     Committed,
     /// The record is not committed yet. Return REQUEST_TIMED_OUT if the producer's timeout expires.
     Waiting,
@@ -59,7 +58,6 @@ pub enum ProduceError {
     "high watermark {high_watermark} has not reached offset {epoch_start}, where this leader epoch begins"
 )]
 pub struct OffsetNotAvailable {
-    /// The current high watermark.
     pub high_watermark: Offset,
     /// The offset that the high watermark must reach.
     pub epoch_start: Offset,

@@ -32,7 +32,6 @@ pub struct FollowerState {
     /// The end of the follower's log in its last fetch. Kept when the follower leaves the ISR; used
     /// for metrics only.
     pub reported_end: Option<Offset>,
-    /// The start of the follower's log.
     pub log_start: Offset,
     /// The latest time whose records the follower is known to have completely.
     pub caught_up_ms: Option<i64>,
@@ -168,7 +167,6 @@ impl Leader {
         self.in_session = in_session;
     }
 
-    /// The leader epoch.
     pub fn leader_epoch(&self) -> LeaderEpoch {
         self.leader_epoch
     }
@@ -193,7 +191,6 @@ impl Leader {
         &self.isr
     }
 
-    /// The state of each follower.
     pub fn followers(&self) -> impl Iterator<Item = (BrokerId, &FollowerState)> {
         self.followers.iter().map(|(id, state)| (*id, &**state))
     }
@@ -205,12 +202,10 @@ impl Leader {
         Some((log.log_end() - reported_end).max(0))
     }
 
-    /// The high watermark.
     pub fn high_watermark(&self) -> Offset {
         self.high_watermark
     }
 
-    /// Returns the replica's log positions.
     pub fn positions(&self, log: &impl ReplicaLog) -> Positions {
         Positions::of(log, self.high_watermark)
     }

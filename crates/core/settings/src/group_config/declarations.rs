@@ -14,11 +14,8 @@ pub struct GroupSetting {
 /// The broker settings that provide a group setting's default and bounds.
 #[derive(Debug, Clone, Copy)]
 pub struct GroupBounds {
-    /// The default.
     pub default: SettingKey<i32>,
-    /// The minimum.
     pub min: SettingKey<i32>,
-    /// The maximum.
     pub max: SettingKey<i32>,
 }
 

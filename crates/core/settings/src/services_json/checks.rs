@@ -13,7 +13,6 @@ use super::{
     timings::{HEARTBEATS_PER_ELECTION_MIN, HEARTBEATS_PER_SESSION_MIN, REQUESTS_PER_SESSION_MIN},
 };
 
-/// Returns all errors.
 pub(super) fn all(config: &ClusterConfig) -> Vec<ConfigError> {
     let mut errors = duplicates(config);
     for (position, broker) in config.brokers.iter().enumerate() {

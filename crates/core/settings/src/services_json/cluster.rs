@@ -17,7 +17,6 @@ use super::{
 /// and databases are unique, and the timings are consistent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClusterConfig {
-    /// The name of the cluster.
     pub cluster_id: ClusterId,
     /// The metadata nodes, in file order. At least one.
     pub metadata_nodes: Vec<MetadataNodeEntry>,
@@ -54,7 +53,6 @@ pub struct MetadataNodeEntry {
 /// A broker in the configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BrokerEntry {
-    /// The id.
     pub id: BrokerId,
     /// The address to listen on.
     pub host: String,

@@ -42,7 +42,6 @@ pub enum InvalidDatabaseUrl {
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("the database URL references the environment variable {name}, which is not set")]
 pub struct MissingVariable {
-    /// The name of the variable.
     pub name: String,
 }
 

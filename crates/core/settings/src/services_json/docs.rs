@@ -1,4 +1,4 @@
-//! The tables of `docs/configuration.md`, generated from the declarations of the fields.
+//! The tables of `docs/reference/configuration.md`, generated from the declarations of the fields.
 
 use std::fmt::Write as _;
 

@@ -404,8 +404,8 @@ pub(super) static SECURITY: Section = Section {
 pub(super) static OIDC: Section = Section {
     title: "security.oidc",
     description: "An identity provider with OpenID Connect. If `oidc-ca.crt` exists in `security.directory`, \
-                  the certificate of the provider must be signed by this CA instead of one that browsers \
-                  trust.",
+                  the certificate of the provider must be signed by this CA instead of one that the \
+                  operating system trusts.",
     fields: &[
         field(
             "issuer",

@@ -9,7 +9,6 @@ use super::cluster::BrokerEntry;
 pub struct ListenerEntry {
     /// The name, unique among the listeners of the broker.
     pub name: ListenerName,
-    /// The protocol.
     pub protocol: SecurityProtocol,
     /// The address to listen on.
     pub host: String,

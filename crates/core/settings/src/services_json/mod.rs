@@ -6,7 +6,8 @@
 //! - `cluster`, `database`, `security`, `timings`: the parsed configuration.
 //! - `listeners`: the Kafka listeners of a broker.
 //! - `render`: writes a configuration as a file.
-//! - `docs`, `schema`: the tables in `docs/configuration.md` and `docs/services.schema.json`.
+//! - `docs`, `schema`: the tables in `docs/reference/configuration.md` and
+//!   `docs/reference/services.schema.json`.
 //!
 //! Each field is declared once, in `fields`. The parser, the JSON schema and the documentation use
 //! that declaration. The parser is strict: it reports all errors at once, each with the path of the

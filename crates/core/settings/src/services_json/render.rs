@@ -29,8 +29,6 @@ pub(super) fn cluster(config: &ClusterConfig) -> String {
             "leaderRebalanceMs": ms(config.broker.leader_rebalance),
         },
     });
-    // Omit the section if it has only defaults, because earlier releases reject a file that
-    // contains it.
     if config.security != SecurityConfig::default()
         && let Value::Object(fields) = &mut value
     {

@@ -4,8 +4,8 @@ use serde_json::{Map, Value, json};
 
 use super::fields::{FILE, Field, FieldKind, Presence, Section};
 
-/// Returns the schema (draft 2020-12), which is stored in `docs/services.schema.json`. A schema
-/// cannot express rules that involve several fields; only the parser checks them.
+/// Returns the schema (draft 2020-12), which is stored in `docs/reference/services.schema.json`. A
+/// schema cannot express rules that involve several fields; only the parser checks them.
 pub fn json_schema() -> String {
     let mut schema = section(&FILE);
     if let Value::Object(entries) = &mut schema {

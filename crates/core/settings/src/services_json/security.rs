@@ -70,7 +70,6 @@ impl SecurityConfig {
 }
 
 impl AuthorizationMode {
-    /// The names of all modes.
     pub(super) const NAMES: &'static [&'static str] = &["off", "report", "enforce"];
 
     /// The name in the file.
@@ -94,7 +93,6 @@ impl FromStr for AuthorizationMode {
 }
 
 impl SecurityMode {
-    /// The names of all modes.
     pub(super) const NAMES: &'static [&'static str] = &["off", "optional", "required"];
 
     /// The name in the file.

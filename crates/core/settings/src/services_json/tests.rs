@@ -6,7 +6,7 @@ use proptest::prelude::*;
 
 use super::{fields::TIMING_MS_MAX, *};
 
-const SHIPPED: &str = include_str!("../../../../services.json");
+const SHIPPED: &str = include_str!("../../../../../services.json");
 
 /// The shipped file with one text replaced by another.
 fn changed(from: &str, to: &str) -> String {
@@ -443,7 +443,7 @@ fn an_even_number_of_metadata_nodes_causes_a_warning() {
 
 #[test]
 fn the_schema_and_the_tables_in_docs_match_the_declarations() {
-    let docs = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs");
+    let docs = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/reference");
     let schema = docs.join("services.schema.json");
     let page = docs.join("configuration.md");
     let text = std::fs::read_to_string(&page).unwrap_or_default();
@@ -451,7 +451,7 @@ fn the_schema_and_the_tables_in_docs_match_the_declarations() {
     let between = text.split_once(begin).and_then(|(before, rest)| {
         rest.split_once(end).map(|(table, after)| (before.to_owned(), table.to_owned(), after.to_owned()))
     });
-    let (before, table, after) = between.expect("docs/configuration.md contains both marks");
+    let (before, table, after) = between.expect("docs/reference/configuration.md contains both marks");
     if std::env::var_os("DMQ_REWRITE").is_some() {
         std::fs::write(&schema, json_schema()).unwrap();
         std::fs::write(&page, format!("{before}{begin}{}{end}{after}", markdown())).unwrap();

@@ -32,7 +32,6 @@ impl TimingProfile {
         }
     }
 
-    /// Returns the timings of the profile.
     pub fn raft(self) -> RaftTimings {
         let (heartbeat, min, max) = match self {
             Self::Local => (100, 200, 300),

@@ -11,10 +11,7 @@ use crate::{Configs, setting::shorten};
 pub enum InvalidTopicConfig {
     /// No setting has this name.
     #[error("unknown topic setting `{name}`")]
-    Unknown {
-        /// The unknown name.
-        name: String,
-    },
+    Unknown { name: String },
     /// The setting does not accept this value.
     #[error("`{name}` is {value:?}; it must be {expected}")]
     Value {
@@ -25,7 +22,6 @@ pub enum InvalidTopicConfig {
         /// The allowed values.
         expected: String,
     },
-    /// The value is too long.
     #[error("the value of `{name}` is {length} bytes long; the maximum is {TOPIC_CONFIG_VALUE_BYTES_MAX}")]
     ValueTooLong {
         /// The setting.
@@ -49,7 +45,6 @@ pub enum InvalidTopicConfig {
     Conflict {
         /// The setting that is too high.
         name: String,
-        /// Its value.
         value: i64,
         /// The setting that limits it.
         other: &'static str,

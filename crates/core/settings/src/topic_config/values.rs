@@ -117,7 +117,6 @@ pub enum Compression {
     Producer,
     /// None.
     Uncompressed,
-    /// gzip.
     Gzip {
         /// 1 to 9, or -1 for the codec's default.
         level: i32,
@@ -126,7 +125,6 @@ pub enum Compression {
     Snappy,
     /// LZ4, whose encoder has no levels.
     Lz4,
-    /// zstd.
     Zstd {
         /// -131072 to 22.
         level: i32,

@@ -42,11 +42,8 @@ impl AcknowledgeKind {
 /// An acknowledgement of consecutive records, with inclusive offsets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AcknowledgedRange {
-    /// The first offset.
     pub first: Offset,
-    /// The last offset.
     pub last: Offset,
-    /// The kind.
     pub kind: AcknowledgeKind,
 }
 
@@ -58,12 +55,7 @@ pub enum AcknowledgeError {
     Order,
     /// INVALID_REQUEST (42): the record was never delivered.
     #[error("offset {offset} has not been delivered yet; the next one is {end}")]
-    BeyondWindow {
-        /// The offset in the request.
-        offset: Offset,
-        /// The end of the window.
-        end: Offset,
-    },
+    BeyondWindow { offset: Offset, end: Offset },
     /// INVALID_RECORD_STATE (121): another consumer may hold the record.
     #[error("the consumer does not hold the record at offset {0}")]
     NotHeld(Offset),

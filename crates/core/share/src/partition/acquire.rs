@@ -15,9 +15,7 @@ use crate::DeliveryState;
 /// A batch of the log, with inclusive offsets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReadBatch {
-    /// The first offset.
     pub first: Offset,
-    /// The last offset.
     pub last: Offset,
     /// Whether consumers receive its records. Control batches and batches of aborted transactions
     /// are finished without being delivered.
@@ -43,9 +41,7 @@ pub struct Acquisition<'a> {
 /// Records that a consumer has received, with inclusive offsets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AcquiredRange {
-    /// The first offset.
     pub first: Offset,
-    /// The last offset.
     pub last: Offset,
     /// The number of times the records were delivered, including this delivery.
     pub delivery_count: i16,

@@ -12,7 +12,6 @@ use crate::{DeliveryState, StateBatch};
 /// A record whose dead letter has not been written yet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DeadRecord {
-    /// Its offset.
     pub offset: Offset,
     /// The number of times it was delivered.
     pub delivery_count: i16,

@@ -15,9 +15,7 @@ use crate::DeliveryState;
 /// Consecutive records, with inclusive offsets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct OffsetRange {
-    /// The first offset.
     pub first: Offset,
-    /// The last offset.
     pub last: Offset,
 }
 

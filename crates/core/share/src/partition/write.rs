@@ -22,7 +22,6 @@ pub struct WriteId(pub u64);
 pub struct StateWrite {
     /// The sequence number of the write.
     pub id: WriteId,
-    /// The start offset.
     pub start: Offset,
     /// All records from the start offset to the end of the window.
     pub batches: Vec<StateBatch>,

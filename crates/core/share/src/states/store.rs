@@ -22,16 +22,12 @@ const INCLUDED_BATCHES: usize = 64;
 /// A partition that a share group consumes.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct StateKey {
-    /// The group id.
     pub group_id: Arc<str>,
-    /// The topic id.
     pub topic_id: TopicId,
-    /// The partition.
     pub partition: i32,
 }
 
 impl StateKey {
-    /// Returns the key of a partition for a group.
     pub fn new(group_id: &str, topic_id: TopicId, partition: i32) -> Self {
         Self { group_id: group_id.into(), topic_id, partition }
     }
@@ -92,7 +88,6 @@ pub type StateRecord = (StateKey, Option<ShareState>);
 pub struct InitializeState {
     /// The share partition.
     pub key: StateKey,
-    /// The state epoch.
     pub state_epoch: i32,
     /// The start offset. `None`: the first leader determines it.
     pub start: Option<Offset>,
@@ -127,9 +122,7 @@ pub struct WriteState {
 /// The progress of a share partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct StateSummary {
-    /// The state epoch.
     pub state_epoch: i32,
-    /// The leader epoch.
     pub leader_epoch: Option<LeaderEpoch>,
     /// The first offset that is not finished.
     pub start: Option<Offset>,
@@ -142,20 +135,10 @@ pub struct StateSummary {
 pub enum StateError {
     /// FENCED_STATE_EPOCH (124).
     #[error("the state epoch is {requested}, but the current one is {current}")]
-    FencedStateEpoch {
-        /// The epoch in the request.
-        requested: i32,
-        /// The current epoch.
-        current: i32,
-    },
+    FencedStateEpoch { requested: i32, current: i32 },
     /// FENCED_LEADER_EPOCH (74).
     #[error("the leader epoch is {requested}, but the state belongs to epoch {current}")]
-    FencedLeaderEpoch {
-        /// The epoch in the request.
-        requested: LeaderEpoch,
-        /// The current epoch.
-        current: LeaderEpoch,
-    },
+    FencedLeaderEpoch { requested: LeaderEpoch, current: LeaderEpoch },
     /// GROUP_MAX_SIZE_REACHED (81), as for other groups. Kafka has no such limit.
     #[error(
         "this user's share of the memory for the states of share groups is exhausted; delete unused \
@@ -219,12 +202,10 @@ impl ShareStates {
         self.states.iter().map(|(key, state)| (key.clone(), state.clone())).collect()
     }
 
-    /// Returns the number of states.
     pub fn len(&self) -> usize {
         self.states.len()
     }
 
-    /// Whether the store is empty.
     pub fn is_empty(&self) -> bool {
         self.states.is_empty()
     }
@@ -348,7 +329,6 @@ impl ShareStates {
         Some(StateSummary { state_epoch, leader_epoch, start, finished: count_finished(batches) })
     }
 
-    /// Returns the states that have pending dead letters.
     pub fn with_dead_letters(&self) -> Vec<(StateKey, StateSummary)> {
         let found = self.states.iter().filter(|(_, state)| state.has_pending_letters());
         found.filter_map(|(key, _)| Some((key.clone(), self.summary(key)?))).collect()

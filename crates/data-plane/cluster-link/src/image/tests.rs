@@ -194,8 +194,6 @@ impl Controller {
 #[test]
 fn deltas_and_images_lead_to_the_same_metadata() {
     let mut controller = Controller::new();
-    let level = metadata_core::command::FEATURE_LEVEL_MAX;
-    controller.apply(Command::SetFeatureLevel { level, level_max: level });
     let image = MetadataImage::new(cluster());
     let mut choice = 1_u64;
     for round in 0..300 {

@@ -41,14 +41,13 @@ pub struct LinkStateMachine {
     pub(super) leaving: Option<Leaving>,
     /// Whether the controller reported a newer registration with this broker id.
     pub(super) was_replaced: bool,
-    /// The earliest time at which the broker registers again to add new fields.
+    /// The earliest time at which the broker registers again with changed fields.
     pub(super) next_renewal: Time,
     /// The time since which another process has been using this broker id.
     pub(super) duplicate_since: Option<Time>,
     pub(super) last_success: Option<Time>,
     /// The time at which the current request to the controller was sent.
     pub(super) sent: Time,
-    /// The time at which the last successful request was sent.
     pub(super) last_success_sent: Option<Time>,
     pub(super) consecutive_failures: u32,
     pub(super) rediscoveries: u64,
@@ -138,7 +137,6 @@ impl LinkStateMachine {
         }
     }
 
-    /// Returns the current phase.
     pub fn phase(&self) -> &Phase {
         &self.phase
     }
@@ -167,7 +165,6 @@ impl LinkStateMachine {
         }
     }
 
-    /// Returns the status of the link.
     pub fn status(&self) -> LinkStatus {
         LinkStatus {
             controller: self.controller().cloned(),

@@ -192,13 +192,10 @@ impl LinkStateMachine {
         let refresh = self.config.metadata_refresh;
         self.catchup.end(now, refresh, &mut self.random, result.as_ref().copied());
         self.leave_if_handed_over();
-        if result.is_ok_and(|pulled| pulled.is_registration_outdated) {
-            self.renew_registration(now);
-        }
     }
 
-    /// Registers again as the same process, because fields have changed or the cluster could not
-    /// store them before. Does nothing if the last attempt was recent.
+    /// Registers again as the same process, because fields have changed. Does nothing if
+    /// the last attempt was recent.
     pub(crate) fn renew_registration(&mut self, now: Time) {
         if self.leaving.is_some() || now < self.next_renewal {
             return;

@@ -67,11 +67,7 @@ fn registered(node: u64, term: u64, epoch: i64, version: u64) -> JobResult {
 }
 
 fn pulled(version: u64, led_partitions: usize) -> JobResult {
-    JobResult::Pulled(Ok(PulledMetadata {
-        version: MetadataVersion(version),
-        led_partitions,
-        is_registration_outdated: false,
-    }))
+    JobResult::Pulled(Ok(PulledMetadata { version: MetadataVersion(version), led_partitions }))
 }
 
 fn no_controller() -> JobResult {
@@ -522,24 +518,14 @@ fn a_push_corrects_a_hint_to_a_former_leader() {
 }
 
 #[test]
-fn an_outdated_registration_is_renewed_at_intervals() {
+fn a_changed_registration_is_renewed_at_intervals() {
     let mut bench = Bench::following();
-    let outdated = || {
-        JobResult::Pulled(Ok(PulledMetadata {
-            version: MetadataVersion(11),
-            led_partitions: 0,
-            is_registration_outdated: true,
-        }))
-    };
-    bench.heartbeat(1, heartbeat_ok(1, 1, 11, BrokerStatus::Online));
-    let job = bench.expect(&Action::Pull { url: url(1), since: Some(MetadataVersion(10)) });
-    bench.complete(job, outdated());
+    bench.link.renew_registration(bench.now);
     let job = bench.expect(&Action::Register { url: url(1) });
     assert_eq!(bench.link.status().broker_epoch, Some(BrokerEpoch(9)), "the registration stays valid");
     bench.complete(job, registered(1, 1, 9, 12));
-    let job = bench.expect(&Action::Pull { url: url(1), since: Some(MetadataVersion(11)) });
     // The next attempt follows after a pause.
-    bench.complete(job, outdated());
+    bench.link.renew_registration(bench.now);
     assert!(matches!(bench.phase(), Phase::Following { .. }));
 }
 

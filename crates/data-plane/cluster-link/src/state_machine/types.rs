@@ -12,9 +12,7 @@ pub type Time = Duration;
 /// Settings for a broker's link to the controller.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LinkConfig {
-    /// The id of this broker.
     pub broker_id: BrokerId,
-    /// The interval between heartbeats.
     pub heartbeat_interval: Duration,
     /// The controller considers the broker dead if it sends no heartbeat for this long.
     pub session_timeout: Duration,
@@ -35,7 +33,6 @@ pub struct JobId(pub(super) u64);
 /// A request to send. Its result is reported with the id.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Job {
-    /// The id of the job.
     pub id: JobId,
     /// The request.
     pub action: Action,
@@ -55,7 +52,6 @@ pub enum Action {
     Heartbeat {
         /// The base URL of the node.
         url: String,
-        /// The content of the heartbeat.
         request: HeartbeatRequest,
     },
     /// Pull newer metadata from this node.
@@ -83,23 +79,16 @@ pub enum JobResult {
 /// The state of the broker's metadata after a pull.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PulledMetadata {
-    /// The metadata version.
     pub version: MetadataVersion,
     /// The number of partitions that this broker leads.
     pub led_partitions: usize,
-    /// Whether this broker's registration lacks its key or listeners even though the cluster can
-    /// store them.
-    pub is_registration_outdated: bool,
 }
 
 /// The reason why a pull failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum PullFailure {
     /// There was no usable response. Retry.
-    Failed {
-        /// The reason.
-        detail: String,
-    },
+    Failed { detail: String },
     /// The deltas do not start from the broker's version, so a full image is required.
     Gap {
         /// The mismatching versions.
@@ -176,14 +165,11 @@ pub enum Phase {
     },
     /// The broker is registered and sends heartbeats.
     Following {
-        /// The current controller.
         controller: Controller,
         /// The number of consecutive failed heartbeats.
         failures: u32,
-        /// The time of the next heartbeat.
         next_heartbeat: Time,
     },
-    /// The link has ended.
     Ended(LinkEnd),
 }
 
@@ -202,7 +188,6 @@ pub struct LinkStatus {
     pub following: bool,
     /// The newest metadata version that a controller reported.
     pub known_version: MetadataVersion,
-    /// The broker's metadata version.
     pub metadata_version: Option<MetadataVersion>,
     /// The error of the last pull, if none has succeeded since.
     pub pull_error: Option<String>,

@@ -15,7 +15,6 @@ use crate::{memory, topic::record_bytes_max};
 /// bits.
 const OFFSET_METADATA_BYTES_MAX: usize = i16::MAX as usize;
 
-/// Returns the current settings of the coordinators.
 pub(super) fn coordinator_settings(
     config: &LiveConfig,
     image: &SharedImage,

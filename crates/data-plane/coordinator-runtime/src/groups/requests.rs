@@ -50,7 +50,6 @@ struct Shared {
 /// The result of [`Groups::survey`].
 #[derive(Debug)]
 pub struct GroupSurvey {
-    /// The groups.
     pub groups: Vec<GroupStats>,
     /// Whether all coordinators responded.
     pub is_complete: bool,

@@ -30,22 +30,10 @@ pub(super) enum LoadError {
     /// The partition cannot be read, or this broker no longer leads it.
     #[error(transparent)]
     Partition(#[from] PartitionError),
-    /// A batch is damaged.
     #[error("cannot decode the batch at offset {offset}: {error}")]
-    Batch {
-        /// The offset.
-        offset: Offset,
-        /// The error.
-        error: BatchError,
-    },
-    /// A record cannot be replayed.
+    Batch { offset: Offset, error: BatchError },
     #[error("cannot replay the record at offset {offset}: {error}")]
-    Record {
-        /// The offset.
-        offset: Offset,
-        /// The error.
-        error: ReplayError,
-    },
+    Record { offset: Offset, error: ReplayError },
 }
 
 /// The progress of a load.

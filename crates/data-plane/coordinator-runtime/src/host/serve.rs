@@ -54,7 +54,6 @@ pub(super) enum StoreError {
     /// The records do not fit into a batch.
     #[error(transparent)]
     Batch(#[from] BuildError),
-    /// A record cannot be encoded.
     #[error(transparent)]
     Record(#[from] EncodeError),
 }

@@ -21,7 +21,6 @@ use crate::host::CoordinatorError;
 /// The maximum size of an inline body, in bytes. Larger bodies are stored as separate records.
 pub const INLINE_BYTES_MAX: usize = 64 << 10;
 
-/// The maximum size of a body, in bytes.
 pub const BODY_BYTES_MAX: usize = 64 << 20;
 
 /// The size of each chunk of a large body, in bytes. A batch must be smaller than

@@ -147,6 +147,8 @@ struct ScheduleValue {
     every_ms: Option<i64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     cron: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    timezone: Option<String>,
     priority: u8,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     max_attempts: Option<u32>,
@@ -354,8 +356,9 @@ fn decode_schedule(schedule: ScheduleValue, body: &[u8]) -> Result<Schedule, Rep
     let recurrence = match (schedule.every_ms, schedule.cron) {
         (Some(ms), _) => Recurrence::Every(ms),
         (None, Some(text)) => {
-            let expression = text.parse::<CronExpression>().map_err(|error| malformed(error.to_string()))?;
-            Recurrence::Cron(expression)
+            let expression =
+                text.parse::<CronExpression>().and_then(|it| it.in_time_zone(schedule.timezone.as_deref()));
+            Recurrence::Cron(expression.map_err(|error| malformed(error.to_string()))?)
         }
         (None, None) => return Err(malformed("it has neither an interval nor a cron expression".to_owned())),
     };
@@ -492,14 +495,15 @@ impl From<ProgressValue> for JobProgress {
 
 impl From<Schedule> for ScheduleValue {
     fn from(schedule: Schedule) -> Self {
-        let (every_ms, cron) = match schedule.recurrence {
-            Recurrence::Every(ms) => (Some(ms), None),
+        let (every_ms, cron) = match &schedule.recurrence {
+            Recurrence::Every(ms) => (Some(*ms), None),
             Recurrence::Cron(expression) => (None, Some(expression.to_string())),
         };
         Self {
             number: schedule.number,
             every_ms,
             cron,
+            timezone: schedule.recurrence.time_zone(),
             priority: schedule.priority,
             max_attempts: schedule.max_attempts,
             next_ms: schedule.next_ms,
@@ -520,6 +524,11 @@ mod tests {
 
     fn decode(key: &[u8], value: Option<&[u8]>) -> Result<JobRecord, ReplayError> {
         super::decode(key, value, &mut None)
+    }
+
+    fn weekdays_in_tokyo() -> Recurrence {
+        let expression: CronExpression = "0 9 * * 1-5".parse().unwrap();
+        Recurrence::Cron(expression.in_time_zone(Some("Asia/Tokyo")).unwrap())
     }
 
     fn samples() -> Vec<JobRecord> {
@@ -589,7 +598,7 @@ mod tests {
             ),
             JobRecord::Progress(key.clone(), Some(progress(JobPhase::Dead, Some(failure)))),
             JobRecord::Schedule(key.clone(), Some(schedule(Recurrence::Every(60_000)))),
-            JobRecord::Schedule(key, Some(schedule(Recurrence::Cron("0 9 * * 1-5".parse().unwrap())))),
+            JobRecord::Schedule(key, Some(schedule(weekdays_in_tokyo()))),
             JobRecord::Position(queue(), source, Some(Offset(7))),
             JobRecord::Chunk(BodyChunk { upload, index: 3 }, ChunkState::Removed),
         ]

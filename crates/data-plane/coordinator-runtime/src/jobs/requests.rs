@@ -7,7 +7,6 @@ use bytes::Bytes;
 use cluster_link::{broker_config::LiveConfig, image::SharedImage};
 use common::{PartitionId, pool::Pool};
 use coordinator::jobs::{BeginUpload, Call, JobBody, OwnerRules, StoredBody};
-use metadata_core::command::JOBS_LEVEL;
 use replica_manager::partition::Partitions;
 use runtime::{Tasks, blocking, budget::PoolCollector, connections::current_client};
 use uuid::Uuid;
@@ -57,13 +56,6 @@ impl JobQueues {
     /// Returns the topic that stores the queues.
     pub fn topic(&self) -> &CoordinatorTopic {
         self.host.topic()
-    }
-
-    /// Returns the current and the required feature level if the current level is too low for job
-    /// queues.
-    pub fn missing_level(&self) -> Option<(u16, u16)> {
-        let level = self.topic().feature_level();
-        (level < JOBS_LEVEL).then_some((level, JOBS_LEVEL))
     }
 
     /// Sends a request to the owner of a queue and waits for the reply. If the caller stops

@@ -1,13 +1,13 @@
 //! Sends requests for share group states to their owners on any broker.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::sync::Arc;
 
 use cluster_link::image::SharedImage;
 use common::{
     BrokerId, LeaderEpoch, Offset,
     pool::{Class, Owner, Requester},
 };
-use kafka_client::{Address, Connection, ConnectionOptions};
+use kafka_client::{BrokerConnections, ConnectionOptions};
 use kafka_wire::{
     ErrorCode, Request,
     messages::{
@@ -21,7 +21,6 @@ use share::{
     DeliveryState, InitializeState, ReadState, ShareState, StateBatch, StateError, StateKey, StateSummary,
     WriteState, count_finished,
 };
-use tokio::sync::Mutex;
 
 use super::ShareGroupStates;
 use crate::host::CoordinatorError;
@@ -29,7 +28,6 @@ use crate::host::CoordinatorError;
 /// The sentinel for an unknown epoch.
 const UNKNOWN: i32 = -1;
 
-/// The sentinel for an unknown offset.
 const UNKNOWN_OFFSET: i64 = -1;
 
 /// Finds the owner of each state. Clones share the connections.
@@ -44,8 +42,7 @@ struct Shared {
     /// The states on this broker. Requests to them need no connection.
     local: ShareGroupStates,
     image: SharedImage,
-    options: ConnectionOptions,
-    connections: Mutex<BTreeMap<BrokerId, Arc<Connection>>>,
+    connections: BrokerConnections,
 }
 
 impl ShareStateClient {
@@ -56,8 +53,8 @@ impl ShareStateClient {
         image: SharedImage,
         options: ConnectionOptions,
     ) -> Self {
-        let connections = Mutex::default();
-        Self { shared: Arc::new(Shared { broker_id, local, image, options, connections }) }
+        let connections = BrokerConnections::new(options);
+        Self { shared: Arc::new(Shared { broker_id, local, image, connections }) }
     }
 
     /// Whether `__share_group_state` exists. Without it, no share state can exist.
@@ -215,12 +212,15 @@ impl ShareStateClient {
     /// # Errors
     /// Returns COORDINATOR_NOT_AVAILABLE if the broker does not respond.
     pub async fn call<R: Request>(&self, broker: BrokerId, request: &R) -> Result<R::Response, ErrorCode> {
-        let connection = self.connection(broker).await.ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
+        let address =
+            self.shared.image.kafka_address_of(broker).ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
+        let call =
+            async { self.shared.connections.shared(broker, &address.into()).await?.call(request).await };
         let response = tokio::select! {
             biased;
-            response = connection.call(request) => response,
+            response = call => response,
             () = self.shared.image.wait_for_failure(broker) => {
-                self.shared.connections.lock().await.remove(&broker);
+                self.shared.connections.forget(broker);
                 return Err(ErrorCode::COORDINATOR_NOT_AVAILABLE);
             }
         };
@@ -228,20 +228,6 @@ impl ShareStateClient {
             tracing::debug!(event = "share.state_request", %broker, "the state request failed: {error}");
             ErrorCode::COORDINATOR_NOT_AVAILABLE
         })
-    }
-
-    /// Returns the connection to a broker. A new connection is opened without holding the lock, so
-    /// that an unresponsive broker does not delay requests to other brokers.
-    async fn connection(&self, broker: BrokerId) -> Option<Arc<Connection>> {
-        let known = self.shared.connections.lock().await.get(&broker).cloned();
-        if let Some(connection) = known.filter(|connection| !connection.is_closed()) {
-            return Some(connection);
-        }
-        let find = |state: &metadata_core::State| state.broker(broker)?.inter_broker_address();
-        let address = Address::from(self.shared.image.read(find)?);
-        let opened = Arc::new(Connection::open(&address, &self.shared.options).await.ok()?);
-        self.shared.connections.lock().await.insert(broker, Arc::clone(&opened));
-        Some(opened)
     }
 }
 

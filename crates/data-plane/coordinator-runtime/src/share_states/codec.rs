@@ -15,7 +15,6 @@ use share::{DeliveryState, ShareState, StateBatch, StateKey, StateRecord};
 
 use crate::state_machine::{EncodedRecord, ReplayError};
 
-/// The version in which values are written.
 const VALUE_VERSION: i16 = 0;
 
 /// The sentinel for an absent epoch.

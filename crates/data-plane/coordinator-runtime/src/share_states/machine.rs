@@ -29,7 +29,6 @@ pub(crate) enum StateRequest {
     Write(WriteState),
     Delete(StateKey),
     Summarize(StateKey),
-    /// Lists the states that have pending dead letters.
     ListWithDeadLetters,
     ListKeys,
     ListStarts,

@@ -12,7 +12,6 @@ use tokio::sync::Notify;
 pub struct PendingAction {
     /// The partition of `__transaction_state`. Reports go to its coordinator.
     pub coordinator: PartitionId,
-    /// The action.
     pub action: Action,
 }
 

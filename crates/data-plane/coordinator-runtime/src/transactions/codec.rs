@@ -48,7 +48,6 @@ pub(super) enum RecordError {
     /// transaction may be open.
     #[error("transaction state {0} is unknown")]
     Status(i8),
-    /// The record has an invalid topic name.
     #[error(transparent)]
     Topic(#[from] InvalidTopicName),
 }
@@ -75,7 +74,6 @@ pub(super) fn encode(record: TransactionRecord) -> Result<EncodedRecord, EncodeE
     Ok((key.to_bytes()?, value))
 }
 
-/// Decodes a record.
 pub(super) fn decode(key: &[u8], value: Option<&[u8]>) -> Result<TransactionRecord, RecordError> {
     let number = record_type(key);
     if number != Some(TransactionLogKey::TYPE) {

@@ -25,7 +25,6 @@ const BACK_OFF: BackOff = BackOff::new(Duration::from_millis(20), Duration::from
 /// The broker that must write a marker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum MarkerTarget {
-    /// The leader of the partition.
     Leader(BrokerId),
     /// The partition has no leader at the moment.
     NoLeader,

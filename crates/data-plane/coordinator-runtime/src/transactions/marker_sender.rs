@@ -13,7 +13,7 @@ use coordinator::{
     transactions::{Action, AddProducerIds, Call, CompleteMarkers, Marker, TransactionPartition, Verdict},
 };
 use futures_util::{FutureExt as _, StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
-use kafka_client::{Connection, ConnectionOptions};
+use kafka_client::ConnectionOptions;
 use kafka_wire::{
     ErrorCode,
     messages::{
@@ -27,7 +27,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{
     PendingAction, Transactions,
-    broker_connections::BrokerConnections,
+    broker_client::BrokerClient,
     marker_queue::{MarkerQueue, MarkerTarget, PendingMarker, UnwritableMarkers},
 };
 
@@ -45,7 +45,7 @@ pub struct MarkerSender {
     link: ControllerLink,
     /// For each broker, the proof that authenticates this broker's requests to it.
     proofs: BTreeMap<BrokerId, Bytes>,
-    connections: BrokerConnections,
+    client: BrokerClient,
     queue: MarkerQueue,
     /// Markers that wait until the end of a [hold](super::marker_hold).
     held: Vec<(Marker, PartitionId)>,
@@ -65,7 +65,7 @@ enum SenderEvent {
 struct SentMarkers {
     broker: BrokerId,
     markers: Vec<PendingMarker>,
-    response: Option<(Connection, WriteTxnMarkersResponse)>,
+    response: Option<WriteTxnMarkersResponse>,
 }
 
 impl MarkerSender {
@@ -79,14 +79,14 @@ impl MarkerSender {
         options: ConnectionOptions,
     ) {
         let changes = image.subscribe();
-        let connections = BrokerConnections::new(Arc::clone(&image), options);
+        let client = BrokerClient::new(Arc::clone(&image), options);
         let sender = Self {
             transactions,
             image,
             producer_ids,
             link,
             proofs: BTreeMap::new(),
-            connections,
+            client,
             queue: MarkerQueue::default(),
             held: Vec::new(),
             is_holding: false,
@@ -177,7 +177,7 @@ impl MarkerSender {
     }
 
     fn send(&mut self, broker: BrokerId, markers: Vec<PendingMarker>) {
-        let (connection, image) = (self.connections.take(broker), Arc::clone(&self.image));
+        let (client, image) = (self.client.clone(), Arc::clone(&self.image));
         let proof =
             self.proofs.entry(broker).or_insert_with(|| self.link.proof_for(broker).to_bytes().into());
         let proof = proof.clone();
@@ -194,7 +194,7 @@ impl MarkerSender {
                 (!markers.iter().any(leads)).then_some(())
             });
             let response = tokio::select! {
-                response = connection.call(&request) => response,
+                response = client.call(broker, &request) => response,
                 () = moved => None,
             };
             SenderEvent::Sent(Box::new(SentMarkers { broker, markers, response }))
@@ -206,8 +206,7 @@ impl MarkerSender {
         let SentMarkers { broker, markers, response } = sent;
         self.queue.finish(broker);
         let mut codes = BTreeMap::new();
-        if let Some((connection, response)) = response {
-            self.connections.put_back(broker, connection);
+        if let Some(response) = response {
             codes = error_codes(&response);
         }
         let written = retry_unwritten(&mut self.queue, markers, &codes, Instant::now());

@@ -6,7 +6,7 @@
 //! - [`actions`]: the markers that other brokers have to write. [`marker_sender`] sends them, as
 //!   scheduled by [`marker_queue`].
 //! - [`verifier`] sends requests to the coordinators on other brokers.
-//! - [`broker_connections`] manages the connections for both.
+//! - [`broker_client`] manages the connections for both.
 //! - [`collector`] exposes the metrics.
 //!
 //! # The interface of the marker sender
@@ -40,7 +40,7 @@
 //! calls all coordinators at the same time, so that one transaction does not delay the others.
 
 mod actions;
-mod broker_connections;
+mod broker_client;
 mod codec;
 mod collector;
 mod machine;

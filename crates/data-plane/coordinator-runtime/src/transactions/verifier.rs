@@ -11,7 +11,7 @@ use cluster_link::image::SharedImage;
 use common::{BrokerId, PartitionId, TopicId};
 use coordinator::transactions::ProducerIdentity;
 use futures_util::{FutureExt as _, StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
-use kafka_client::{Connection, ConnectionOptions};
+use kafka_client::ConnectionOptions;
 use kafka_wire::{
     ErrorCode,
     messages::{
@@ -22,7 +22,7 @@ use kafka_wire::{
 use runtime::{TaskKind, Tasks};
 use tokio::sync::{mpsc, oneshot};
 
-use super::broker_connections::BrokerConnections;
+use super::broker_client::BrokerClient;
 use crate::topic::CoordinatorTopic;
 
 /// The maximum number of transactions in a request.
@@ -38,15 +38,11 @@ const QUEUE_LENGTH: usize = 1024;
 /// A partition that must belong to a transaction.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TransactionCheck {
-    /// The transactional id.
     pub transactional_id: String,
-    /// The identity of the producer.
     pub producer: ProducerIdentity,
-    /// The topic.
     pub topic: String,
     /// The id of the topic. A coordinator that knows another one refuses the check.
     pub topic_id: TopicId,
-    /// The partition.
     pub partition: i32,
     /// Whether the coordinator adds the partition to the transaction. If not, the client has
     /// already added it.
@@ -76,13 +72,13 @@ struct Destination {
 struct SentChecks {
     broker: BrokerId,
     checks: Vec<PendingCheck>,
-    response: Option<(Connection, AddPartitionsToTxnResponse)>,
+    response: Option<AddPartitionsToTxnResponse>,
 }
 
 /// The task that sends the requests.
 struct VerifierTask {
     topic: CoordinatorTopic,
-    connections: BrokerConnections,
+    client: BrokerClient,
     destinations: BTreeMap<BrokerId, Destination>,
     events: FuturesUnordered<BoxFuture<'static, SentChecks>>,
 }
@@ -99,12 +95,14 @@ impl TransactionVerifier {
         let (checks, queue) = mpsc::channel(QUEUE_LENGTH);
         let task = VerifierTask {
             topic,
-            connections: BrokerConnections::new(image, options),
+            client: BrokerClient::new(image, options),
             destinations: BTreeMap::new(),
             events: FuturesUnordered::new(),
         };
         tasks.spawn(TaskKind::Coordinator, "coordinator.verifier", move |stop| async move {
             let _ = stop.or(task.run(queue)).await;
+            // The queue closes with the last Kafka listener, which is not a failure.
+            stop.requested().await;
         });
         Self { checks }
     }
@@ -155,13 +153,13 @@ impl VerifierTask {
             while destination.in_flight < REQUESTS_PER_BROKER && !destination.waiting.is_empty() {
                 let (request, checks) = take_request(&mut destination.waiting);
                 destination.in_flight += 1;
-                let connection = self.connections.take(*broker);
+                let client = self.client.clone();
                 let (topic, broker) = (self.topic.clone(), *broker);
                 let ids = request.transactions.iter().map(|transaction| &transaction.transactional_id);
                 let partitions: Vec<PartitionId> = ids.filter_map(|id| topic.partition_of(id)).collect();
                 let sending = async move {
                     let response = tokio::select! {
-                        response = connection.call(&request) => response,
+                        response = client.call(broker, &request) => response,
                         // An unresponsive broker must not delay transactions that have moved to
                         // another coordinator.
                         () = topic.wait_for_move(&partitions, broker) => None,
@@ -177,11 +175,7 @@ impl VerifierTask {
         let SentChecks { broker, checks, response } = sent;
         let destination = self.destinations.entry(broker).or_default();
         destination.in_flight = destination.in_flight.saturating_sub(1);
-        let mut results = None;
-        if let Some((connection, response)) = response {
-            self.connections.put_back(broker, connection);
-            results = Some((response.error_code, error_codes(&response)));
-        }
+        let results = response.map(|response| (response.error_code, error_codes(&response)));
         for PendingCheck { check, reply_to } in checks {
             let key = (check.transactional_id, check.topic, check.partition);
             let code = match &results {

@@ -14,8 +14,9 @@ use kafka_wire::{
         alter_replica_log_dirs::{AlterReplicaLogDirPartitionResult, AlterReplicaLogDirTopicResult},
     },
 };
+use replica_manager::partition::TopicRef;
 
-use super::shared::{RequestContext, topics::TopicRef};
+use super::shared::RequestContext;
 
 pub(super) async fn handle(
     context: Arc<RequestContext>,
@@ -46,7 +47,7 @@ fn request_move(context: &RequestContext, path: &str, topic: &str, index: i32) -
         Some(dir) if dir.error.is_some() => return ErrorCode::KAFKA_STORAGE_ERROR,
         Some(_) => {}
     }
-    match server.partition(TopicRef::Name(topic), index) {
+    match server.partitions.requested(TopicRef::Name(topic), index) {
         Ok(partition) => {
             let replica = (partition.name().topic_id, partition.name().partition);
             let Some(current) = partition.log_dir() else { return ErrorCode::KAFKA_STORAGE_ERROR };

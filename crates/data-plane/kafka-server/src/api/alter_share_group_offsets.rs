@@ -15,9 +15,9 @@ use kafka_wire::{
         },
     },
 };
+use share_manager::OWNER_TIMEOUT;
 
 use super::shared::{RequestContext, request_items::run_concurrently};
-use crate::share_groups::OWNER_TIMEOUT;
 
 pub(super) async fn handle(
     context: Arc<RequestContext>,
@@ -70,8 +70,11 @@ async fn prepare(
 ) -> Result<(), (ErrorCode, Option<String>)> {
     match context.empty_share_group(group_id).await {
         Ok(_) => {
-            let checked =
-                context.server.check_no_pending_letters(group_id, &topics, context.arrived + OWNER_TIMEOUT);
+            let checked = context.server.shares.check_no_pending_letters(
+                group_id,
+                &topics,
+                context.arrived + OWNER_TIMEOUT,
+            );
             checked.await.map_err(|(code, message)| (code, Some(message)))?;
         }
         Err((ErrorCode::GROUP_ID_NOT_FOUND, _)) => {}
@@ -93,7 +96,6 @@ fn shared_topic(topic: &Topic, request: &AlterShareGroupOffsetsRequestTopic) -> 
     (!partitions.is_empty()).then_some(SharedTopic { topic_id, name, partitions, added: Vec::new() })
 }
 
-/// Resets the offset of a partition.
 async fn reset(
     context: &RequestContext,
     group_id: &str,
@@ -112,6 +114,7 @@ async fn reset(
     let audited = context.audit(format_args!("partition {name}-{index} to offset {start}, group {group_id}"));
     let result = context
         .server
+        .shares
         .reset_share_offset(group_id, topic.topic_id, index, start, deadline, &context.requester())
         .await;
     audited.finish(result.err().unwrap_or_default());

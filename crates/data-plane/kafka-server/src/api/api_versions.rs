@@ -52,7 +52,7 @@ pub(super) async fn handle(context: Arc<RequestContext>, request: ApiVersionsReq
         principal = %session.principal().name(), client_id = context.header.client_id,
         software = session.software().map(ToString::to_string), "client connected",
     );
-    let mut response = supported_versions(feature_level);
+    let mut response = supported_versions();
     response.supported_features.push(supported);
     response.finalized_features.push(feature);
     response.finalized_features_epoch = i64::try_from(version.0).unwrap_or(i64::MAX);
@@ -60,9 +60,9 @@ pub(super) async fn handle(context: Arc<RequestContext>, request: ApiVersionsReq
 }
 
 /// Returns the response to an unsupported version. If it listed other APIs, franz-go would not ask
-/// again, and would miss the features and the APIs of higher feature levels.
+/// again, and would miss the features.
 pub(super) fn unsupported() -> ApiVersionsResponse {
-    let mut api_keys = supported_versions(FEATURE_LEVEL_INITIAL).api_keys;
+    let mut api_keys = supported_versions().api_keys;
     api_keys.retain(|api| api.api_key == ApiKey::ApiVersions as i16);
     ApiVersionsResponse {
         error_code: ErrorCode::UNSUPPORTED_VERSION,
@@ -71,13 +71,12 @@ pub(super) fn unsupported() -> ApiVersionsResponse {
     }
 }
 
-fn supported_versions(feature_level: u16) -> ApiVersionsResponse {
+fn supported_versions() -> ApiVersionsResponse {
     let version = |served: &registry::SupportedApi| ApiVersion {
         api_key: served.key as i16,
         min_version: *served.advertised.start(),
         max_version: *served.advertised.end(),
     };
-    let is_supported = |served: &&registry::SupportedApi| features::is_supported(served.key, feature_level);
     let supported = |(name, level): (&str, i16)| SupportedFeatureKey {
         name: name.to_owned(),
         min_version: level,
@@ -89,9 +88,9 @@ fn supported_versions(feature_level: u16) -> ApiVersionsResponse {
         min_version_level: level,
     };
     ApiVersionsResponse {
-        api_keys: registry::all().iter().filter(is_supported).map(version).collect(),
-        supported_features: features::fixed_features(feature_level).map(supported).collect(),
-        finalized_features: features::fixed_features(feature_level).map(finalized).collect(),
+        api_keys: registry::all().iter().map(version).collect(),
+        supported_features: features::FIXED_FEATURES.map(supported).into(),
+        finalized_features: features::FIXED_FEATURES.map(finalized).into(),
         ..ApiVersionsResponse::default()
     }
 }

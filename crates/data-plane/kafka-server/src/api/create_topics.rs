@@ -12,7 +12,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use common::{
-    BrokerId, BrokerStatus, TopicId, TopicName,
+    BrokerId, TopicId, TopicName,
     topic_name::{
         CLUSTER_METADATA_TOPIC, CONSUMER_OFFSETS_TOPIC, INTERNAL_TOPICS, SHARE_GROUP_STATE_TOPIC,
         TRANSACTION_STATE_TOPIC,
@@ -28,7 +28,7 @@ use kafka_wire::{
     },
 };
 use metadata_client::api;
-use metadata_core::{Command, CommandOutcome, Rejection, State, command::ABSENT_BROKERS_LEVEL};
+use metadata_core::{Command, CommandOutcome, Rejection, State};
 use settings::{broker_config, topic_config};
 use tokio::time::timeout_at;
 
@@ -261,14 +261,7 @@ fn count(length: usize) -> i32 {
 /// default replication factor is limited to the number of brokers.
 fn partition_and_replica_count(server: &Server, new_topic: &NewTopic) -> (i32, i16) {
     let default_replicas = || {
-        let replicas_max = if server.config.feature_level() < ABSENT_BROKERS_LEVEL {
-            // The controllers place replicas only on online brokers.
-            let is_online = |broker: &&common::Broker| broker.status == BrokerStatus::Online;
-            let online = server.image.read(|state| state.brokers().filter(is_online).count());
-            i16::try_from(online).unwrap_or(i16::MAX).max(1)
-        } else {
-            server.image.replicas_max(server.settings.configured_brokers)
-        };
+        let replicas_max = server.image.replicas_max(server.settings.configured_brokers);
         let replicas = server.config.get(broker_config::DEFAULT_REPLICATION_FACTOR);
         i16::try_from(replicas).unwrap_or(i16::MAX).min(replicas_max)
     };
@@ -301,7 +294,7 @@ async fn commit(context: &RequestContext, new_topic: &NewTopic) -> Result<TopicI
             create_internal_topic(server.transactions.topic(), partitions, replicas).await
         }
         SHARE_GROUP_STATE_TOPIC => {
-            create_internal_topic(server.share_states.topic(), partitions, replicas).await
+            create_internal_topic(server.shares.share_states.topic(), partitions, replicas).await
         }
         _ => create_normal_topic(context, new_topic, partitions, replicas).await,
     };

@@ -10,9 +10,10 @@ use kafka_wire::{
     ErrorCode,
     messages::{DeleteGroupsRequest, DeleteGroupsResponse, delete_groups::DeletableGroupResult},
 };
+use share_manager::OWNER_TIMEOUT;
 
 use super::shared::RequestContext;
-use crate::{errors, share_groups::OWNER_TIMEOUT};
+use crate::errors;
 
 pub(super) async fn handle(
     context: Arc<RequestContext>,
@@ -50,8 +51,9 @@ async fn delete_share_states(context: &RequestContext, group_id: &str) -> Result
     let deadline = context.arrived + OWNER_TIMEOUT;
     context
         .server
+        .shares
         .check_no_pending_letters(group_id, &group.topics, deadline)
         .await
         .map_err(|(code, _)| code)?;
-    context.server.delete_share_states(group_id, &group.topics, deadline).await
+    context.server.shares.delete_share_states(group_id, &group.topics, deadline).await
 }

@@ -12,15 +12,14 @@ use kafka_wire::{
         delete_records::{DeleteRecordsPartition, DeleteRecordsPartitionResult, DeleteRecordsTopicResult},
     },
 };
-use replica_manager::partition::{Partition, PartitionError, PartitionEvent};
+use replica_manager::partition::{Partition, PartitionError, PartitionEvent, TopicRef};
 use runtime::blocking;
 use tokio::{
     sync::Notify,
     time::{Instant, timeout_at},
 };
 
-use super::shared::{RequestContext, request_items::run_concurrently, topics::TopicRef};
-use crate::errors;
+use super::shared::{RequestContext, request_items::run_concurrently};
 
 /// How often to check the followers if no event triggers a check.
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
@@ -66,10 +65,8 @@ async fn handle_partition(
     let before = (requested.offset != -1).then_some(Offset(requested.offset));
     let end = before.map_or_else(|| "its end".to_owned(), |offset| format!("offset {offset}"));
     let audited = context.audit(format_args!("partition {topic}-{index} before {end}"));
-    let deleted = match context.server.leader_partition(TopicRef::Name(topic), index).await {
-        Ok(partition) => {
-            delete(&partition, before, deadline).await.map_err(|error| errors::from_partition_error(&error))
-        }
+    let deleted = match context.server.partitions.leader_partition(TopicRef::Name(topic), index).await {
+        Ok(partition) => delete(&partition, before, deadline).await.map_err(|error| error.code()),
         Err(code) => Err(code),
     };
     audited.finish(deleted.err().unwrap_or_default());

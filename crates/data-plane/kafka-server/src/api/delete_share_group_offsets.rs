@@ -11,9 +11,9 @@ use kafka_wire::{
         delete_share_group_offsets::DeleteShareGroupOffsetsResponseTopic,
     },
 };
+use share_manager::OWNER_TIMEOUT;
 
 use super::shared::{RequestContext, request_items::run_concurrently};
-use crate::share_groups::OWNER_TIMEOUT;
 
 pub(super) async fn handle(
     context: Arc<RequestContext>,
@@ -41,7 +41,7 @@ pub(super) async fn handle(
     let requested =
         group.topics.iter().filter(|topic| known.iter().flatten().any(|it| it.topic_id == topic.topic_id));
     let requested: Vec<SharedTopic> = requested.cloned().collect();
-    let checked = context.server.check_no_pending_letters(&group_id, &requested, deadline).await;
+    let checked = context.server.shares.check_no_pending_letters(&group_id, &requested, deadline).await;
     if let Err((error_code, message)) = checked {
         let error_message = Some(message);
         return DeleteShareGroupOffsetsResponse { error_code, error_message, ..Default::default() };
@@ -53,7 +53,7 @@ pub(super) async fn handle(
             let Some(known) = known else { return ErrorCode::UNKNOWN_TOPIC_OR_PARTITION };
             let audited = context.audit(format_args!("topic {}, group {group_id}", known.name));
             let deleted =
-                context.server.delete_share_states(group_id, slice::from_ref(known), deadline).await;
+                context.server.shares.delete_share_states(group_id, slice::from_ref(known), deadline).await;
             let code = deleted.err().unwrap_or_default();
             audited.finish(code);
             code

@@ -22,9 +22,9 @@ pub(super) async fn handle(
         let delete = |PartitionData { partition }: PartitionData| {
             let key = StateKey::new(&group_id, TopicId(topic_id), partition);
             let context = Arc::clone(&context);
-            context.server.forget_share_state(&key, None);
+            context.server.shares.forget_share_state(&key, None);
             async move {
-                let result = flatten(context.server.share_states.delete(key).await);
+                let result = flatten(context.server.shares.share_states.delete(key).await);
                 let (error_code, error_message) = result.err().unwrap_or_default();
                 PartitionResult { partition, error_code, error_message }
             }

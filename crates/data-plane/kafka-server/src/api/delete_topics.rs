@@ -12,12 +12,12 @@ use kafka_wire::{
     },
 };
 use metadata_client::api;
+use replica_manager::partition::TopicRef;
 use tokio::time::{error::Elapsed, timeout_at};
 
 use super::shared::{
     Refusal, RequestContext, error_fields,
     request_items::{duplicate_item, find_duplicates, run_in_two_steps},
-    topics::TopicRef,
 };
 use crate::errors;
 

@@ -11,6 +11,7 @@
 
 use std::sync::Arc;
 
+use auth::authorizer::COMMON_NAME;
 use cluster_link::broker_config::ConfigSource;
 use common::{Broker, ListenerName};
 use kafka_wire::{
@@ -23,7 +24,6 @@ use kafka_wire::{
         },
     },
 };
-use runtime::authorizer::COMMON_NAME;
 use settings::{
     Setting,
     broker_config::{self, UpdateMode},

@@ -13,9 +13,9 @@ use kafka_wire::{
         describe_producers::{PartitionResponse, ProducerState, TopicResponse},
     },
 };
+use replica_manager::partition::TopicRef;
 
-use super::shared::{RequestContext, topics::TopicRef};
-use crate::errors;
+use super::shared::RequestContext;
 
 pub(super) async fn handle(
     context: Arc<RequestContext>,
@@ -46,8 +46,8 @@ async fn producers(
     topic: &str,
     index: i32,
 ) -> Result<Vec<LogProducerState>, ErrorCode> {
-    let partition = context.server.leader_partition(TopicRef::Name(topic), index).await?;
-    partition.producers().map_err(|error| errors::from_partition_error(&error))
+    let partition = context.server.partitions.leader_partition(TopicRef::Name(topic), index).await?;
+    partition.producers().map_err(|error| error.code())
 }
 
 fn active_producer(producer: LogProducerState) -> ProducerState {

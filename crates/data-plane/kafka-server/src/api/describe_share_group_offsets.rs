@@ -110,7 +110,7 @@ async fn describe_topic(
                 return DescribeShareGroupOffsetsResponsePartition { error_code, ..unknown };
             };
             let key = StateKey::new(group_id, topic.topic_id, partition_index);
-            let summary = match context.server.share_client.summary(key).await {
+            let summary = match context.server.shares.share_client.summary(key).await {
                 Ok(Some(summary)) => summary,
                 Ok(None) => return unknown,
                 Err(error_code) => {

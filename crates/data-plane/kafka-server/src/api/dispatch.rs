@@ -5,13 +5,13 @@ use std::{
     sync::{Arc, Mutex},
 };
 
+use auth::quotas::{BROKER_CLIENT_IDS, measure};
 use bytes::Bytes;
 use futures_util::FutureExt;
 use kafka_wire::{ApiKey, encode_response, header::IncomingRequest};
 use runtime::{
     budget::{Owner, Reservation},
     cpu,
-    quotas::{BROKER_CLIENT_IDS, measure},
     spans::{self, Span},
 };
 use tokio::{sync::OwnedSemaphorePermit, time::Instant};
@@ -30,7 +30,7 @@ use super::{
     list_transactions, metadata, offset_commit, offset_delete, offset_fetch, offset_for_leader_epoch,
     produce, read_share_group_state, read_share_group_state_summary, share_acknowledge, share_fetch,
     share_group_describe, share_group_heartbeat,
-    shared::{Client, RequestContext, features, join_pieces},
+    shared::{Client, RequestContext, join_pieces},
     sync_group, txn_offset_commit, unregister_broker, update_features, write_share_group_state,
     write_txn_markers,
 };
@@ -220,13 +220,6 @@ fn decode(body: RequestBody<'_>) -> DecodedRequest {
 /// Decodes a request of a share group API.
 fn decode_share_request(body: RequestBody<'_>) -> DecodedRequest {
     let key = body.context.header.key;
-    let level = body.context.server.config.feature_level();
-    if !features::is_supported(key, level) {
-        return DecodedRequest::Invalid(format!(
-            "{} requires a feature level higher than {level}",
-            key.name()
-        ));
-    }
     match key {
         ApiKey::ShareGroupHeartbeat => run_in_turn(body, share_group_heartbeat::handle),
         ApiKey::ShareGroupDescribe => run_in_turn(body, share_group_describe::handle),

@@ -43,7 +43,8 @@ use metadata_core::State;
 use replica::Isolation;
 use replica_manager::{
     partition::{
-        EventMark, Partition, PartitionError, PartitionEvent, PlannedRead, ReadRecords, Reader, Watch,
+        EventMark, FIRST_BATCH_BYTES, Partition, PartitionError, PartitionEvent, PlannedRead, ROLE_WAIT,
+        ReadRecords, Reader, TopicRef, Watch,
     },
     replication::FollowerHandshake,
 };
@@ -60,13 +61,12 @@ use tokio::{
 use super::shared::{
     RequestContext,
     fields::{isolation, known_epoch},
-    topics::{Node, ROLE_WAIT, TopicRef, needs_new_leader},
+    topics::{Node, needs_new_leader},
 };
 use crate::{
     cost::{Bounded, LONG_WORK_BYTES},
-    errors,
     fetch_sessions::{FetchContext, ReadConditions},
-    memory::{FIRST_BATCH_BYTES, UNRESERVED_BYTES},
+    memory::UNRESERVED_BYTES,
     rights::NamedTopic,
     writer::RequestOutcome,
 };
@@ -309,10 +309,9 @@ impl Fetch {
     fn watch(&self, request: &FetchRequest, notify: &Arc<Notify>) -> Vec<Watch> {
         let partitions = request.topics.iter().flat_map(|topic| {
             let name = TopicRef::new(self.by_id, &topic.topic, topic.topic_id);
-            topic
-                .partitions
-                .iter()
-                .filter_map(move |requested| self.context.server.partition(name, requested.partition).ok())
+            topic.partitions.iter().filter_map(move |requested| {
+                self.context.server.partitions.requested(name, requested.partition).ok()
+            })
         });
         partitions.map(|partition| partition.watch(PartitionEvent::Committed, notify)).collect()
     }
@@ -397,11 +396,13 @@ impl Fetch {
         result: &mut FetchResult,
     ) -> Result<FetchedPartition, ErrorCode> {
         let (topic, deadline) = (readable.resource().topic, self.context.arrived + ROLE_WAIT);
-        let partition =
-            self.context.server.leader_partition_until(topic, requested.partition, deadline).await?;
-        self.read_partition(&partition, requested, result)
-            .await
-            .map_err(|error| errors::from_partition_error(&error))
+        let partition = self
+            .context
+            .server
+            .partitions
+            .leader_partition_until(topic, requested.partition, deadline)
+            .await?;
+        self.read_partition(&partition, requested, result).await.map_err(|error| error.code())
     }
 
     /// Returns a replica in the consumer's rack that has the records, if this replica is in another

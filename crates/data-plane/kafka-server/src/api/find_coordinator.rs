@@ -1,8 +1,7 @@
 //! FindCoordinator (10), versions 0 to 6: returns the coordinator of a group or transactional id.
 //!
 //! The coordinator is the leader of the id's partition of `__consumer_offsets` or
-//! `__transaction_state`. The first request creates this topic and waits for it. Transactions
-//! require a sufficiently high feature level.
+//! `__transaction_state`. The first request creates this topic and waits for it.
 
 use std::sync::Arc;
 
@@ -11,7 +10,6 @@ use kafka_wire::{
     ErrorCode,
     messages::{FindCoordinatorRequest, FindCoordinatorResponse, find_coordinator::Coordinator},
 };
-use metadata_core::command::TRANSACTIONS_LEVEL;
 
 use super::shared::{RequestContext, topics::Node};
 
@@ -30,13 +28,6 @@ pub(super) async fn handle(
 ) -> FindCoordinatorResponse {
     let topic = match request.key_type {
         GROUP => Ok(context.server.groups.topic()),
-        TRANSACTION if !has_transactions(&context) => {
-            let message = format!(
-                "transactions require feature level {TRANSACTIONS_LEVEL}; see `dmq cluster upgrade status`"
-            );
-            // Clients treat this code as fatal and do not retry.
-            Err((ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED, message))
-        }
         TRANSACTION => Ok(context.server.transactions.topic()),
         other => Err((ErrorCode::INVALID_REQUEST, format!("coordinator type {other} does not exist"))),
     };
@@ -62,10 +53,6 @@ pub(super) async fn handle(
     }
     let coordinators = request.coordinator_keys.into_iter().map(find).collect();
     FindCoordinatorResponse { coordinators, ..FindCoordinatorResponse::default() }
-}
-
-fn has_transactions(context: &RequestContext) -> bool {
-    context.server.image.read(|state| state.feature_level() >= TRANSACTIONS_LEVEL)
 }
 
 fn find(

@@ -42,12 +42,13 @@ pub(super) async fn handle(
                 start: known_offset(data.start_offset),
             };
             let (context, requester) = (Arc::clone(&context), requester.clone());
-            context.server.forget_share_state(&request.key, Some(request.state_epoch));
+            context.server.shares.forget_share_state(&request.key, Some(request.state_epoch));
             async move {
                 let started = request.start.map(|_| request.key.clone());
-                let result = flatten(context.server.share_states.initialize(request, &requester).await);
+                let result =
+                    flatten(context.server.shares.share_states.initialize(request, &requester).await);
                 if let Some(key) = started {
-                    context.server.load_share_state(&key);
+                    context.server.shares.load_share_state(&key);
                 }
                 let (error_code, error_message) = result.err().unwrap_or_default();
                 PartitionResult { partition: data.partition, error_code, error_message }

@@ -6,7 +6,7 @@
 //! | -2 | the first offset |
 //! | -3 | the record with the largest timestamp (KIP-734) |
 //! | -4 | the first offset on the leader's disk |
-//! | -5 | the last offset in object storage; see `docs/tiered-storage.md` |
+//! | -5 | the last offset in object storage; see `docs/operate/tiered-storage.md` |
 //! | -6 | the first offset that is not in object storage |
 //! | -1000 | the offset up to which the log is compacted; not in Kafka |
 //! | >= 0 | the first record whose timestamp is at or after this time |
@@ -26,7 +26,7 @@ use kafka_wire::{
 };
 use replica::Isolation;
 use replica_manager::partition::{
-    COMPACTED_TIMESTAMP, FoundOffset, OffsetSpec, PartitionError, THIS_REPLICA,
+    COMPACTED_TIMESTAMP, FoundOffset, OffsetSpec, PartitionError, THIS_REPLICA, TopicRef,
 };
 use tokio::time::{Instant, timeout_at};
 
@@ -34,9 +34,7 @@ use super::shared::{
     RequestContext,
     fields::{isolation, known_epoch},
     request_items::find_duplicates,
-    topics::TopicRef,
 };
-use crate::errors;
 
 /// Before this version, a leader that does not know the latest offset returns LEADER_NOT_AVAILABLE.
 const OFFSET_NOT_AVAILABLE_SINCE: i16 = 5;
@@ -93,8 +91,8 @@ async fn find(
 ) -> Result<Option<FoundOffset>, ErrorCode> {
     let topic = TopicRef::Name(topic);
     let partition = match isolation {
-        Some(_) => context.server.leader_partition(topic, requested.partition_index).await?,
-        None => context.server.partition(topic, requested.partition_index)?,
+        Some(_) => context.server.partitions.leader_partition(topic, requested.partition_index).await?,
+        None => context.server.partitions.requested(topic, requested.partition_index)?,
     };
     if context.version() < supported_since(requested.timestamp) {
         return Err(ErrorCode::UNSUPPORTED_VERSION);
@@ -114,7 +112,7 @@ async fn find(
         PartitionError::OffsetNotAvailable if context.version() < OFFSET_NOT_AVAILABLE_SINCE => {
             ErrorCode::LEADER_NOT_AVAILABLE
         }
-        error => errors::from_partition_error(&error),
+        error => error.code(),
     };
     let leader_epoch = known_epoch(requested.current_leader_epoch);
     if let (Some(isolation), OffsetSpec::Since(timestamp_ms)) = (isolation, spec) {

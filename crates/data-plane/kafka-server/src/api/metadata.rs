@@ -22,7 +22,9 @@ use kafka_wire::{
     },
 };
 use metadata_core::State;
+use replica_manager::partition::TopicRef;
 use settings::broker_config;
+use share_manager::dead_letter_configs;
 use uuid::Uuid;
 
 use super::{
@@ -31,10 +33,10 @@ use super::{
         RequestContext,
         operations::{self, if_requested},
         request_items::run_concurrently,
-        topics::{Node, TopicRef, choose_controller, is_listed, wait_for_brokers},
+        topics::{Node, choose_controller, is_listed, wait_for_brokers},
     },
 };
-use crate::{Server, share_groups::dead_letter_configs};
+use crate::Server;
 
 /// How long a client waits for a topic that is created automatically.
 const AUTO_CREATE_WAIT: Duration = Duration::from_secs(5);
@@ -140,7 +142,7 @@ fn remove_isolated_leader(server: &Server, response: &mut MetadataResponse) {
     for topic in &mut response.topics {
         let led = topic.partitions.iter_mut().filter(|it| it.leader_id == server.settings.broker_id.0);
         for partition in led {
-            let found = server.partition(TopicRef::Id(topic.topic_id), partition.partition_index);
+            let found = server.partitions.requested(TopicRef::Id(topic.topic_id), partition.partition_index);
             if found.is_ok_and(|found| found.is_cut_off()) {
                 (partition.leader_id, partition.error_code) = (-1, ErrorCode::LEADER_NOT_AVAILABLE);
             }

@@ -75,9 +75,6 @@ mod write_txn_markers;
 
 pub(super) use dispatch::start;
 pub(super) use shared::{
-    Client, RequestContext,
-    configs::BROKER as BROKER_RESOURCE,
-    join_pieces,
-    operations::NOT_REQUESTED as OPERATIONS_NOT_REQUESTED,
-    topics::{TopicRef, is_listed},
+    Client, RequestContext, configs::BROKER as BROKER_RESOURCE, join_pieces,
+    operations::NOT_REQUESTED as OPERATIONS_NOT_REQUESTED, topics::is_listed,
 };

@@ -28,9 +28,10 @@ use kafka_wire::{
         },
     },
 };
+use replica_manager::partition::TopicRef;
 use tokio::time::timeout_at;
 
-use super::shared::{RequestContext, topics::TopicRef};
+use super::shared::RequestContext;
 use crate::{
     errors,
     writer::{PendingOutcome, RequestOutcome},
@@ -66,7 +67,6 @@ pub(super) async fn start(context: RequestContext, request: OffsetCommitRequest)
     async move { finish(&context, submitted, topics).await }.boxed()
 }
 
-/// Refuses all partitions of a request.
 fn refuse(request: OffsetCommitRequest, code: ErrorCode) -> OffsetCommitResponse {
     let topics = request.topics.into_iter().map(|topic| OffsetCommitResponseTopic {
         name: topic.name,

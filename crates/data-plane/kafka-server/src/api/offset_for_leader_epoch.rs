@@ -11,19 +11,19 @@ use kafka_wire::{
         offset_for_leader_epoch::{EpochEndOffset, OffsetForLeaderPartition, OffsetForLeaderTopicResult},
     },
 };
+use replica_manager::partition::TopicRef;
 
-use super::shared::{RequestContext, fields::known_epoch, topics::TopicRef};
-use crate::errors;
+use super::shared::{RequestContext, fields::known_epoch};
 
 pub(super) async fn handle(
     context: Arc<RequestContext>,
     request: OffsetForLeaderEpochRequest,
 ) -> OffsetForLeaderEpochResponse {
     let find = |topic: &str, requested: &OffsetForLeaderPartition| {
-        let partition = context.server.partition(TopicRef::Name(topic), requested.partition)?;
+        let partition = context.server.partitions.requested(TopicRef::Name(topic), requested.partition)?;
         partition
             .end_of_epoch(LeaderEpoch(requested.leader_epoch), known_epoch(requested.current_leader_epoch))
-            .map_err(|error| errors::from_partition_error(&error))
+            .map_err(|error| error.code())
     };
     let respond = |topic: &str, requested: &OffsetForLeaderPartition| {
         let found = find(topic, requested);

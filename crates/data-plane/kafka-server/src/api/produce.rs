@@ -20,6 +20,7 @@ mod transactional;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use access::{Allowed, operations::Write, quota::QuotaKey};
+use auth::quotas::BROKER_CLIENT_IDS;
 use bytes::Bytes;
 use commit_log::{RejectedBatch, TransactionGuard, detach_batch};
 use futures_util::FutureExt;
@@ -35,10 +36,9 @@ use kafka_wire::{
 };
 use record_batch::{BatchHeader, InvalidBatch, ProducerId};
 use replica::Acks;
-use replica_manager::partition::{Partition, PartitionError, PendingAck, ProducedBatch};
+use replica_manager::partition::{Partition, PartitionError, PendingAck, ProducedBatch, TopicRef};
 use runtime::{
     blocking, cpu,
-    quotas::BROKER_CLIENT_IDS,
     spans::{self, Span},
 };
 use tokio::time::{Instant, timeout_at};
@@ -46,10 +46,9 @@ use tokio::time::{Instant, timeout_at};
 use self::transactional::BeginResult;
 use super::shared::{
     RequestContext,
-    topics::{Node, TopicRef, needs_new_leader},
+    topics::{Node, needs_new_leader},
 };
 use crate::{
-    errors,
     rights::{NamedTopic, check_write_permission},
     writer::{PendingOutcome, RequestOutcome},
 };
@@ -159,7 +158,7 @@ async fn finish(
         let topic = response.responses.get_mut(topic_index);
         let response = topic.and_then(|topic| topic.partition_responses.get_mut(partition_index));
         if let Some(response) = response {
-            *response = failed_partition(response.index, errors::from_partition_error(&error), Some(&error));
+            *response = failed_partition(response.index, error.code(), Some(&error));
         }
     }
     drop(span);
@@ -196,7 +195,8 @@ async fn find_partition(
     topic: TopicRef<'_>,
     index: i32,
 ) -> Result<Arc<Partition>, AppendError> {
-    let partition = context.server.leader_partition(topic, index).await.map_err(|code| (code, None))?;
+    let partition =
+        context.server.partitions.leader_partition(topic, index).await.map_err(|code| (code, None))?;
     if partition.name().topic.is_internal() {
         return Err((ErrorCode::INVALID_TOPIC_EXCEPTION, None));
     }
@@ -240,7 +240,7 @@ async fn append(
         describe_append(span, &partition, size_bytes, &produced);
     }
     drop(span);
-    let produced = produced.map_err(|error| (errors::from_partition_error(&error), Some(error)))?;
+    let produced = produced.map_err(|error| (error.code(), Some(error)))?;
     let appended = produced.appended;
     if !appended.duplicate {
         cpu::credit_records(size_bytes as usize);
@@ -249,7 +249,7 @@ async fn append(
         context.server.metrics.messages_in.add(topic, records.unsigned_abs());
         context.server.metrics.bytes_in.add(topic, size_bytes);
         let writer = context.client.writer(context.client_id());
-        context.server.traces.add(partition.name(), &produced, writer, context.arrived);
+        context.server.activity.traces.add(partition.name(), &produced, writer, context.arrived);
     }
     let response = PartitionProduceResponse {
         index,
@@ -282,10 +282,10 @@ fn describe_append(
     let name = partition.name();
     span.set("messaging.destination.name", name.topic.as_str())
         .set("messaging.destination.partition.id", name.partition.to_string())
-        .set("messaging.message.body.size", size_bytes);
+        .set_number("messaging.message.body.size", size_bytes);
     match produced {
         Ok(produced) => {
-            span.set("messaging.kafka.offset", produced.appended.base_offset.0);
+            span.set_number("messaging.kafka.offset", produced.appended.base_offset.0);
         }
         Err(error) => span.fail(error),
     }
@@ -365,7 +365,7 @@ mod tests {
     #[test]
     fn only_failures_before_the_append_set_nothing_appended() {
         let respond = |error: PartitionError| {
-            let response = failed_partition(0, errors::from_partition_error(&error), Some(&error));
+            let response = failed_partition(0, error.code(), Some(&error));
             (response.error_code, response.nothing_appended)
         };
         let full = PartitionError::NothingAppended("no space left".to_owned());

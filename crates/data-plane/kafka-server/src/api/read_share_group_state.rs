@@ -31,7 +31,7 @@ pub(super) async fn handle(
             let request = ReadState { key, leader_epoch: known_epoch(data.leader_epoch) };
             let context = Arc::clone(&context);
             async move {
-                match flatten(context.server.share_states.read(request).await) {
+                match flatten(context.server.shares.share_states.read(request).await) {
                     Ok(state) => respond(data.partition, state),
                     Err((error_code, error_message)) => PartitionResult {
                         partition: data.partition,

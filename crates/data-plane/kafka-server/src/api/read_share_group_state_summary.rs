@@ -29,7 +29,7 @@ pub(super) async fn handle(
             let key = StateKey::new(&group_id, TopicId(topic_id), data.partition);
             let context = Arc::clone(&context);
             async move {
-                match flatten(context.server.share_states.summary(key).await.map(Ok)) {
+                match flatten(context.server.shares.share_states.summary(key).await.map(Ok)) {
                     Ok(summary) => respond(data.partition, summary),
                     Err((error_code, error_message)) => {
                         PartitionResult { error_code, error_message, ..respond(data.partition, None) }

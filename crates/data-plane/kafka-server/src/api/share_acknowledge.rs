@@ -10,24 +10,25 @@ use kafka_wire::{
         share_acknowledge::{LeaderIdAndEpoch, NodeEndpoint, PartitionData, ShareAcknowledgeTopicResponse},
     },
 };
+use replica_manager::partition::{ROLE_WAIT, TopicRef};
+use share_manager::{
+    PendingAcknowledgement, RequestedBatch,
+    sessions::{CLOSE, OPEN},
+};
 
 use super::{
     share_fetch::{find, lock_timeout_ms, reader, session_key},
     shared::{
         RequestContext,
-        topics::{Node, ROLE_WAIT, TopicRef, needs_new_leader},
+        topics::{Node, needs_new_leader},
     },
-};
-use crate::share_groups::{
-    PendingAcknowledgement, RequestedBatch,
-    sessions::{CLOSE, OPEN},
 };
 
 pub(super) async fn handle(
     context: Arc<RequestContext>,
     request: ShareAcknowledgeRequest,
 ) -> ShareAcknowledgeResponse {
-    let (groups, connection) = (&context.server.share_groups, context.client.share.id);
+    let (groups, connection) = (&context.server.shares, context.client.share.id);
     let epoch = request.share_session_epoch;
     let key = session_key(&context, request.group_id.as_deref(), request.member_id.as_deref());
     let begun = key.and_then(|key| {

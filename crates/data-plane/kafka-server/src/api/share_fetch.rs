@@ -24,25 +24,24 @@ use kafka_wire::{
         },
     },
 };
+use replica_manager::partition::{ROLE_WAIT, TopicRef};
 use runtime::{budget::Reservation, cpu};
 use settings::broker_config;
 use share::StateError;
+use share_manager::{
+    AcquireOptions, GroupPartition, MissingStart, NO_MEMORY, OWNER_TIMEOUT, PendingAcknowledgement,
+    RecordWaiter, RequestedBatch, SHARE_MEMORY_EXHAUSTED, ShareGroupSettings, ShareReader, retry_until_owned,
+    sessions::{CLOSE, OPEN, PartitionKey, Reported, SessionKey, SessionPartition},
+};
 use tokio::time::{Instant, timeout_at};
 
 use super::shared::{
     RequestContext,
-    topics::{Node, ROLE_WAIT, TopicRef, needs_new_leader},
+    topics::{Node, needs_new_leader},
 };
 use crate::{
     cost::LONG_WORK_BYTES,
-    errors,
     rights::{self, Verdict},
-    share_groups::{
-        AcquireOptions, GroupPartition, MissingStart, NO_MEMORY, OWNER_TIMEOUT, PendingAcknowledgement,
-        RecordWaiter, RequestedBatch, SHARE_MEMORY_EXHAUSTED, ShareGroupSettings, ShareReader,
-        retry_until_owned,
-        sessions::{CLOSE, OPEN, PartitionKey, Reported, SessionKey, SessionPartition},
-    },
     writer::RequestOutcome,
 };
 
@@ -77,7 +76,7 @@ async fn fetch(
 ) -> (ShareFetchResponse, Reservation) {
     let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0)).min(WAIT_MAX);
     let deadline = context.arrived + wait;
-    let (groups, connection) = (&context.server.share_groups, context.client.share.id);
+    let (groups, connection) = (&context.server.shares, context.client.share.id);
     let (reader, release) = (reader(context), |key: &SessionKey| groups.release(key));
     let begun = check(context, &request).and_then(|key| {
         if request.share_session_epoch == OPEN {
@@ -227,10 +226,11 @@ pub(super) async fn find(
     deadline: Instant,
 ) -> Result<Arc<GroupPartition>, ErrorCode> {
     let allowed = context.check_topic::<Read>(TopicRef::Id(topic_id))?;
-    let partition = context.server.leader_partition_until(allowed.resource().topic, index, deadline).await?;
+    let partition =
+        context.server.partitions.leader_partition_until(allowed.resource().topic, index, deadline).await?;
     context
         .server
-        .share_groups
+        .shares
         .partitions
         .get(reader, group_id, &partition, MissingStart::Determine(&context.requester()))
         .await
@@ -259,7 +259,6 @@ struct FetchResult {
 }
 
 impl FetchResult {
-    /// Returns the response for a partition.
     fn data(&mut self, (topic_id, partition_index): PartitionKey) -> &mut PartitionData {
         let new = || PartitionData { partition_index, current_leader: NO_LEADER, ..PartitionData::default() };
         self.partitions.entry((topic_id, partition_index)).or_insert_with(new)
@@ -384,7 +383,7 @@ impl ShareFetch<'_> {
         let acquired = partition
             .acquire(&self.reader, &self.key.holder, options, &self.context.accounts.responses)
             .await;
-        let acquired = acquired.map_err(|error| errors::from_partition_error(&error))?;
+        let acquired = acquired.map_err(|error| error.code())?;
         if acquired.ranges.is_empty() {
             return Ok(());
         }
@@ -437,7 +436,7 @@ fn respond(context: &RequestContext, key: &SessionKey, result: FetchResult) -> S
     let mut topics: BTreeMap<uuid::Uuid, Vec<PartitionData>> = BTreeMap::new();
     for ((topic_id, index), mut data) in result.partitions {
         let reported = if data.error_code.is_none() { Reported::Success } else { Reported::Error };
-        context.server.share_groups.sessions.set_reported(key, (topic_id, index), reported);
+        context.server.shares.sessions.set_reported(key, (topic_id, index), reported);
         if (needs_new_leader(data.error_code) || needs_new_leader(data.acknowledge_error_code))
             && let Some((hint, node)) = context.other_leader(TopicRef::Id(topic_id), index)
         {

@@ -61,7 +61,13 @@ async fn start_added_partitions(
         for id in assigned.flat_map(|assigned| &assigned.partitions) {
             if topic.added.binary_search(id).is_ok() {
                 let (topic_id, id) = (topic.topic_id, PartitionId(*id));
-                starts.push(context.server.start_share_group(group_id, topic_id, id, Offset(0), &requester));
+                starts.push(context.server.shares.start_share_group(
+                    group_id,
+                    topic_id,
+                    id,
+                    Offset(0),
+                    &requester,
+                ));
             }
         }
     }

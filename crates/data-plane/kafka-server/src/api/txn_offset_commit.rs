@@ -24,9 +24,10 @@ use kafka_wire::{
         },
     },
 };
+use replica_manager::partition::TopicRef;
 use tokio::time::{Instant, timeout_at};
 
-use super::shared::{RequestContext, topics::TopicRef};
+use super::shared::RequestContext;
 use crate::errors;
 
 /// First version in which the coordinator adds the offsets to the transaction.
@@ -148,8 +149,10 @@ async fn commit_offsets(
             // Another request or a marker has replaced the guard.
             Err(CoordinatorError::Producer(ProducerError::Unverified { .. })) => {}
             Err(CoordinatorError::Producer(ProducerError::TransactionEnding { .. })) => {
-                let log =
-                    context.server.leader_partition(TopicRef::Name(CONSUMER_OFFSETS_TOPIC), partition.0);
+                let log = context
+                    .server
+                    .partitions
+                    .leader_partition(TopicRef::Name(CONSUMER_OFFSETS_TOPIC), partition.0);
                 let producer = record_batch::ProducerId(transaction.producer_id.0);
                 if !log.await?.await_marker(producer, deadline).await {
                     return Err(check_error(context.version(), ErrorCode::CONCURRENT_TRANSACTIONS));

@@ -17,7 +17,7 @@ use metadata_core::command::{FEATURE_LEVEL_INITIAL, FEATURE_LEVEL_MAX};
 
 use super::shared::{
     METADATA_WAIT, Refusal, RequestContext, error_fields,
-    features::{FEATURE, fixed_features},
+    features::{FEATURE, FIXED_FEATURES},
 };
 use crate::errors;
 
@@ -54,7 +54,7 @@ async fn update(context: &RequestContext, request: &UpdateFeaturesRequest) -> Re
     };
     let current = server.image.read(metadata_core::State::feature_level);
     let requested = (update.feature.as_str(), update.max_version_level);
-    if update.upgrade_type == UPGRADE && fixed_features(current).any(|fixed| fixed == requested) {
+    if update.upgrade_type == UPGRADE && FIXED_FEATURES.contains(&requested) {
         return Ok(());
     }
     let level = requested_level(update, current)?;

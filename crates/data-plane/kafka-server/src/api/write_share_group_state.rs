@@ -54,7 +54,7 @@ async fn submit(context: &RequestContext, request: WriteShareGroupStateRequest) 
         for data in partitions {
             let partition = data.partition;
             let request = write_state(&group_id, topic_id, data);
-            writes.push((partition, context.server.share_states.submit_write(request).await));
+            writes.push((partition, context.server.shares.share_states.submit_write(request).await));
         }
         submitted.push((topic_id, writes));
     }

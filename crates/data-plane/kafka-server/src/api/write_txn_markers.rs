@@ -25,11 +25,11 @@ use kafka_wire::{
     },
 };
 use record_batch::{ProducerId, TransactionResult};
-use replica_manager::partition::{Partition, PartitionError};
+use replica_manager::partition::{Partition, PartitionError, TopicRef};
 use tokio::time::{Instant, timeout_at};
 
-use super::shared::{RequestContext, topics::TopicRef};
-use crate::{errors, followers::MarkerOrigin};
+use super::shared::RequestContext;
+use crate::followers::MarkerOrigin;
 
 /// The maximum time to wait for markers to be replicated. After that, the coordinator sends them
 /// again.
@@ -105,7 +105,7 @@ async fn write(
     deadline: Instant,
 ) -> Result<(), ErrorCode> {
     let origin = origin?;
-    let partition = context.server.leader_partition(topic, index).await?;
+    let partition = context.server.partitions.leader_partition(topic, index).await?;
     let marker = match origin {
         MarkerOrigin::Broker => *marker,
         MarkerOrigin::Client => match limit(&partition, marker)? {
@@ -127,7 +127,7 @@ async fn write(
         }
     };
     let written = timeout_at(deadline, written).await.unwrap_or_else(|_| Err(partition.ack_timeout_error()));
-    let written = written.map_err(|error| errors::from_partition_error(&error));
+    let written = written.map_err(|error| error.code());
     if let Some(audited) = audited {
         audited.finish(written.err().unwrap_or_default());
     }
@@ -142,7 +142,7 @@ fn limit(partition: &Partition, marker: &TransactionMarker) -> Result<Option<Tra
     if !partition.leader_epoch().is_some_and(|(_, leads)| leads) {
         return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
     }
-    let producers = partition.producers().map_err(|error| errors::from_partition_error(&error))?;
+    let producers = partition.producers().map_err(|error| error.code())?;
     let Some(producer) = producers.into_iter().find(|known| known.producer_id == marker.producer) else {
         return Ok(None);
     };

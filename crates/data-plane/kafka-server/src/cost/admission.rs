@@ -133,7 +133,6 @@ fn too_expensive(context: &RequestContext) -> String {
 }
 
 impl RequestContext {
-    /// Returns the thread for long work.
     pub(crate) fn long_work_thread(&self) -> OwnerThread {
         self.server.memory.long_work.thread_of(&self.accounts.owner)
     }

@@ -2,16 +2,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kafka_wire::messages::{
-    self as wire, describe_configs::DescribeConfigsResource, metadata::MetadataRequestTopic,
+use kafka_wire::{
+    messages as wire,
+    messages::{describe_configs::DescribeConfigsResource, metadata::MetadataRequestTopic},
 };
+use replica_manager::partition::TopicRef;
 use settings::broker_config::OFFSET_METADATA_MAX_BYTES;
 
 use super::{
     Bounded, LONG_WORK_BYTES,
     repeats::{distinct, merge, merge_topics, unite},
 };
-use crate::api::{BROKER_RESOURCE, RequestContext, TopicRef};
+use crate::api::{BROKER_RESOURCE, RequestContext};
 
 /// The memory for a partition or an ACL in a listing.
 const LISTED_BYTES: usize = 256;

@@ -100,7 +100,6 @@ pub(crate) enum FetchContext {
     Sessionless,
     /// The request contains all partitions and creates a session.
     Full {
-        /// The owner of the session.
         owner: Owner,
         /// See [`Session::by_id`].
         by_id: bool,

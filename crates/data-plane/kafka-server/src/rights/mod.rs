@@ -22,10 +22,10 @@ mod topics;
 mod transactions;
 
 use access::{Operation, ResourceType};
+use auth::Permissions;
 use common::TopicId;
 use kafka_wire::Request;
 use metadata_core::State;
-use runtime::Permissions;
 use uuid::Uuid;
 
 pub(crate) use self::{named_topic::NamedTopic, produce::check_write_permission};
@@ -67,7 +67,6 @@ pub(crate) fn finish<T>(context: &RequestContext, finish: Finish<T>, response: &
     finish(response, &Guard { context });
 }
 
-/// Allows the whole request.
 fn allowed<R: Request>(request: R) -> Verdict<R> {
     Verdict::Allowed(request, Box::new(|_, _| {}))
 }
@@ -134,7 +133,7 @@ fn topic_name(context: &RequestContext, id: Uuid) -> Option<String> {
 mod tests {
     use kafka_wire::ApiKey;
 
-    /// Returns the permission for an API, as in `docs/security.md`.
+    /// Returns the permission for an API, as in `docs/operate/security.md`.
     #[allow(clippy::too_many_lines, reason = "it is a table")]
     fn description(key: ApiKey) -> &'static str {
         match key {
@@ -215,7 +214,7 @@ mod tests {
         }
     }
 
-    /// Returns the table for `docs/security.md`.
+    /// Returns the table for `docs/operate/security.md`.
     fn markdown() -> String {
         let mut table = "| API | permission |\n|---|---|\n".to_owned();
         for api in kafka_wire::registry::all() {
@@ -226,7 +225,7 @@ mod tests {
 
     #[test]
     fn the_table_in_docs_matches_the_code() {
-        let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/security.md");
+        let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/operate/security.md");
         let text = std::fs::read_to_string(page).unwrap();
         let (begin, end) = ("<!-- kafka rights: begin -->\n", "<!-- kafka rights: end -->\n");
         let (before, rest) = text.split_once(begin).expect("the page contains both marks");

@@ -4,8 +4,9 @@ use access::{Allowed, ResourceType, gate::Resource, operations::TypedOperation};
 use common::{TopicId, TopicName};
 use kafka_wire::ErrorCode;
 use metadata_core::State;
+use replica_manager::partition::TopicRef;
 
-use crate::api::{RequestContext, TopicRef};
+use crate::api::RequestContext;
 
 /// A topic in a request, with the name to which ACLs apply.
 #[derive(Debug, Clone)]

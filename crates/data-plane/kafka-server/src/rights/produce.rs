@@ -2,9 +2,10 @@
 
 use access::{Allowed, Operation, ResourceType, operations::Write};
 use kafka_wire::ErrorCode;
+use replica_manager::partition::TopicRef;
 
 use super::NamedTopic;
-use crate::api::{RequestContext, TopicRef};
+use crate::api::RequestContext;
 
 /// Checks that the client may write to the topics, and in this transaction.
 pub(crate) fn check_write_permission<'a>(

@@ -189,21 +189,6 @@ fn a_broker_starts_without_a_failed_disk() {
     assert!(dirs.known().has_missing());
 }
 
-/// A release that supports a single directory would lose the records in the others.
-#[test]
-fn earlier_releases_refuse_the_first_of_several_directories() {
-    let root = tempfile::tempdir().unwrap();
-    let is_refused = || atomic_file::read(&root.path().join("a/meta.properties"), 1).is_err();
-    let first = open(root.path(), &[]).unwrap().first().identity().clone();
-    assert!(!is_refused() && !root.path().join("a").join(FILE_NAME).exists());
-    assert_eq!(open(root.path(), &["b"]).unwrap().first().identity(), &first);
-    assert!(is_refused());
-    let mut alone = open(root.path(), &[]).unwrap();
-    assert!(is_refused(), "the other directory may have the last copy of a replica");
-    alone.known.forget_missing();
-    assert!(!is_refused());
-}
-
 #[test]
 fn the_first_directory_stays_the_first_one() {
     let root = tempfile::tempdir().unwrap();

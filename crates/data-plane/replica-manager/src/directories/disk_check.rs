@@ -20,7 +20,6 @@ use crate::{
     partition::Partitions,
 };
 
-/// The interval between checks.
 const INTERVAL: Duration = Duration::from_secs(2);
 
 /// A disk that does not respond within this time is considered hung.

@@ -57,12 +57,10 @@ impl LogCopy {
         Ok(Self { from, to, copied: BTreeMap::new() })
     }
 
-    /// Returns the directory of the log.
     pub(super) fn source(&self) -> &Path {
         &self.from
     }
 
-    /// Returns the directory of the copy.
     pub(super) fn dir(&self) -> &Path {
         &self.to
     }

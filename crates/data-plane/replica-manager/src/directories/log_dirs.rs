@@ -27,7 +27,6 @@ pub struct LogDir {
 /// A replica that is being copied to another data directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReplicaMove {
-    /// The replica.
     pub replica: ReplicaId,
     /// The destination data directory.
     pub target: PathBuf,
@@ -70,7 +69,6 @@ impl LogDirs {
         self.lock().dirs = dirs;
     }
 
-    /// Returns all directories.
     pub fn all(&self) -> Vec<LogDir> {
         self.lock().dirs.clone()
     }
@@ -94,7 +92,6 @@ impl LogDirs {
         self.shared.changed.notify_one();
     }
 
-    /// Returns the moves in progress.
     pub fn moves(&self) -> Vec<ReplicaMove> {
         let to_move = |(replica, state): (&ReplicaId, &MoveState)| ReplicaMove {
             replica: *replica,

@@ -28,7 +28,6 @@ pub struct ReplicaMover {
 }
 
 impl ReplicaMover {
-    /// Starts the task.
     pub fn start(tasks: &Tasks, partitions: &Partitions) {
         let log_dirs = partitions.services().log_dirs().clone();
         let mover = Self { partitions: partitions.clone(), log_dirs };

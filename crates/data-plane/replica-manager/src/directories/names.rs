@@ -16,7 +16,6 @@ const FORMAT_LINE: &str = "version: 0";
 /// The kind of a directory, according to its name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum DirKind {
-    /// A replica.
     Replica(TopicName, PartitionId),
     /// A replica that will be deleted.
     Deleted,

@@ -60,7 +60,6 @@ const BULK_PAUSE: Duration = Duration::from_millis(300);
 /// Settings of a [`DirectoryReconciler`].
 #[derive(Debug, Clone, Copy)]
 pub struct DirectoryOptions {
-    /// The id of this broker.
     pub broker_id: BrokerId,
     /// The incarnation of this broker. Metadata that contains it is newer than all directories.
     pub incarnation_id: IncarnationId,
@@ -93,7 +92,6 @@ pub struct DirectoryMonitor {
 }
 
 impl DirectoryMonitor {
-    /// Returns the current status.
     pub fn status(&self) -> DirectoryStatus {
         lock(&self.status).clone()
     }
@@ -128,7 +126,6 @@ pub struct DirectoryReconciler {
     /// Changes that failed because of the disk or a conflict. They are retried with the next
     /// changes.
     pending: Changes,
-    /// Whether a full image has been applied.
     applied_full_image: bool,
     failures: u32,
     retry_at: Option<Instant>,

@@ -740,7 +740,6 @@ pub(super) fn is_in_any(dir: &Path, roots: &[Arc<Path>]) -> bool {
     roots.iter().any(|root| dir.parent() == Some(&**root))
 }
 
-/// Adds the path to an error.
 fn with_path(error: io::Error, path: &Path) -> io::Error {
     io::Error::new(error.kind(), format!("{}: {error}", path.display()))
 }

@@ -17,7 +17,6 @@ const SIMILAR_SPACE_PERCENT: u64 = 90;
 #[derive(Debug)]
 struct Root {
     path: Arc<Path>,
-    /// The number of replicas.
     replicas: usize,
     /// Whether it has new replicas that may not be durable.
     is_unsynced: bool,
@@ -73,7 +72,6 @@ impl Roots {
         }
     }
 
-    /// Records that a replica was removed.
     pub(super) fn remove_replica(&mut self, path: &Path) {
         if let Some(root) = self.find(path) {
             root.replicas = root.replicas.saturating_sub(1);

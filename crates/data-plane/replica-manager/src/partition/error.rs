@@ -11,24 +11,16 @@ use thiserror::Error;
 /// one Kafka error code.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum PartitionError {
-    /// This broker has no replica of the partition.
     #[error("this broker has no replica of the partition")]
     Unknown,
     /// This broker does not lead the partition, or has not opened its log yet.
     #[error("this broker does not lead the partition")]
     NotLeader,
-    /// The request has an older leader epoch.
     #[error("leader epoch {requested} is older than the current epoch {current}")]
-    FencedLeaderEpoch {
-        /// The epoch in the request.
-        requested: LeaderEpoch,
-        /// The current epoch.
-        current: LeaderEpoch,
-    },
+    FencedLeaderEpoch { requested: LeaderEpoch, current: LeaderEpoch },
     /// The request has a newer leader epoch. This broker is behind.
     #[error("leader epoch {requested} is newer than {current}, the latest epoch known to this broker")]
     UnknownLeaderEpoch {
-        /// The epoch in the request.
         requested: LeaderEpoch,
         /// The latest epoch that this broker knows.
         current: LeaderEpoch,
@@ -39,7 +31,6 @@ pub enum PartitionError {
     /// The log does not contain the offset.
     #[error("offset {offset} is not between {} and {}", range.start, range.end)]
     OffsetOutOfRange {
-        /// The requested offset.
         offset: Offset,
         /// The offsets in the log.
         range: Range<Offset>,
@@ -70,7 +61,6 @@ pub enum PartitionError {
     /// The batch was appended, but was not committed in time.
     #[error("the records were appended, but not all in-sync replicas have replicated them yet")]
     TimedOut,
-    /// The batch is invalid.
     #[error(transparent)]
     Refused(#[from] RejectedBatch),
     /// The disk failed, or stored data is damaged.

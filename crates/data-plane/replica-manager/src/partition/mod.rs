@@ -30,7 +30,9 @@
 
 mod durability;
 mod error;
+mod error_codes;
 mod history;
+mod lookup;
 mod maintenance;
 mod metrics;
 mod options;
@@ -52,6 +54,7 @@ pub(crate) use durability::high_watermarks::read_high_watermarks;
 pub use durability::journal_metrics::JournalCollector;
 pub use error::PartitionError;
 pub use history::PartitionHistory;
+pub use lookup::{LeaderHint, ROLE_WAIT, TopicRef};
 pub use maintenance::{
     compaction_pauses::CompactionPauses,
     holds::{CleanupHolds, ExpiredRecords},
@@ -81,3 +84,6 @@ pub use serve::{
 pub use services::{PartitionQueue, PartitionSettings, Services};
 pub use table::Partitions;
 pub use tier::{TierSize, TieredStorage};
+
+/// The minimum reservation for the first read from disk, which returns a batch of unknown size.
+pub const FIRST_BATCH_BYTES: usize = 1 << 20;

@@ -36,7 +36,6 @@ const TAIL_BYTES: usize = 64 * 1024;
 /// The identity of a partition.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PartitionName {
-    /// The name of the topic.
     pub topic: TopicName,
     /// The topic's id. A topic that is deleted and recreated gets a new id.
     pub topic_id: TopicId,
@@ -128,7 +127,6 @@ impl Partition {
         &self.name
     }
 
-    /// Returns the services that all partitions share.
     pub fn services(&self) -> &Arc<Services> {
         &self.services
     }
@@ -361,9 +359,8 @@ impl Partition {
     /// Returns the ISR change that this replica proposes and that the controllers have not answered
     /// yet. If the replica has to leave the ISR, that is the ISR without it.
     pub fn isr_proposal(&self) -> Option<IsrProposal> {
-        let feature_level = self.services.config().feature_level();
         let state = self.lock();
-        if let Some(leaving) = state.isr_without(self.services.settings.broker_id, feature_level) {
+        if let Some(leaving) = state.isr_without(self.services.settings.broker_id) {
             return Some(leaving);
         }
         let Stage::Running(running) = &state.stage else { return None };
@@ -512,6 +509,7 @@ impl Partition {
             event = "partition.recovered", %partition, scanned_bytes, cut_bytes, log_end = %log.log_end(),
             replayed_bytes = recovered.replayed_bytes, "recovered the log",
         );
+        self.services.integrity.damaged(recovered.damage.len());
         for damage in &recovered.damage {
             tracing::error!(event = "partition.damaged", %partition, "{damage}");
         }

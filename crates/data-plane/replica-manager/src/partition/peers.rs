@@ -1,21 +1,17 @@
 //! Queries to other replicas and to the controllers, for decisions that must not rely on metadata
 //! that may be stale.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex},
-};
+use std::sync::Arc;
 
 use cluster_link::image::SharedImage;
 use common::{BrokerId, LeaderEpoch, Offset};
 use http_api::ClusterMetadata;
-use kafka_client::{Address, Connection, ConnectionOptions, SharedConnection};
+use kafka_client::{Address, BrokerConnections, Connection, ConnectionOptions};
 use kafka_wire::messages::{
     ListOffsetsRequest,
     list_offsets::{ListOffsetsPartition, ListOffsetsTopic},
 };
 use metadata_client::{MetadataClient, api};
-use runtime::lock::abort_if_poisoned;
 use tokio::time::Instant;
 
 use super::PartitionName;
@@ -35,8 +31,7 @@ pub(super) const LATEST_TIMESTAMP: i64 = -1;
 pub(crate) struct Peers {
     image: SharedImage,
     metadata: MetadataClient,
-    options: ConnectionOptions,
-    connections: Mutex<BTreeMap<BrokerId, Arc<SharedConnection<()>>>>,
+    connections: BrokerConnections,
     /// The image has all changes from before this time. Locked during a request, so that a broker
     /// has at most one in flight.
     synced_at: tokio::sync::Mutex<Option<Instant>>,
@@ -44,7 +39,7 @@ pub(crate) struct Peers {
 
 impl Peers {
     pub(crate) fn new(image: SharedImage, metadata: MetadataClient, options: ConnectionOptions) -> Self {
-        Self { image, metadata, options, connections: Mutex::default(), synced_at: Default::default() }
+        Self { image, metadata, connections: BrokerConnections::new(options), synced_at: Default::default() }
     }
 
     /// Looks up an offset in the replica on `broker`. Returns `None` if the replica does not
@@ -71,14 +66,8 @@ impl Peers {
 
     async fn connection(&self, broker: BrokerId) -> Option<Arc<Connection>> {
         let address = Address::from(self.image.kafka_address_of(broker)?);
-        let shared = Arc::clone(abort_if_poisoned(self.connections.lock()).entry(broker).or_default());
-        let options = self.options.clone();
-        let open = async move {
-            Connection::open(&address, &options).await.map_err(|error| {
-                tracing::debug!(event = "replication.query_failed", %broker, "cannot connect: {error}");
-            })
-        };
-        shared.get(|_| true, open).await.ok()
+        let opened = self.connections.shared(broker, &address).await;
+        opened.inspect_err(|error| tracing::debug!(event = "replication.query_failed", %broker, "cannot connect: {error}")).ok()
     }
 
     /// Returns the metadata of a partition, with all changes that were committed before `since`.

@@ -26,11 +26,6 @@ use settings::topic_config::{FlushPolicy, TopicConfig};
 use tiered_storage::TierReader;
 use tokio::{sync::Notify, time::Instant};
 
-use crate::{
-    data_dir::{DiskSpace, MIN_FREE_BYTES_DEFAULT},
-    directories::LogDirs,
-};
-
 use super::{
     CleanupHolds, CompactionPauses, Decompression, IntegrityMetrics, Partition, Peers, ProducerPools,
     Throttles,
@@ -38,11 +33,14 @@ use super::{
     maintenance::{activity::PartitionSet, segment_limit::SegmentPool, unsure::UnsureReplicas},
     serve::confirmations::Confirmations,
 };
+use crate::{
+    data_dir::{DiskSpace, MIN_FREE_BYTES_DEFAULT},
+    directories::LogDirs,
+};
 
 /// Settings that apply to all partitions on a broker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PartitionSettings {
-    /// The id of this broker.
     pub broker_id: BrokerId,
     /// The total size of the cache for recent batches, across all partitions, in bytes.
     pub cache_bytes: usize,
@@ -55,9 +53,7 @@ pub struct PartitionSettings {
     pub retention_check_interval: Duration,
     /// The number of logs that are opened in parallel (`num.recovery.threads.per.data.dir`).
     pub recovery_threads: usize,
-    /// The number of flush threads.
     pub flush_threads: usize,
-    /// The maximum number of open files.
     pub open_files_max: usize,
     /// A disk with at least this much free space never counts as almost full.
     pub min_free_bytes: u64,
@@ -256,7 +252,6 @@ impl Services {
         &self.repairs
     }
 
-    /// Returns the pauses of compaction.
     pub fn compaction_pauses(&self) -> &CompactionPauses {
         &self.compaction_pauses
     }

@@ -25,7 +25,6 @@ use super::{
 pub(super) struct DesiredState {
     /// Leader, ISR and epochs of the partition, and the brokers that are online.
     pub metadata: PartitionMetadata,
-    /// The settings of the topic.
     pub config: Arc<TopicConfig>,
 }
 

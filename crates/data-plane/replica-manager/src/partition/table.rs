@@ -62,7 +62,6 @@ impl Partitions {
         Self { shared: Arc::new(shared) }
     }
 
-    /// Returns the services that all partitions share.
     pub fn services(&self) -> &Arc<Services> {
         &self.shared.services
     }
@@ -79,7 +78,6 @@ impl Partitions {
         self.read().by_id.get(&(topic, partition)).cloned()
     }
 
-    /// Returns the partitions of one topic.
     pub fn of_topic(&self, topic: TopicId) -> Vec<Arc<Partition>> {
         self.read().of_topic(topic).cloned().collect()
     }
@@ -106,7 +104,6 @@ impl Partitions {
         ids.iter().filter_map(|id| table.by_id.get(id)).cloned().collect()
     }
 
-    /// Returns the number of partitions.
     pub(super) fn count(&self) -> usize {
         self.read().by_id.len()
     }

@@ -22,7 +22,6 @@ use super::{Partition, PartitionName, PartitionSettings, Services, state::Desire
 /// The broker that owns the partitions.
 pub const ME: BrokerId = BrokerId(1);
 
-/// The epoch of all brokers.
 pub const EPOCH: BrokerEpoch = BrokerEpoch(7);
 
 /// Creates a partition with one replica on this disk. `settings` are the settings of its topic.

@@ -14,6 +14,8 @@ use crate::partition::Partition;
 #[derive(Debug, Default)]
 pub(super) struct Assignment {
     table: Mutex<Table>,
+    /// Has one waiter. `notify_one` stores a permit, so a change between its check of `changed` and
+    /// its wait is not lost.
     wake: Notify,
 }
 

@@ -1,4 +1,8 @@
 //! The connection to one leader, for all replicas on this broker that follow it.
+//!
+//! Nothing polls, so a lost wake-up stops replication. Each source of work therefore records its
+//! work before it notifies, and each wait first checks for recorded work. The loop may then cancel
+//! any wait in `select!`, because a cancelled wait consumes nothing.
 
 use std::{io, pin::pin, sync::Arc, time::Duration};
 
@@ -65,10 +69,11 @@ impl Fetcher {
                 failures = 0;
             }
             let ended = tokio::select! {
-                biased;
-                ended = self.connect_and_follow(&mut failures) => ended,
-                () = self.context.image.wait_for_failure(self.leader) => Ok(()),
-            };
+                            biased;
+                            ended = self.connect_and_follow(&mut failures) => ended,
+                            // A lost host leaves the connection open until the socket timeout.
+            () = self.context.image.wait_for_failure(self.leader) => Ok(()),
+                        };
             let Err(error) = ended else { continue };
             self.context.metrics.failed();
             if failures == 0 {
@@ -98,6 +103,7 @@ impl Fetcher {
         tracing::debug!(event = "replication.connected", leader = %self.leader, %address, "connected to a leader");
         let started = Instant::now();
         let ended = self.follow(&mut stream, epoch).await;
+        // A leader that accepts and closes at once must not reset the back-off.
         if started.elapsed() >= options.heartbeat_interval {
             *failures = 0;
         }
@@ -156,25 +162,28 @@ impl Fetcher {
                 heartbeat.as_mut().reset(send_heartbeat(&mut receiver, quota, options.heartbeat_interval));
             }
             let is_blocked = !receiver.outbox.send(&output)?;
+            // While appends are behind, unread frames stay in the socket and slow the leader down.
             let has_room = receiver.queued_bytes < queued_bytes_max;
             tokio::select! {
-                read = inbox.read(&mut input), if has_room => {
-                    read?;
-                    received_at = Instant::now();
-                    metrics.fetched();
-                }
-                ready = output.writable(), if is_blocked => ready?,
-                () = receiver.wait_for_work() => {}
-                () = &mut heartbeat => {
-                    is_heartbeat_due = true;
-                    inbox.release_spare();
-                    if !has_room {
-                        received_at = Instant::now();
-                    } else if received_at.elapsed() > options.socket_timeout {
-                        return Err(io::Error::new(io::ErrorKind::TimedOut, "the leader does not respond"));
-                    }
-                }
-            }
+                            read = inbox.read(&mut input), if has_room => {
+                                read?;
+                                received_at = Instant::now();
+                                metrics.fetched();
+                            }
+                            ready = output.writable(), if is_blocked => ready?,
+                            () = receiver.wait_for_work() => {}
+                            () = &mut heartbeat => {
+                                is_heartbeat_due = true;
+                                inbox.release_spare();
+                                // Silence proves nothing while this side does not read.
+            if !has_room {
+                                    received_at = Instant::now();
+                                } else if received_at.elapsed() > options.socket_timeout {
+                                    return Err(io::Error::new(io::ErrorKind::TimedOut, "the leader does not respond"));
+                                }
+                            }
+                        }
+            // If a branch is always ready, the loop would never yield otherwise.
             tokio::task::consume_budget().await;
         }
     }

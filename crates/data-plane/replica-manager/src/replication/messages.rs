@@ -40,7 +40,6 @@ pub enum FollowerMessage {
     Compare(SubscriptionId, PartitionKey, FollowerReport),
     /// Confirms records.
     Confirm(SubscriptionId, FollowerReport),
-    /// Ends a subscription.
     Unsubscribe(SubscriptionId),
 }
 
@@ -54,7 +53,6 @@ pub enum LeaderMessage {
     Update(SubscriptionId, Offset, LeaderResponse),
     /// Ends a subscription. The follower subscribes again after a pause.
     Refused {
-        /// The subscription.
         id: SubscriptionId,
         /// Whether the next attempt is likely to succeed, for example after a metadata update.
         is_temporary: bool,

@@ -20,7 +20,6 @@ pub struct ReplicationMetrics {
 }
 
 impl ReplicationMetrics {
-    /// Registers the metrics for `/metrics`.
     pub fn register(&self, registry: &mut Registry) {
         let mut counter =
             |name: &str, help: &str, counter: &Counter| registry.register(name, help, counter.clone());

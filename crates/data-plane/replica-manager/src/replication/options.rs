@@ -7,7 +7,6 @@ use common::BrokerId;
 /// Settings shared by all fetchers on a broker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReplicationOptions {
-    /// The id of this broker.
     pub broker_id: BrokerId,
     /// The interval between a follower's heartbeats to each of its leaders.
     pub heartbeat_interval: Duration,

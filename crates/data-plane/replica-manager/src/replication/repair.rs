@@ -57,7 +57,7 @@ impl Repairer {
     /// Repairs one partition at a time. Partitions that cannot be repaired now are tried again
     /// later.
     pub(super) async fn run(self, stop: StopSignal) {
-        let mut later: Vec<Arc<Partition>> = Vec::new();
+        let mut later: Vec<(Arc<Partition>, u64)> = Vec::new();
         while !stop.is_requested() {
             let pause = async {
                 if later.is_empty() {
@@ -65,20 +65,23 @@ impl Repairer {
                 }
                 tokio::time::sleep(RETRY_PAUSE).await;
             };
-            let mut due = tokio::select! {
+            let queued = tokio::select! {
                 () = stop.requested() => return,
                 queued = self.services.repairs().take() => queued,
                 () = pause => Vec::new(),
             };
-            due.append(&mut later);
-            for partition in due {
+            let due = queued.into_iter().map(|partition| (partition, 1)).chain(std::mem::take(&mut later));
+            for (partition, attempt) in due {
                 let Some(repaired) = stop.or(self.repair(&partition)).await else { return };
                 if let Err(error) = repaired {
-                    tracing::warn!(
-                        event = "partition.not_repaired", partition = %partition.name(),
-                        "{error}",
-                    );
-                    later.push(partition);
+                    // A replica can stay away for days.
+                    if attempt.is_power_of_two() {
+                        tracing::warn!(
+                            event = "partition.not_repaired", partition = %partition.name(), attempt,
+                            "{error}",
+                        );
+                    }
+                    later.push((partition, attempt + 1));
                 }
             }
         }

@@ -27,7 +27,6 @@ use crate::partition::{Partitions, Peers, Services};
 /// The components that replication uses.
 #[derive(Debug)]
 pub struct Replication {
-    /// Settings.
     pub options: ReplicationOptions,
     /// The replicas of this broker.
     pub partitions: Partitions,

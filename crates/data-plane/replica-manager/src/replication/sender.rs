@@ -39,7 +39,6 @@ use crate::partition::{
 /// The maximum size of the records in one message, except for a single larger batch.
 const READ_BYTES: usize = (1 << 20) - HEAD_BYTES_MAX;
 
-/// The maximum size of a window.
 const WINDOW_BYTES_MAX: usize = 4 << 20;
 
 /// No round starts while this many bytes are unsent, because new records would wait behind them.

@@ -25,7 +25,6 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// A follower that has proven its identity.
 #[derive(Debug, Clone, Copy)]
 pub struct FollowerHandshake {
-    /// The follower.
     pub broker_id: BrokerId,
     /// The epoch of its registration (KIP-903).
     pub broker_epoch: BrokerEpoch,
@@ -35,16 +34,12 @@ pub struct FollowerHandshake {
 
 /// The broker that serves a follower.
 pub trait LeaderHost: Send + Sync {
-    /// Returns the services of its partitions.
     fn services(&self) -> &Services;
 
-    /// Finds a replica.
     fn replica(&self, topic: TopicId, partition: PartitionId) -> Option<Arc<Partition>>;
 
-    /// Counts records that are sent.
     fn count_sent(&self, partition: &PartitionName, bytes: usize);
 
-    /// Counts a subscription that is refused.
     fn count_refused(&self);
 }
 

@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use access::Operation;
+use auth::Permissions;
 use axum::{
     Json,
     extract::{FromRequest, Request, State},
@@ -18,20 +19,17 @@ use http_api::{
     },
     paths,
 };
-use runtime::{
-    Permissions,
-    http::{JsonBody, JsonBytesMax, NoQueryParams, PathParams, ProblemResponse},
-};
+use http_server::{JsonBody, JsonBytesMax, NoQueryParams, PathParams, ProblemResponse};
 use tokio::time::{Instant, sleep};
 
 use super::{
     leader::lease_expired,
     lease::{Lease, LeasedPartition},
-    partitions::GroupSender,
-    poll::{check_lease_ms, check_support},
+    limits::check_lease_ms,
     requests,
+    sender::GroupSender,
 };
-use crate::context::Context;
+use crate::{context::Context, forward::check_metadata};
 
 /// Maximum request size in bytes. This is enough for 1,000 records from topics with long names.
 const BODY_BYTES_MAX: usize = 512 * 1024;
@@ -79,7 +77,7 @@ pub(crate) async fn ack(
         // Finishing all records would leave none to release or extend.
         request.records.get_or_insert_default();
     }
-    check_support(&sender.context)?;
+    check_metadata(&sender.context)?;
     let lease: Lease = request.lease.parse()?;
     // Check permissions here, because the leaders trust this broker.
     for leased in &lease.partitions {
@@ -136,8 +134,7 @@ async fn acknowledge(
     let refused = not_leased(&sender.context, &lease, request.records.as_deref().unwrap_or_default());
     let mut total = AckResponse { refused, ..AckResponse::default() };
     let (id, mut remaining) = (lease.id, lease.partitions);
-    // Leases issued by earlier releases, or for topics that have since been deleted, have no
-    // partitions.
+    // Leases for topics that have since been deleted have no partitions.
     let mut is_expired = true;
     loop {
         let (mut failed, mut last_problem) = (Vec::new(), None);

@@ -8,7 +8,7 @@ use std::{
 use axum::{Json, extract::State};
 use common::BrokerId;
 use http_api::{groups::GroupOffset, paths};
-use runtime::http::NoQueryParams;
+use http_server::NoQueryParams;
 
 use crate::context::Context;
 
@@ -24,7 +24,7 @@ pub(crate) async fn list_blocked(
     State(context): State<Arc<Context>>,
     _: NoQueryParams,
 ) -> Json<BTreeMap<String, String>> {
-    Json(context.kafka.blocked_groups())
+    Json(context.shares.blocked_groups())
 }
 
 /// Returns a reason why a share group's dead letters are not written. Pending ones count as lag.
@@ -33,7 +33,7 @@ pub(super) async fn find_reason(
     group_id: &str,
     offsets: &[GroupOffset],
 ) -> Option<String> {
-    if let Some(reason) = context.kafka.blocked_groups().remove(group_id) {
+    if let Some(reason) = context.shares.blocked_groups().remove(group_id) {
         return Some(reason);
     }
     let leaders: BTreeSet<BrokerId> = context.image.read(|state| {
@@ -42,7 +42,10 @@ pub(super) async fn find_reason(
         };
         offsets.iter().filter(|offset| offset.lag > Some(0)).filter_map(leader).collect()
     });
-    let (responses, _) =
-        context.records.ask_all::<BTreeMap<String, String>>(leaders, paths::STORAGE_BLOCKED_GROUPS).await;
+    let (responses, _) = context
+        .records
+        .peers
+        .ask_all::<BTreeMap<String, String>>(leaders, paths::STORAGE_BLOCKED_GROUPS)
+        .await;
     responses.into_iter().find_map(|(_, mut reasons)| reasons.remove(group_id))
 }

@@ -12,6 +12,7 @@ use std::{
 };
 
 use access::Operation;
+use auth::Permissions;
 use axum::{Json, extract::State};
 use common::{Offset, PartitionId, Topic};
 use http_api::{
@@ -22,22 +23,17 @@ use http_api::{
     paths,
     records::{JsonBytes, ReadRecord, RecordHeader, RequestedFormat},
 };
+use http_server::{PathParams, ProblemResponse, QueryParams};
 use kafka_client::{IsolationLevel, TopicPartition};
-use kafka_server::DeadLetterOrigin;
-use runtime::{
-    Permissions,
-    connections::current_client,
-    http::{PathParams, ProblemResponse, QueryParams},
-};
+use record_service::{PageQuery, ReadError, convert::RecordPart};
+use replica::Isolation;
+use runtime::connections::current_client;
 use share::ShareState;
+use share_manager::DeadLetterOrigin;
 use tokio::time::Instant;
 
-use super::{lag, redrive_marks::RedriveMarks, shared_offsets::OWNER_TIMEOUT};
-use crate::{
-    context::Context,
-    forward::check_metadata,
-    records::{LargeRecord, RecordPart, offset_after_undecodable},
-};
+use super::{redrive_marks::RedriveMarks, shared_offsets::OWNER_TIMEOUT};
+use crate::{context::Context, forward::check_metadata};
 
 /// Maximum number of reads per request. The next request continues where this one stopped.
 const READS_MAX: usize = 50;
@@ -314,7 +310,7 @@ impl<'a> DeadLetterQueue<'a> {
         permissions: &Permissions,
     ) -> Result<Option<Self>, Problem> {
         check_metadata(context)?;
-        let Some(name) = context.kafka.dead_letter_topic(group_id) else { return Ok(None) };
+        let Some(name) = context.shares.dead_letter_topic(group_id) else { return Ok(None) };
         permissions.require_topic(Operation::Read, &name)?;
         let topic = context.image.read(|state| state.topic(&name).cloned());
         let deadline = Instant::now() + OWNER_TIMEOUT;
@@ -389,43 +385,26 @@ impl<'a> DeadLetterQueue<'a> {
         limit: usize,
         format: RequestedFormat,
     ) -> Result<RecordRange, Problem> {
-        let name = self.topic.topic_name.as_str();
-        let format_name = match format {
-            RequestedFormat::Auto => "auto",
-            RequestedFormat::Base64 => "base64",
-        };
-        let query = format!("offset={from}&maxRecords={limit}&isolation=readCommitted&format={format_name}");
-        let problem = match lag::fetch_page(self.context, name, partition, &query, lag::LEADER_TIMEOUT).await
-        {
-            Ok((page, _)) => {
-                return Ok(RecordRange {
-                    records: page.records,
-                    large_bytes: None,
-                    next: page.next_offset,
-                    error: None,
-                });
+        let records = &self.context.records;
+        let query = PageQuery::single(&self.topic, partition, from, format);
+        let query = PageQuery { records_max: limit, isolation: Isolation::ReadCommitted, ..query };
+        let mut large_bytes = None;
+        let read = match records.read_page(query).await {
+            Err(ReadError::TooLarge(large)) => {
+                large_bytes = Some(large.size_bytes);
+                let read = records.read_large(query, large.offset, RecordPart::Headers).await;
+                read.map(|(record, _)| (vec![record], large.offset + 1))
             }
-            Err(problem) => problem,
+            read => read.map(|page| (page.records, page.next)),
         };
-        if let Some(next) = offset_after_undecodable(&problem).filter(|next| *next > from) {
-            return Ok(RecordRange {
-                records: Vec::new(),
-                large_bytes: None,
-                next,
-                error: Some(problem.detail),
-            });
-        }
-        let Some(large) = LargeRecord::from_problem(&problem) else { return Err(problem) };
-        let (gateway, part) = (&self.context.records, RecordPart::Headers);
-        let (records, error) = match large.read(gateway, name, partition, part, format).await {
-            Ok((record, _)) => (vec![record], None),
+        match read {
+            Ok((records, next)) => Ok(RecordRange { records, large_bytes, next, error: None }),
             // Other clients can write to the topic. Their records must not hide the dead letters.
-            Err(problem) if problem.code == ErrorCode::StorageUnavailable => {
-                (Vec::new(), Some(problem.detail))
+            Err(ReadError::Undecodable { next, reason }) => {
+                Ok(RecordRange { records: Vec::new(), large_bytes, next, error: Some(reason) })
             }
-            Err(problem) => return Err(problem),
-        };
-        Ok(RecordRange { records, large_bytes: Some(large.size_bytes), next: large.offset + 1, error })
+            Err(error) => Err(error.into()),
+        }
     }
 
     /// Returns the parts of the partitions that a request reads.
@@ -435,7 +414,7 @@ impl<'a> DeadLetterQueue<'a> {
         let ids = (0..).map(PartitionId).take(self.topic.partitions.len());
         let partitions: Vec<TopicPartition> =
             ids.filter(|id| *id >= first).map(|id| TopicPartition::new(name, id)).collect();
-        let bounds = lag::log_bounds(self.context, IsolationLevel::ReadCommitted, &partitions).await;
+        let bounds = self.context.records.log_bounds(IsolationLevel::ReadCommitted, &partitions).await;
         let known_ends = cursor.map(|cursor| &cursor.ends).filter(|ends| !ends.is_empty());
         let mut parts = Vec::with_capacity(partitions.len());
         for (index, partition) in partitions.iter().enumerate() {
@@ -499,8 +478,8 @@ impl<'a> DeadLetterQueue<'a> {
 
     /// Returns the state that shows which dead letters have been redriven.
     pub(super) async fn state(&self, partition: PartitionId) -> Result<ShareState, Problem> {
-        let kafka = &self.context.kafka;
-        let state = kafka.share_state(self.group_id, self.topic.topic_id, partition, self.deadline).await;
+        let shares = &self.context.shares;
+        let state = shares.share_state(self.group_id, self.topic.topic_id, partition, self.deadline).await;
         let state = state.map_err(|code| {
             let detail = format!("the state of group `{}` is not available: {code}", self.group_id);
             Problem::new(ErrorCode::CoordinatorNotAvailable, detail)

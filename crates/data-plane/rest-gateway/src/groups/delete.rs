@@ -9,7 +9,7 @@ use axum::{
 };
 use coordinator::{GroupState, api::DeleteGroup};
 use http_api::{ErrorCode, Problem, paths};
-use runtime::http::{NoQueryParams, PathParams, ProblemResponse};
+use http_server::{NoQueryParams, PathParams, ProblemResponse};
 use tokio::time::Instant;
 
 use super::{
@@ -68,7 +68,7 @@ async fn delete_states(context: &Context, group_id: &str) -> Result<(), Problem>
     };
     let deadline = Instant::now() + OWNER_TIMEOUT;
     check_no_pending_letters(context, group_id, &group.topics, deadline).await?;
-    context.kafka.delete_share_states(group_id, &group.topics, deadline).await.map_err(|code| {
+    context.shares.delete_share_states(group_id, &group.topics, deadline).await.map_err(|code| {
         let detail = format!("cannot delete the offsets of group `{group_id}`: {code}");
         Problem::new(ErrorCode::CoordinatorNotAvailable, detail)
     })

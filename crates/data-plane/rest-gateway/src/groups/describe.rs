@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use access::ResourceType;
+use auth::Permissions;
 use axum::{
     Json,
     extract::State,
@@ -18,11 +19,9 @@ use http_api::{
     groups::{AssignedTopic, GroupInfo, GroupMember, GroupOffset, GroupSummary},
     paths,
 };
+use http_server::{PathParams, ProblemResponse, QueryParams};
 use kafka_wire::consumer_protocol::parse_assignment;
-use runtime::{
-    Permissions, clock,
-    http::{PathParams, ProblemResponse, QueryParams},
-};
+use runtime::clock;
 use serde::Deserialize;
 use tokio::time::Instant;
 use utoipa::IntoParams;

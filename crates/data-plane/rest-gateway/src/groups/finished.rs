@@ -4,6 +4,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use access::ResourceType;
+use auth::Permissions;
 use axum::{
     Json,
     extract::State,
@@ -18,10 +19,7 @@ use http_api::{
     group_reading::{FinishedRecords, ListedShareState, ShareStateList, UnfinishedRange},
     paths,
 };
-use runtime::{
-    Permissions,
-    http::{NoQueryParams, PathParams, ProblemResponse},
-};
+use http_server::{NoQueryParams, PathParams, ProblemResponse};
 use share::{DeliveryState, ShareState};
 use tokio::time::Instant;
 
@@ -71,7 +69,7 @@ async fn load(context: &Context, group_id: &str) -> Result<Vec<FinishedRecords>,
         return Ok(Vec::new());
     }
     let consumed = partitions(context, &load_share_group(context, group_id).await?.topics);
-    let dead_letters = context.kafka.dead_letter_topic(group_id);
+    let dead_letters = context.shares.dead_letter_topic(group_id);
     // The name of the topic, and whether the offsets of the group include the partition.
     let mut states = BTreeMap::new();
     context.image.read(|metadata| {
@@ -88,7 +86,7 @@ async fn load(context: &Context, group_id: &str) -> Result<Vec<FinishedRecords>,
         }
     });
     let loaded = stream::iter(states).map(|((topic_id, partition), (topic, has_offset))| async move {
-        let state = context.kafka.share_state(group_id, topic_id, partition, Instant::now()).await;
+        let state = context.shares.share_state(group_id, topic_id, partition, Instant::now()).await;
         let state = state.map_err(|code| {
             not_available(format!("the state of group `{group_id}` is not available: {code}"))
         })?;
@@ -137,7 +135,7 @@ pub(crate) async fn list_share_states(
     _: NoQueryParams,
     permissions: Permissions,
 ) -> Json<ShareStateList> {
-    let stored = context.kafka.share_states().states().await;
+    let stored = context.shares.share_states.states().await;
     let states = stored.values().flatten().filter_map(|(key, state)| {
         let topic = context.image.read(|it| Some(it.topic_by_id(key.topic_id)?.topic_name.to_string()))?;
         let is_visible =
@@ -146,7 +144,7 @@ pub(crate) async fn list_share_states(
         let has_progress = !ranges.is_empty() || !unfinished.is_empty();
         (is_visible && has_progress).then(|| ListedShareState {
             group_id: key.group_id.to_string(),
-            is_dead_letter_topic: context.kafka.dead_letter_topic(&key.group_id).as_ref() == Some(&topic),
+            is_dead_letter_topic: context.shares.dead_letter_topic(&key.group_id).as_ref() == Some(&topic),
             records: FinishedRecords { topic, partition: PartitionId(key.partition), ranges, unfinished },
         })
     });

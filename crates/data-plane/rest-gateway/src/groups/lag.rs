@@ -1,13 +1,10 @@
 //! Consumer group lag. The lag in records is computed from the log end offsets, and the time lag
 //! from the first unread record. The partition leaders provide both.
 
-use std::{collections::BTreeMap, time::Duration};
-
-use axum::http::{HeaderName, HeaderValue};
-use common::{Offset, PartitionId};
-use http_api::{ErrorCode, Problem, groups::GroupOffset, headers, paths, records::RecordPage};
-use kafka_client::{IsolationLevel, OffsetSpec, TopicPartition};
-use metadata_client::{HttpClient, HttpRequest};
+use common::Offset;
+use http_api::{groups::GroupOffset, records::RequestedFormat};
+use kafka_client::TopicPartition;
+use record_service::{PageQuery, convert::ConvertedPage};
 use runtime::connections::current_client;
 
 use super::{
@@ -15,40 +12,6 @@ use super::{
     progress::{GroupProgress, Position},
 };
 use crate::context::Context;
-
-/// How long to wait for the leaders.
-pub(super) const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// Start and end offsets of logs.
-pub(crate) type LogBounds = BTreeMap<TopicPartition, (i64, i64)>;
-
-/// Queries the leaders for the log start and end offsets, as seen by a reader with this isolation
-/// level.
-///
-/// The result omits partitions whose leader does not respond in time. It also omits partitions that
-/// do not exist, because member assignments can name arbitrary partitions.
-pub(crate) async fn log_bounds(
-    context: &Context,
-    isolation: IsolationLevel,
-    partitions: &[TopicPartition],
-) -> LogBounds {
-    let Ok(cluster) = context.records.cluster() else { return LogBounds::new() };
-    let partitions: Vec<&TopicPartition> = context.image.read(|state| {
-        let count = |topic: &str| state.topic(topic).map_or(0, |topic| topic.partitions.len());
-        let exists =
-            |it: &TopicPartition| usize::try_from(it.partition.0).is_ok_and(|index| index < count(&it.topic));
-        partitions.iter().filter(|partition| exists(partition)).collect()
-    });
-    let specs = |spec| partitions.iter().map(move |partition| ((*partition).clone(), spec));
-    let query = |spec| cluster.offsets_within(isolation, specs(spec), LEADER_TIMEOUT);
-    let (earliest, latest) = tokio::join!(query(OffsetSpec::Earliest), query(OffsetSpec::Latest));
-    let bounds = latest.into_iter().filter_map(|(partition, latest)| {
-        let earliest = earliest.get(&partition).copied().flatten()?.0;
-        // The log may have changed between the two queries.
-        Some((partition, (earliest, latest?.0.max(earliest))))
-    });
-    bounds.collect()
-}
 
 /// Fills in the log bounds and the lag of `offsets`. The time lag is exact for at most `reads_max`
 /// partitions, because each one requires a read.
@@ -70,10 +33,10 @@ pub(super) async fn read_age(
     from: i64,
     end: i64,
 ) -> Option<i64> {
-    let _turn = context.records.page_turns.lag.acquire(current_client().0, 1).await;
-    let query = format!("offset={from}&maxRecords=1");
-    let page = fetch_page(context, &partition.topic, partition.partition, &query, LEADER_TIMEOUT);
-    let (page, _) = page.await.ok()?;
+    let _turn = context.records.page_turns.lag.take(&current_client().0).await;
+    let topic = context.image.read(|state| state.topic(&partition.topic).cloned())?;
+    let query = PageQuery::single(&topic, partition.partition, Offset(from), RequestedFormat::Auto);
+    let page = context.records.read_page(query).await.ok()?;
     let now_ms = context.partitions.services().wall_clock().now().ms;
     age_of_first(&page, Offset(end), now_ms)
 }
@@ -82,47 +45,11 @@ pub(super) async fn read_age(
 ///
 /// The age is 0 if no record exists below `end`: the records were either compacted away or are
 /// invisible to consumers.
-fn age_of_first(page: &RecordPage, end: Offset, now_ms: i64) -> Option<i64> {
+fn age_of_first(page: &ConvertedPage, end: Offset, now_ms: i64) -> Option<i64> {
     match page.records.first() {
         Some(first) => (first.timestamp >= 0).then(|| now_ms.saturating_sub(first.timestamp).max(0)),
-        None => (page.next_offset >= end).then_some(0),
+        None => (page.next >= end).then_some(0),
     }
-}
-
-/// Fetches existing records of a partition from its leader. Does not wait for new ones. Also
-/// returns the size of the response in bytes.
-pub(crate) async fn fetch_page(
-    context: &Context,
-    topic: &str,
-    partition: PartitionId,
-    query: &str,
-    timeout: Duration,
-) -> Result<(RecordPage, usize), Problem> {
-    let unreachable = |detail: String| Problem::new(ErrorCode::LeaderUnreachable, detail);
-    let leader = context.image.read(|state| {
-        let index = usize::try_from(partition.0).ok()?;
-        let topic = state.topic(topic)?;
-        Some((topic.partitions.get(index)?.leader?, topic.topic_id))
-    });
-    let leader = leader.and_then(|(leader, id)| Some((leader, context.image.url_of(leader)?, id)));
-    let (leader, url, id) =
-        leader.ok_or_else(|| unreachable(format!("{topic}-{partition} has no leader")))?;
-    let path = paths::partition_records(topic, partition);
-    let mut request = HttpRequest::get(format!("{url}{path}?{query}")).timeout(timeout);
-    request.headers.extend(id.to_string().parse().ok().map(|id| (crate::records::EXPECTED_TOPIC_ID, id)));
-    // Not on behalf of the user, who can see the lag without the permission to read the topic.
-    let owner = HeaderValue::from_bytes(current_client().0.to_string().as_bytes()).ok();
-    request.headers.extend(owner.map(|owner| (HeaderName::from_static(headers::CHARGED_TO), owner)));
-    let reply = context.records.exchange(leader, request, HttpClient::send).await;
-    let reply = reply.map_err(|error| {
-        unreachable(format!("cannot fetch records from the leader of {topic}-{partition}: {error}"))
-    })?;
-    let invalid = || unreachable(format!("the leader of {topic}-{partition} sent an invalid response"));
-    if reply.status.is_success() {
-        let bytes = reply.body.len();
-        return reply.json().map(|page| (page, bytes)).map_err(|_| invalid());
-    }
-    Err(reply.json().unwrap_or_else(|_| invalid()))
 }
 
 #[cfg(test)]
@@ -141,11 +68,8 @@ mod tests {
                 })
             };
             let records: Vec<_> = timestamps.iter().map(record).collect();
-            let page = json!({
-                "records": records, "highWatermark": 9, "lastStableOffset": 9, "logStartOffset": 0,
-                "nextOffset": next,
-            });
-            age_of_first(&serde_json::from_value(page).unwrap(), Offset(9), 10_000)
+            let records = serde_json::from_value(records.into()).unwrap();
+            age_of_first(&ConvertedPage { records, next: Offset(next), bytes: 0 }, Offset(9), 10_000)
         };
         assert_eq!(age(&[4_000, 9_000], 7), Some(6_000));
         assert_eq!(age(&[11_000], 7), Some(0), "the producer's clock is ahead");

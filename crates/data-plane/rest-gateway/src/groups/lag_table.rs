@@ -12,6 +12,7 @@ use std::{
 use common::PartitionId;
 use futures_util::{StreamExt as _, stream};
 use kafka_client::{IsolationLevel, OffsetSpec, TopicPartition};
+use record_service::LEADER_TIMEOUT;
 use runtime::worst_cases::WorstCases;
 use tokio::{
     task::coop::consume_budget,
@@ -19,7 +20,7 @@ use tokio::{
 };
 
 use super::{
-    lag::{self, LEADER_TIMEOUT},
+    lag,
     progress::{GroupProgress, Position},
 };
 use crate::context::Context;
@@ -138,7 +139,7 @@ impl LagTable {
         }
         let partitions: Vec<_> =
             distinct.into_iter().map(|(topic, id)| TopicPartition::new(topic, PartitionId(id))).collect();
-        let bounds = lag::log_bounds(context, IsolationLevel::ReadUncommitted, &partitions).await;
+        let bounds = context.records.log_bounds(IsolationLevel::ReadUncommitted, &partitions).await;
         let mut table = Self::default();
         for (TopicPartition { topic, partition }, (start, end)) in bounds {
             let log = MeasuredLog { start, end, ..MeasuredLog::default() };

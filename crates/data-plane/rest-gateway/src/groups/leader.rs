@@ -15,27 +15,28 @@ use http_api::{
         PolledRecord, RecordWait, RefusedRecord, TopicPartitionOffset, UnusedLease,
     },
 };
-use kafka_server::{LeasedRecords, MissingStart, RecordWaiter, SHARE_MEMORY_EXHAUSTED, SharedPartition};
 use kafka_wire::ErrorCode as KafkaCode;
+use record_service::{
+    leased::{ConversionError, LeasedRange, RecordMemory, convert_leased},
+    problems,
+};
 use runtime::clock;
 use settings::TopicConfig;
 use share::{
     AcknowledgeKind, AcknowledgedRange, AcquiredRange, DeliveryState, LeaseReply, OffsetRange, Owner,
     ReplyRefusal, StateBatch,
 };
+use share_manager::{LeasedRecords, MissingStart, RecordWaiter, SHARE_MEMORY_EXHAUSTED, SharedPartition};
 use tokio::time::{Instant, timeout_at};
 use uuid::Uuid;
 
 use super::{
     lease::{Lease, LeasedPartition, owner},
-    partitions::GroupSender,
-    poll::check_partition_count,
+    limits::check_partition_count,
     requests::unknown_group,
+    sender::GroupSender,
 };
-use crate::{
-    context::Context,
-    records::{self, ConversionError, LeasedRange, RecordMemory, problems},
-};
+use crate::context::Context;
 
 /// Number of partitions whose state is loaded at the same time.
 const CONCURRENT_LOADS: usize = 32;
@@ -94,7 +95,7 @@ async fn shared_partition(
 ) -> Result<SharedPartition, Problem> {
     let GroupSender { context, group_id, reader, .. } = sender;
     let shared =
-        context.kafka.shared_partition(reader, group_id, topic, partition, MissingStart::Refuse).await;
+        context.shares.shared_partition(reader, group_id, topic, partition, MissingStart::Refuse).await;
     shared.map_err(|code| from_share_code(group_id, partition, code))
 }
 
@@ -224,11 +225,10 @@ impl LeaderPoll<'_> {
         self.bytes += batches.iter().map(bytes::Bytes::len).sum::<usize>();
         let (format, is_first) = (self.request.format, self.records.is_empty());
         let range = LeasedRange { partition: *id, first: first.first, last: last.last, format, is_first };
-        let converted =
-            match records::convert_leased(&self.context.records, shared.log(), batches, range).await {
-                Ok(converted) => converted,
-                Err(error) => return Err(give_up(shared, &owner, &ranges, error)),
-            };
+        let converted = match convert_leased(&self.context.records, shared.log(), batches, range).await {
+            Ok(converted) => converted,
+            Err(error) => return Err(give_up(shared, &owner, &ranges, error)),
+        };
         self.memory.extend(converted.memory);
         let is_leased = |offset: Offset| find(&ranges, offset).is_some();
         let offsets: Vec<Offset> = converted.records.iter().map(|record| record.offset).collect();
@@ -515,7 +515,7 @@ pub(super) async fn finish_records(sender: &GroupSender, finished: &FinishedReco
     let is_administrator = permissions.is_unlimited() || permissions.budget_class() == Class::Administrator;
     let requester = if is_administrator { Requester::CLUSTER } else { super::requests::requester() };
     let (id, is_first) = (finished.partition, MissingStart::Determine(&requester));
-    let is_own = context.kafka.dead_letter_topic(group_id).as_ref() == Some(&finished.topic);
+    let is_own = context.shares.dead_letter_topic(group_id).as_ref() == Some(&finished.topic);
     let has_letters = is_own || TopicConfig::new(&topic.configs).accepts_dead_letters;
     let is_redrive = has_letters && finished.unfinished.is_empty();
     if !is_redrive && !permissions.cluster(Operation::Alter) {
@@ -526,10 +526,10 @@ pub(super) async fn finish_records(sender: &GroupSender, finished: &FinishedReco
     if !has_letters {
         // In a former dead letter topic, a new state would start at the end and hide all letters.
         let started =
-            context.kafka.start_share_group(group_id, topic.topic_id, id, Offset(0), &requester).await;
+            context.shares.start_share_group(group_id, topic.topic_id, id, Offset(0), &requester).await;
         started.map_err(|code| from_share_code(group_id, id, code))?;
     }
-    let shared = context.kafka.shared_partition(reader, group_id, topic.topic_id, id, is_first).await;
+    let shared = context.shares.shared_partition(reader, group_id, topic.topic_id, id, is_first).await;
     let shared = shared.map_err(|code| from_share_code(group_id, id, code))?;
     if has_letters && !finished.ranges.is_empty() {
         shared.note_redrive();

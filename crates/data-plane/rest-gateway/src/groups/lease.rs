@@ -16,7 +16,6 @@ use uuid::Uuid;
 pub(super) struct Lease {
     /// Identifies the poll.
     pub(super) id: Uuid,
-    /// Empty in leases issued by earlier releases.
     pub(super) partitions: Vec<LeasedPartition>,
 }
 
@@ -29,7 +28,7 @@ pub(super) struct LeasedPartition {
     pub(super) state_epoch: i32,
     /// The records, in ascending order.
     pub(super) ranges: Vec<OffsetRange>,
-    /// See [`kafka_server::SharedPartition::sign`].
+    /// See [`share_manager::SharedPartition::sign`].
     pub(super) signature: u128,
 }
 
@@ -46,7 +45,6 @@ pub(super) fn owner(id: Uuid) -> Owner {
 }
 
 impl LeasedPartition {
-    /// Whether the lease contains the record at an offset.
     pub(super) fn contains(&self, offset: Offset) -> bool {
         let index = self.ranges.partition_point(|range| range.last < offset);
         self.ranges.get(index).is_some_and(|range| range.first <= offset)
@@ -150,7 +148,7 @@ mod tests {
         let (id, topic) = (Uuid::nil().simple(), Uuid::nil().simple());
         assert!(format!("{id}/{topic}:0:1:0-999:7f").parse::<Lease>().is_ok());
         assert!(format!("{id}/{topic}:0:1:0-999").parse::<Lease>().is_err());
-        // Leases of earlier releases have expired.
+        // A lease without partitions has expired.
         assert_eq!(Uuid::nil().to_string().parse::<Lease>().unwrap().partitions, []);
         for rest in ["/", "/x", ":0:1:0-1", "/0:1:", "/0:1:0-1000", "/0:1:5-4", "/0:1:3-5,5-6", "/0:1:-1-4"] {
             let text = if rest.starts_with("/0") {

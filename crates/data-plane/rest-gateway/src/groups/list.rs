@@ -9,11 +9,8 @@ use std::{
     time::Duration,
 };
 
-use axum::{
-    Json,
-    extract::State,
-    http::{HeaderMap, StatusCode},
-};
+use auth::Permissions;
+use axum::{Json, extract::State, http::HeaderMap};
 use common::{BrokerId, pool::Owner};
 use coordinator::api::{ListGroups, ListedGroup};
 use futures_util::future::try_join_all;
@@ -22,12 +19,9 @@ use http_api::{
     groups::{GroupListEntry, GroupSummary, GroupsQuery},
     headers, paths,
 };
+use http_server::{ProblemResponse, QueryParams};
 use metadata_client::api;
-use runtime::{
-    Permissions,
-    budget::KeyedSemaphore,
-    http::{ProblemResponse, QueryParams},
-};
+use runtime::budget::KeyedSemaphore;
 use tokio::{sync::Semaphore, time::Instant};
 
 use super::{requests::requester, total_lag};
@@ -175,11 +169,7 @@ async fn list_remote(
     request_headers: &HeaderMap,
 ) -> Result<Vec<GroupListEntry>, Problem> {
     let call = api::groups(query);
-    let mut reply = forward::get(context, coordinator, &call.path, request_headers).await?;
-    if reply.status == StatusCode::BAD_REQUEST {
-        // Older brokers reject the parameters. Their groups are listed without lag.
-        reply = forward::get(context, coordinator, paths::GROUPS, request_headers).await?;
-    }
+    let reply = forward::get(context, coordinator, &call.path, request_headers).await?;
     if reply.status.is_success() {
         let invalid = |error| {
             Problem::new(

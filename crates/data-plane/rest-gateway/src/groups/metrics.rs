@@ -102,7 +102,6 @@ impl LagValues {
 }
 
 impl GroupMetrics {
-    /// Registers the metrics for `/metrics`.
     pub(crate) fn register(&self, registry: &mut Registry) {
         registry.register_collector(Box::new(self.clone()));
     }

@@ -17,7 +17,7 @@
 //!
 //! Every broker accepts every request. Requests about a group are [forwarded](crate::forward) once
 //! to its coordinator. Requests about records go to the [leaders](leader) of the partitions. The
-//! first poll [starts](start) the group. [`unused_groups`] deletes idle groups.
+//! first poll [starts](start) the group. [`poll_reports`] deletes idle groups.
 
 mod ack;
 mod blocked;
@@ -29,20 +29,22 @@ mod lag;
 mod lag_table;
 mod leader;
 mod lease;
+mod limits;
 mod list;
 mod metrics;
 mod partitions;
 mod poll;
+mod poll_reports;
 mod progress;
 mod redrive;
 mod redrive_marks;
 mod requests;
 mod reset;
+mod sender;
 mod shared_offsets;
 mod start;
 mod state_text;
 mod total_lag;
-mod unused_groups;
 mod wait_queue;
 
 pub(super) use ack::{__path_ack, ack};
@@ -51,14 +53,13 @@ pub(super) use dead_letters::{__path_list_dead, list_dead};
 pub(super) use delete::{__path_delete, delete};
 pub(super) use describe::{__path_describe, describe};
 pub(super) use finished::{__path_list_finished, __path_list_share_states, list_finished, list_share_states};
-pub(super) use lag::{fetch_page, log_bounds};
 pub use list::ListLimits;
 pub(super) use list::{__path_list, list};
 pub(super) use metrics::{GroupMetrics, encode_family};
 pub(super) use partitions::{__path_partitions, partitions};
 pub(super) use poll::{__path_poll, poll};
+pub use poll_reports::ReportedGroups;
 pub(super) use redrive::{__path_redrive, redrive};
 pub(super) use requests::{check_name, outcome_unknown, unknown_group};
 pub(super) use reset::{__path_reset, reset};
-pub use unused_groups::{ReportedGroups, start_group_expiry};
 pub(super) use wait_queue::WaitQueues;

@@ -7,40 +7,29 @@
 use std::{sync::Arc, time::Duration};
 
 use access::Operation;
+use auth::Permissions;
 use axum::{
     extract::{FromRequest, Request, State},
-    http::{HeaderMap, HeaderValue, Method, header, request::Parts},
+    http::{HeaderValue, Method, header},
     response::{IntoResponse, Response},
 };
 use bytes::Bytes;
-use common::{BrokerId, pool::Charge};
+use common::BrokerId;
 use http_api::{
     ErrorCode, Problem,
-    group_reading::{GroupPartitionsRequest, RecordWait},
-    headers, paths,
+    group_reading::{GroupPartitionsRequest, PollRequest, RecordWait},
+    paths,
     records::WAIT_MS_MAX,
 };
-use kafka_server::ShareReader;
-use runtime::{
-    ClientSession, Permissions,
-    http::{JsonBody, JsonBytesMax, NoQueryParams, PathParams, ProblemResponse},
-};
-use serde::Serialize;
+use http_server::{JsonBody, JsonBytesMax, NoQueryParams, PathParams, ProblemResponse};
+use record_service::{Peers, problems};
+use serde::{Deserialize, Serialize};
 
-use super::{ack, leader, poll, start};
-use crate::{context::Context, forward};
+use super::{ack, leader, limits, sender::GroupSender, start};
+use crate::context::Context;
 
 /// Maximum request size in bytes. This is enough for 1,000 records from topics with long names.
 const BODY_BYTES_MAX: usize = 1 << 20;
-
-/// The memory of a waiting request without its names and partitions.
-const WAIT_BYTES: usize = 2 << 10;
-
-/// A waiting request has its names in its body, its queue, and its requests to leaders.
-const NAME_COPIES: usize = 4;
-
-/// The memory of a waiting request for each partition.
-const WAIT_PARTITION_BYTES: usize = 256;
 
 /// Handle an inter-broker request
 ///
@@ -71,7 +60,7 @@ pub(crate) async fn partitions(
     let request = Request::from_parts(received, body);
     let JsonBody(request): JsonBody<GroupPartitionsRequest> = JsonBody::from_request(request, &()).await?;
     if let GroupPartitionsRequest::Start(request) = &request {
-        poll::check_topic_count(request.topics.len(), 0)?;
+        limits::check_topic_count(request.topics.len(), 0)?;
         sender.require_topics(&request.topics)?;
         start::start(&sender, request, super::requests::requester()).await?;
         return Ok(json(Bytes::from_static(b"{}")));
@@ -79,7 +68,6 @@ pub(crate) async fn partitions(
     Ok(json(sender.process(&request).await?))
 }
 
-/// Returns a response with this JSON text.
 pub(super) fn json(text: Bytes) -> Response {
     ([(header::CONTENT_TYPE, HeaderValue::from_static("application/json"))], text).into_response()
 }
@@ -89,38 +77,20 @@ fn to_json(value: &impl Serialize) -> Bytes {
     serde_json::to_vec(value).unwrap_or_default().into()
 }
 
-/// Sends group requests to partition leaders on behalf of a client.
-#[derive(Debug, Clone)]
-pub(super) struct GroupSender {
-    pub(super) context: Arc<Context>,
-    pub(super) group_id: String,
-    /// The headers of the client's request.
-    pub(super) headers: HeaderMap,
-    pub(super) permissions: Permissions,
-    /// The client, as the owner of memory and dead letters.
-    pub(super) reader: ShareReader,
+/// The field of a `PollResponse` that shows whether there are records.
+#[derive(Deserialize)]
+struct LeaseField {
+    lease: Option<String>,
+}
+
+/// A leader's response to a poll. The client receives its text unchanged.
+pub(super) struct LeaseResponse {
+    /// `None` without records.
+    pub(super) lease: Option<String>,
+    pub(super) json: Bytes,
 }
 
 impl GroupSender {
-    pub(super) fn new(
-        context: Arc<Context>,
-        group_id: String,
-        permissions: Permissions,
-        received: &Parts,
-    ) -> Self {
-        let reader = ShareReader::new(forward::work_owner(&context, received), permissions.budget_class());
-        let mut headers = received.headers.clone();
-        // Without authorization, the header is not set yet, but quotas and shares need the user.
-        if !headers.contains_key(headers::FORWARDED_BY)
-            && let Some(session) =
-                received.extensions.get::<Arc<ClientSession>>().filter(|it| it.node().is_none())
-            && let Ok(user) = HeaderValue::from_bytes(session.to_forwarded_user().to_string().as_bytes())
-        {
-            headers.insert(headers::ON_BEHALF_OF, user);
-        }
-        Self { context, group_id, headers, permissions, reader }
-    }
-
     /// Sends a request to a broker, which can be this one. Returns the JSON text of the response.
     ///
     /// # Errors
@@ -136,21 +106,44 @@ impl GroupSender {
             return self.process(request).await;
         }
         let unreachable = |detail: String| Problem::new(ErrorCode::LeaderUnreachable, detail);
-        let records = &self.context.records;
-        records.admit(broker)?;
-        let path = paths::group_partitions(&self.group_id);
-        let created = forward::request(&self.context, broker, Method::POST, &path, &self.headers);
-        let mut sent = created.map_err(|problem| unreachable(problem.detail))?.timeout(timeout);
+        let mut sent = Peers::request(Method::POST, &paths::group_partitions(&self.group_id), &self.headers)
+            .timeout(timeout);
         sent.body = Some(to_json(request));
-        let reply = records.send(broker, sent).await;
-        let reply = reply.map_err(|error| {
-            unreachable(format!("the request to a partition leader (broker {broker}) failed: {error}"))
-        })?;
+        let reply = self.context.records.peers.send(broker, sent).await;
+        let reply =
+            reply.map_err(|error| problems::no_response(ErrorCode::LeaderUnreachable, broker, &error))?;
         if reply.status.is_success() {
             return Ok(reply.body);
         }
         let invalid = |_| unreachable(format!("broker {broker} sent an invalid response"));
         Err(reply.json().unwrap_or_else(invalid))
+    }
+
+    /// Leases records from a leader, which can be this broker.
+    pub(super) async fn lease(
+        &self,
+        leader: BrokerId,
+        request: PollRequest,
+        timeout: Duration,
+    ) -> Result<LeaseResponse, Problem> {
+        if leader == self.context.broker_id {
+            return self.lease_here(&request).await;
+        }
+        let json = self.send(leader, &GroupPartitionsRequest::Lease(request), timeout).await?;
+        let LeaseField { lease } = serde_json::from_slice(&json).map_err(|error| {
+            Problem::new(
+                ErrorCode::LeaderUnreachable,
+                format!("broker {leader} sent an invalid response: {error}"),
+            )
+        })?;
+        Ok(LeaseResponse { lease, json })
+    }
+
+    async fn lease_here(&self, request: &PollRequest) -> Result<LeaseResponse, Problem> {
+        limits::check_poll(request)?;
+        self.require_topics(&request.topics)?;
+        let (response, _memory) = leader::lease(self, request).await?;
+        Ok(LeaseResponse { json: to_json(&response), lease: response.lease })
     }
 
     /// Processes a request as the leader of partitions.
@@ -161,18 +154,13 @@ impl GroupSender {
                 Err(Problem::new(ErrorCode::InvalidRequest, detail))
             }
             GroupPartitionsRequest::Wait(wait) => {
-                poll::check_topic_count(wait.topics.len(), 1)?;
+                limits::check_topic_count(wait.topics.len(), 1)?;
                 self.require_topics(&wait.topics)?;
                 let max_wait_ms = wait.max_wait_ms.min(WAIT_MS_MAX);
                 let wait = RecordWait { max_wait_ms, ..wait.clone() };
                 Ok(to_json(&leader::wait(self, &wait).await?))
             }
-            GroupPartitionsRequest::Lease(request) => {
-                poll::check(request)?;
-                self.require_topics(&request.topics)?;
-                let (response, _memory) = leader::lease(self, request).await?;
-                Ok(to_json(&response))
-            }
+            GroupPartitionsRequest::Lease(request) => Ok(self.lease_here(request).await?.json),
             GroupPartitionsRequest::GiveBack(unused) => {
                 leader::give_back(self, unused).await?;
                 Ok(Bytes::from_static(b"{}"))
@@ -187,32 +175,5 @@ impl GroupSender {
                 Ok(Bytes::from_static(b"{}"))
             }
         }
-    }
-
-    /// Checks that the user may read the group and all of these topics.
-    pub(super) fn require_topics(&self, topics: &[String]) -> Result<(), Problem> {
-        self.require_group()?;
-        topics.iter().try_for_each(|topic| self.permissions.require_topic(Operation::Read, topic))
-    }
-
-    /// Checks that the user may still read the group.
-    pub(super) fn require_group(&self) -> Result<(), Problem> {
-        if self.permissions.group(Operation::Read, &self.group_id) {
-            return Ok(());
-        }
-        let detail = format!("you have lost the permission for Read on group `{}`", self.group_id);
-        Err(Problem::new(ErrorCode::PermissionDenied, detail))
-    }
-
-    /// Charges the memory of a request that waits for records of these topics and partitions.
-    pub(super) fn charge_wait(&self, topics: &[String], partitions: usize) -> Result<Charge, Problem> {
-        let names =
-            self.group_id.len() + topics.iter().map(|name| size_of::<String>() + name.len()).sum::<usize>();
-        let bytes = WAIT_BYTES + NAME_COPIES * names + partitions * WAIT_PARTITION_BYTES;
-        self.context.kafka.charge_waiting_poll(&self.reader, bytes).ok_or_else(|| {
-            let detail = "the user's share of the pool `share_sessions` is full; use fewer waiting polls, or \
-                          another broker";
-            Problem::new(ErrorCode::Overloaded, detail)
-        })
     }
 }

@@ -9,6 +9,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use auth::Permissions;
 use axum::{extract::State, http::request::Parts, response::Response};
 use bytes::Bytes;
 use common::{BrokerId, PartitionId};
@@ -16,29 +17,28 @@ use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use http_api::{
     ErrorCode, Problem,
     group_reading::{
-        Availability, GroupPartitionsRequest, GroupStart, LEASE_MS, POLL_PARTITIONS_MAX, POLL_RECORDS_MAX,
-        POLL_TOPICS_MAX, PollRequest, PollResponse, RecordWait, UnusedLease,
+        Availability, GroupPartitionsRequest, GroupStart, PollRequest, PollResponse, RecordWait, UnusedLease,
     },
     paths,
-    records::WAIT_MS_MAX,
 };
-use runtime::{
-    Permissions, TaskKind, clock,
-    http::{JsonBody, NoQueryParams, PathParams, ProblemResponse},
-};
-use serde::Deserialize;
+use http_server::{JsonBody, NoQueryParams, PathParams, ProblemResponse};
+use record_service::problems;
+use runtime::{TaskKind, clock};
 use tokio::{
     sync::oneshot,
     time::{Instant, sleep, sleep_until},
 };
 
 use super::{
-    partitions::{GroupSender, json},
-    requests, start,
-    unused_groups::report_poll,
+    limits::{check_partition_count, check_poll},
+    partitions::json,
+    poll_reports::report_poll,
+    requests,
+    sender::GroupSender,
+    start,
     wait_queue::{QueueEntry, QueueHead},
 };
-use crate::{context::Context, forward::check_metadata, records::problems};
+use crate::{context::Context, forward::check_metadata};
 
 /// How long a leader may take to return records.
 const LEASE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -86,77 +86,16 @@ pub(crate) async fn poll(
     JsonBody(mut request): JsonBody<PollRequest>,
 ) -> Result<Response, ProblemResponse> {
     requests::check_name(&group_id)?;
-    check(&request)?;
+    check_poll(&request)?;
     request.topics.sort_unstable();
     request.topics.dedup();
     let sender = GroupSender::new(context, group_id, permissions, &received);
     drop(received);
     sender.require_topics(&request.topics)?;
-    check_support(&sender.context)?;
+    check_metadata(&sender.context)?;
     let deadline = Instant::now() + Duration::from_millis(request.max_wait_ms);
     let poll = GroupPoll { sender: &sender, request: &request };
     Ok(json(poll.run(deadline).await?))
-}
-
-/// Checks that the request's fields are within their limits.
-pub(super) fn check(request: &PollRequest) -> Result<(), Problem> {
-    let out_of_range = |field: &str, value: u64, bound: String| {
-        let detail = format!("`{field}` is {value}; {bound}");
-        Problem::new(ErrorCode::InvalidRequest, detail).with("field", field).with("value", value)
-    };
-    let as_u64 = |value: usize| u64::try_from(value).unwrap_or(u64::MAX);
-    let records = request.max_records;
-    check_topic_count(request.topics.len(), 1)?;
-    if !(1..=POLL_RECORDS_MAX).contains(&records) {
-        let bound = format!("use a value from 1 to {POLL_RECORDS_MAX}");
-        return Err(out_of_range("maxRecords", as_u64(records), bound));
-    }
-    if request.max_wait_ms > WAIT_MS_MAX {
-        let bound = format!("the maximum is {WAIT_MS_MAX}");
-        return Err(out_of_range("maxWaitMs", request.max_wait_ms, bound));
-    }
-    check_lease_ms(request.lease_ms)
-}
-
-/// Checks the number of topics in a request.
-pub(super) fn check_topic_count(topics: usize, min: usize) -> Result<(), Problem> {
-    if (min..=POLL_TOPICS_MAX).contains(&topics) {
-        return Ok(());
-    }
-    let detail = format!("`topics` has {topics} names; send {min} to {POLL_TOPICS_MAX}");
-    Err(Problem::new(ErrorCode::InvalidRequest, detail).with("field", "topics"))
-}
-
-/// Checks the number of partitions that a poll reads.
-pub(super) fn check_partition_count(total: usize) -> Result<(), Problem> {
-    if total <= POLL_PARTITIONS_MAX {
-        return Ok(());
-    }
-    let detail = format!(
-        "the requested topics have {total} partitions in total; the maximum is {POLL_PARTITIONS_MAX}"
-    );
-    Err(Problem::new(ErrorCode::InvalidRequest, detail).with("field", "topics"))
-}
-
-/// Checks the duration of a lease.
-pub(super) fn check_lease_ms(lease_ms: i64) -> Result<(), Problem> {
-    if LEASE_MS.contains(&lease_ms) {
-        return Ok(());
-    }
-    let (min, max) = (LEASE_MS.start(), LEASE_MS.end());
-    let detail = format!("`leaseMs` is {lease_ms}; use a value from {min} to {max}");
-    Err(Problem::new(ErrorCode::InvalidRequest, detail).with("field", "leaseMs").with("value", lease_ms))
-}
-
-/// Checks that all nodes of the cluster support share groups.
-pub(super) fn check_support(context: &Context) -> Result<(), Problem> {
-    check_metadata(context)?;
-    if context.kafka.supports_share_groups() {
-        return Ok(());
-    }
-    let detail =
-        "polling is unavailable until the cluster upgrade is finished and the feature level is raised";
-    Err(Problem::new(ErrorCode::NotReady, detail))
 }
 
 /// A poll, on the broker that received it from the client.
@@ -180,12 +119,6 @@ enum QueueWait {
     Dissolved,
     /// The wait has timed out, or the broker is shutting down.
     Ended,
-}
-
-/// The field of a [`PollResponse`] that shows whether there are records.
-#[derive(Deserialize)]
-struct LeaseField {
-    lease: Option<String>,
 }
 
 impl GroupPoll<'_> {
@@ -318,9 +251,9 @@ impl GroupPoll<'_> {
         let (sender, request) = (self.sender.clone(), PollRequest { max_wait_ms: 0, ..self.request.clone() });
         let (reply_to, reply) = oneshot::channel();
         self.sender.context.tasks.spawn(TaskKind::Request, "group.lease", move |_| async move {
-            let leased = sender.send(leader, &GroupPartitionsRequest::Lease(request), LEASE_TIMEOUT).await;
+            let leased = sender.lease(leader, request, LEASE_TIMEOUT).await;
             if let Err(Ok(response)) = reply_to.send(leased)
-                && let Ok(LeaseField { lease: Some(lease) }) = serde_json::from_slice(&response)
+                && let Some(lease) = response.lease
             {
                 let unused = GroupPartitionsRequest::GiveBack(UnusedLease { lease });
                 // If this fails, the lease simply expires.
@@ -329,13 +262,7 @@ impl GroupPoll<'_> {
         });
         let stopped = || Problem::new(ErrorCode::ShuttingDown, "this broker is shutting down");
         let response = reply.await.map_err(|_| stopped())??;
-        match serde_json::from_slice(&response) {
-            Ok(LeaseField { lease }) => Ok(lease.map(|_| response)),
-            Err(error) => {
-                let detail = format!("broker {leader} sent an invalid response: {error}");
-                Err(Problem::new(ErrorCode::LeaderUnreachable, detail))
-            }
-        }
+        Ok(response.lease.map(|_| response.json))
     }
 
     async fn wait_for_head(&self, entry: &QueueEntry, deadline: Instant) -> QueueWait {

@@ -9,6 +9,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use access::{Operation, quota::QuotaKey};
+use auth::{Permissions, quotas::exhausted};
 use axum::{Json, extract::State, http::request::Parts};
 use common::{Offset, PartitionId, Topic, TopicId};
 use futures_util::{StreamExt as _, stream};
@@ -18,28 +19,25 @@ use http_api::{
     paths,
     records::{NewRecord, ReadRecord, RequestedFormat},
 };
-use kafka_server::DeadLetterOrigin;
-use runtime::{
-    Permissions,
-    connections::current_client,
-    http::{AuditNote, JsonBody, NoQueryParams, PathParams, ProblemResponse},
-    quotas::exhausted,
+use http_server::{AuditNote, JsonBody, NoQueryParams, PathParams, ProblemResponse};
+use record_service::{
+    PageQuery, ReadError,
+    convert::RecordPart,
+    idempotent::{self, DELIVERY_TIMEOUT},
+    problems,
 };
+use runtime::connections::current_client;
 use settings::topic_config::is_read_only;
+use share_manager::DeadLetterOrigin;
 use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
 use super::{
     dead_letters::{Cursor, DeadLetterQueue, Letter, LetterPage, LetterPosition, record_bytes},
-    lag,
-    partitions::GroupSender,
-    poll::check_support,
     redrive_marks::{RedriveMarks, RedriveStep, count_free_gaps},
+    sender::GroupSender,
 };
-use crate::{
-    context::Context,
-    records::{self, DELIVERY_TIMEOUT, LargeRecord, RecordPart, problems},
-};
+use crate::{context::Context, forward::check_metadata};
 
 /// Keys and values are copied byte for byte.
 const FORMAT: RequestedFormat = RequestedFormat::Base64;
@@ -82,7 +80,7 @@ pub(crate) async fn redrive(
     JsonBody(request): JsonBody<RedriveRequest>,
 ) -> Result<Json<RedriveResponse>, ProblemResponse> {
     audit.omit_if(request.dry_run);
-    check_support(&context)?;
+    check_metadata(&context)?;
     let sender = GroupSender::new(context, group_id, permissions, &received);
     let _turn = sender.context.records.page_turns.letters.take(&current_client().0).await;
     let queue = DeadLetterQueue::find(&sender.context, &sender.group_id, &sender.permissions)?;
@@ -142,7 +140,7 @@ fn require_complete(response: RedriveResponse) -> Result<RedriveResponse, Proble
 async fn wait_for_quota(sender: &GroupSender, key: QuotaKey, deadline: Instant) -> Result<(), Problem> {
     let Some(user) = sender.reader.user() else { return Ok(()) };
     loop {
-        let wait = sender.context.kafka.quotas().owner_wait(key, user);
+        let wait = sender.context.quotas.owner_wait(key, user);
         if wait.is_zero() {
             return Ok(());
         }
@@ -155,7 +153,7 @@ async fn wait_for_quota(sender: &GroupSender, key: QuotaKey, deadline: Instant) 
 
 fn charge(sender: &GroupSender, key: QuotaKey, bytes: u64) {
     if let Some(user) = sender.reader.user() {
-        sender.context.kafka.quotas().charge_owner(key, user, bytes as f64);
+        sender.context.quotas.charge_owner(key, user, bytes as f64);
     }
 }
 
@@ -372,11 +370,9 @@ async fn write(
     let known_bytes = large_bytes.unwrap_or_else(|| record_bytes(&record));
     charge(sender, QuotaKey::ProducerByteRate, known_bytes);
     let has_copy = record.key.is_some() || record.value.is_some() || !record.headers.is_empty();
-    let (original, _turn) = if let Some(size_bytes) = large_bytes {
-        let name = dead_letter_topic.topic_name.as_str();
-        let large = LargeRecord { offset: position.offset, size_bytes };
-        let (gateway, part) = (&context.records, RecordPart::All);
-        let (record, turn) = large.read(gateway, name, position.partition, part, FORMAT).await?;
+    let (original, _turn) = if large_bytes.is_some() {
+        let query = PageQuery::single(dead_letter_topic, position.partition, position.offset, FORMAT);
+        let (record, turn) = context.records.read_large(query, position.offset, RecordPart::All).await?;
         let letter = Letter::new(record).ok_or_else(|| {
             Problem::new(ErrorCode::OffsetOutOfRange, format!("`{position}` is not a dead letter"))
         })?;
@@ -391,7 +387,7 @@ async fn write(
         let partition = PartitionId(origin.partition);
         // Without the id of the topic, only the time reveals another topic with the same name.
         let latest_ms = if origin.topic_id.is_some() { i64::MAX } else { record.timestamp };
-        let (original, turn) = read_original(context, name, partition, origin.offset, latest_ms).await?;
+        let (original, turn) = read_original(context, &topic, partition, origin.offset, latest_ms).await?;
         for key in [QuotaKey::ConsumerByteRate, QuotaKey::ProducerByteRate] {
             charge(sender, key, record_bytes(&original));
         }
@@ -417,7 +413,7 @@ async fn write(
     let key = idempotency_key(dead_letter_topic.topic_id, position);
     let (owner, _) = current_client();
     let written =
-        records::write_copy(&context.records, &topic, &record, key, &owner, &|_| DELIVERY_TIMEOUT).await?;
+        idempotent::write_copy(&context.records, &topic, &record, key, &owner, &|_| DELIVERY_TIMEOUT).await?;
     Ok((written.partition, written.offset))
 }
 
@@ -440,25 +436,24 @@ fn check_fingerprint(origin: &DeadLetterOrigin, record: &ReadRecord) -> Result<(
 /// timestamp after `latest_ms` is another one.
 async fn read_original(
     context: &Context,
-    topic: &str,
+    topic: &Topic,
     partition: PartitionId,
     offset: Offset,
     latest_ms: i64,
 ) -> Result<(ReadRecord, Option<runtime::budget::Turn>), Problem> {
-    let query = format!("offset={offset}&maxRecords=1&format=base64");
+    let query = PageQuery::single(topic, partition, offset, FORMAT);
     let turn = context.records.page_turns.originals.take(&current_client().0).await;
-    let found = lag::fetch_page(context, topic, partition, &query, lag::LEADER_TIMEOUT).await;
-    let (records, turn) = match found {
-        Ok((page, bytes)) => (page.records, (bytes > SMALL_BYTES).then_some(turn)),
-        Err(problem) if problem.code == ErrorCode::OffsetOutOfRange => (Vec::new(), None),
-        Err(problem) => {
+    let (records, turn) = match context.records.read_page(query).await {
+        Ok(page) => (page.records, (page.bytes > SMALL_BYTES).then_some(turn)),
+        Err(ReadError::Failed(problem)) if problem.code == ErrorCode::OffsetOutOfRange => (Vec::new(), None),
+        Err(ReadError::TooLarge(large)) => {
             drop(turn);
-            let Some(large) = LargeRecord::from_problem(&problem) else { return Err(problem) };
-            let (gateway, part) = (&context.records, RecordPart::All);
-            let (record, turn) = large.read(gateway, topic, partition, part, FORMAT).await?;
+            let (record, turn) = context.records.read_large(query, large.offset, RecordPart::All).await?;
             (vec![record], Some(turn))
         }
+        Err(error) => return Err(error.into()),
     };
+    let topic = &topic.topic_name;
     let is_original = |record: &ReadRecord| record.offset == offset && record.timestamp <= latest_ms;
     let original = records.into_iter().find(is_original).ok_or_else(|| {
         let detail = format!(

@@ -14,7 +14,7 @@ use share::{LeaseReply, OffsetRange, Owner, ReplyRefusal, ShareConfig, SharePart
 
 use super::{
     dead_letters::{DeadLetterQueue, Letter, LetterPosition},
-    partitions::GroupSender,
+    sender::GroupSender,
 };
 
 /// The timeout for requests to the leader of the dead letter partition.

@@ -7,6 +7,7 @@ use std::{
 };
 
 use access::{Operation, ResourceType};
+use auth::Permissions;
 use axum::{
     Json,
     extract::State,
@@ -25,19 +26,13 @@ use http_api::{
     groups::{ResetGroupRequest, ResetGroupResponse, ResetPartition, ResetTo, ResetTopic},
     paths,
 };
+use http_server::{AuditNote, JsonBody, NoQueryParams, PathParams, ProblemResponse};
 use kafka_client::{IsolationLevel, OffsetSpec, TopicPartition};
-use runtime::{
-    Permissions,
-    http::{AuditNote, JsonBody, NoQueryParams, PathParams, ProblemResponse},
-};
+use record_service::{LogBounds, problems};
 use tokio::time::Instant;
 
-use super::{
-    describe::load_group,
-    lag::{self, LogBounds},
-    requests, shared_offsets,
-};
-use crate::{context::Context, forward::CoordinatorRequest, records::problems};
+use super::{describe::load_group, requests, shared_offsets};
+use crate::{context::Context, forward::CoordinatorRequest};
 
 /// Reset the offsets of a group
 ///
@@ -127,7 +122,7 @@ async fn plan(context: &Context, group_id: &str, request: &ResetGroupRequest) ->
         None => committed.keys().cloned().collect(),
         Some(topics) => requested_partitions(context, topics)?,
     };
-    let bounds = lag::log_bounds(context, IsolationLevel::ReadUncommitted, &partitions).await;
+    let bounds = context.records.log_bounds(IsolationLevel::ReadUncommitted, &partitions).await;
     let offsets_at_time = offsets_at_time(context, request.to, &partitions).await?;
     let mut planned = Vec::with_capacity(partitions.len());
     for partition in partitions {
@@ -190,7 +185,7 @@ async fn offsets_at_time(
     Ok(context
         .records
         .cluster()?
-        .offsets_within(IsolationLevel::ReadUncommitted, specs, lag::LEADER_TIMEOUT)
+        .offsets_within(IsolationLevel::ReadUncommitted, specs, record_service::LEADER_TIMEOUT)
         .await)
 }
 
@@ -273,7 +268,7 @@ async fn reset_share_group(
     let targets: Vec<(TopicId, PartitionId, Offset)> = partitions.iter().filter_map(target).collect();
     let resets = stream::iter(targets).map(|(topic_id, id, offset)| async move {
         let reset = context
-            .kafka
+            .shares
             .reset_share_offset(group_id, topic_id, id, offset, deadline, &requests::requester())
             .await;
         reset.map_err(|code| {

@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use access::ResourceType;
+use auth::Permissions;
 use common::{PartitionId, TopicId};
 use coordinator::{
     api::{ShareGroupDescribe, ShareGroupDescription, ShareMemberDescription},
@@ -14,7 +15,6 @@ use http_api::{
     groups::{AssignedTopic, GroupMember, GroupOffset},
 };
 use kafka_client::TopicPartition;
-use runtime::Permissions;
 use tokio::time::Instant;
 
 use super::requests::call_group;
@@ -50,7 +50,7 @@ pub(super) async fn progress(
 ) -> Vec<GroupOffset> {
     let load = stream::iter(partitions(context, topics)).map(|(topic, topic_id, partition)| async move {
         let id = PartitionId(partition);
-        let progress = context.kafka.share_progress(group_id, topic_id, id, deadline).await;
+        let progress = context.shares.share_progress(group_id, topic_id, id, deadline).await;
         let progress = progress.ok().flatten().filter(|progress| progress.start.is_some());
         GroupOffset {
             topic,
@@ -74,7 +74,7 @@ pub(super) async fn next_offsets(
 ) -> Result<BTreeMap<TopicPartition, i64>, Problem> {
     let load = stream::iter(partitions(context, topics)).map(|(topic, topic_id, partition)| async move {
         let id = PartitionId(partition);
-        let progress = context.kafka.share_progress(group_id, topic_id, id, Instant::now()).await;
+        let progress = context.shares.share_progress(group_id, topic_id, id, Instant::now()).await;
         let progress = progress.map_err(|code| {
             not_available(format!("the offsets of group `{group_id}` are not available: {code}"))
         })?;
@@ -92,7 +92,7 @@ pub(super) async fn check_no_pending_letters(
     topics: &[SharedTopic],
     deadline: Instant,
 ) -> Result<(), Problem> {
-    let checked = context.kafka.check_no_pending_letters(group_id, topics, deadline).await;
+    let checked = context.shares.check_no_pending_letters(group_id, topics, deadline).await;
     checked.map_err(|(code, detail)| match code {
         kafka_wire::ErrorCode::NON_EMPTY_GROUP => {
             Problem::new(ErrorCode::DeadLettersPending, detail).with("groupId", group_id)

@@ -28,17 +28,14 @@ use http_api::{
     paths,
 };
 use kafka_client::{IsolationLevel, TopicPartition};
+use record_service::{LogBounds, problems};
 use tokio::time::Instant;
 
 use super::{
-    describe::load_group,
-    lag::{self, LogBounds},
-    partitions::GroupSender,
-    requests,
-    reset::committed_offsets,
+    describe::load_group, requests, reset::committed_offsets, sender::GroupSender,
     shared_offsets::load_share_group,
 };
-use crate::{context::Context, forward::CoordinatorRequest, records::problems};
+use crate::{context::Context, forward::CoordinatorRequest};
 
 /// The timeout for the coordinator, including the time to create the share group state topic.
 const START_TIMEOUT: Duration = Duration::from_secs(10);
@@ -93,7 +90,7 @@ async fn start_at_coordinator(
     requester: Requester,
 ) -> Result<(), Problem> {
     let topics = find_topics(context, &request.topics)?;
-    super::poll::check_partition_count(topics.iter().map(|topic| topic.partitions.len()).sum())?;
+    super::limits::check_partition_count(topics.iter().map(|topic| topic.partitions.len()).sum())?;
     let partitions = topics.iter().flat_map(|topic| {
         ids(topic).map(|id| TopicPartition::new(topic.topic_name.as_str(), PartitionId(id)))
     });
@@ -106,7 +103,7 @@ async fn start_at_coordinator(
         Err(problem) if problem.code == ErrorCode::UnknownGroup => BTreeMap::new(),
         Err(problem) => return Err(problem),
     };
-    let bounds = lag::log_bounds(context, IsolationLevel::ReadCommitted, &partitions).await;
+    let bounds = context.records.log_bounds(IsolationLevel::ReadCommitted, &partitions).await;
     for partition in &partitions {
         if let (Some(offset), Some(log)) = (committed.get(partition), bounds.get(partition))
             && *offset > log.1
@@ -184,7 +181,7 @@ async fn start_partitions(
     }
     let stored = stream::iter(starts).map(|(topic_id, id, offset)| async move {
         let stored =
-            context.kafka.start_share_group(group_id, topic_id, id, offset, &requests::requester()).await;
+            context.shares.start_share_group(group_id, topic_id, id, offset, &requests::requester()).await;
         stored.map_err(|code| {
             if code == kafka_wire::ErrorCode::GROUP_MAX_SIZE_REACHED {
                 let detail =

@@ -5,7 +5,7 @@ use explain::text::{duration, names};
 
 /// Describes what the group is doing, for how long, and which members it waits for.
 pub(super) fn describe(group: &GroupDescription) -> String {
-    let age = age(group.state_age_ms);
+    let age = duration(group.state_age_ms.max(0).unsigned_abs());
     let waiting = waiting_for(group);
     match group.state {
         GroupState::Empty => format!("no members for {age}"),
@@ -26,12 +26,6 @@ fn waiting_for(group: &GroupDescription) -> String {
         [one] => format!(", waiting for member {one}"),
         all => format!(", waiting for members {}", names(all)),
     }
-}
-
-/// Formats a duration. Short durations have one decimal place, because most states are brief.
-fn age(ms: i64) -> String {
-    let ms = ms.max(0).unsigned_abs();
-    if ms < 100_000 { format!("{}.{} s", ms / 1_000, ms % 1_000 / 100) } else { duration(ms) }
 }
 
 #[cfg(test)]

@@ -6,10 +6,10 @@ use std::{
 };
 
 use access::ResourceType;
+use auth::Permissions;
 use coordinator::api::{CollectGroupStats, DescribeGroup};
 use futures_util::{StreamExt as _, stream};
 use http_api::groups::{GroupListEntry, GroupOffset};
-use runtime::Permissions;
 use tokio::{task::coop::consume_budget, time::timeout};
 
 use super::{

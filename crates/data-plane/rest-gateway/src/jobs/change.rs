@@ -14,13 +14,13 @@ use http_api::{
     Problem, paths,
     queues::{JobOptions, JobStatus, PRIORITY_MAX, PatchJobRequest},
 };
-use runtime::http::{JsonBody, NoQueryParams, PathParams, ProblemResponse};
-
-use super::{
-    convert::{check_id, job_start, job_status},
-    problems::{check_range, with_name},
+use http_server::{JsonBody, NoQueryParams, PathParams, ProblemResponse};
+use queue_service::{
+    problems::{check_id, check_range, with_name},
     requests,
 };
+
+use super::convert::{job_start, job_status};
 use crate::{
     context::Context,
     forward::{CoordinatorRequest, work_owner},
@@ -66,7 +66,7 @@ pub(crate) async fn change(
             start,
             expires_ms: expires_at,
         };
-        let status = requests::call_for(&context, work_owner(&context, &received), &queue, change).await;
+        let status = requests::call_for(&context.jobs, work_owner(&context, &received), &queue, change).await;
         let status = status.map_err(|problem| with_name(problem, queue.as_str(), &id))?;
         Ok(Json(job_status(&status)).into_response())
     };

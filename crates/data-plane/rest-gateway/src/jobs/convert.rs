@@ -1,26 +1,22 @@
 //! Converts jobs and queues between REST API types and `coordinator` types.
 
-use std::ops::RangeInclusive;
-
 use common::BrokerId;
-use coordinator::jobs::{self as state, JobBody, JobPlace, JobStart, QueueSettings};
+use coordinator::{
+    jobs as state,
+    jobs::{JobBody, JobPlace, JobStart, QueueSettings},
+};
 use http_api::{
     Problem,
     queues::{
-        Backoff, DELAY_MS_MAX, JOB_ID_BYTES_MAX, JobInfo, JobOptions, JobRates, JobState, JobStatus,
-        PRIORITY_MAX, QueueInfo, TakenJob,
+        Backoff, DELAY_MS_MAX, JobInfo, JobOptions, JobRates, JobState, JobStatus, PRIORITY_MAX, QueueInfo,
+        TakenJob,
     },
     records::{DataFormat, JsonBytes, RequestedFormat},
 };
-
-use super::problems::{check_range, invalid};
+use queue_service::problems::{TIMES_MS, check_range, invalid};
 
 /// The maximum number of attempts that a job can have.
 pub(super) const ATTEMPTS_MAX: u32 = 1_000;
-
-/// The valid range of job times, in ms since 1970: from 1973 to 2286. It excludes timestamps in
-/// seconds or microseconds.
-pub(super) const TIMES_MS: RangeInclusive<i64> = 100_000_000_000..=10_000_000_000_000;
 
 /// Checks that a time is plausible in milliseconds. With the wrong unit, a job would run or expire
 /// either immediately or never.
@@ -31,16 +27,6 @@ fn check_time(field: &str, time: Option<i64>) -> Result<(), Problem> {
         }
         _ => Ok(()),
     }
-}
-
-/// Checks the id of a job or the name of a schedule.
-pub(super) fn check_id(field: &str, id: &str) -> Result<(), Problem> {
-    // `.` and `..` cannot appear as path segments, even if they are percent-encoded.
-    if (1..=JOB_ID_BYTES_MAX).contains(&id.len()) && !matches!(id, "." | "..") {
-        return Ok(());
-    }
-    let detail = format!("`{field}` must be 1 to {JOB_ID_BYTES_MAX} bytes long, and must not be `.` or `..`");
-    Err(invalid(field, detail))
 }
 
 /// Validates the options and creates a job.

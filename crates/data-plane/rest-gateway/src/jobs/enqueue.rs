@@ -1,7 +1,9 @@
 //! Adds jobs: `POST /api/v1/queues/{queue}/jobs` and `PUT /api/v1/queues/{queue}/jobs/{id}`.
 
+use crate::forward::check_queues_restored;
 use std::{sync::Arc, time::Duration};
 
+use auth::Permissions;
 use axum::{
     Json,
     extract::{Request, State},
@@ -10,7 +12,7 @@ use axum::{
 };
 use bytes::Bytes;
 use common::TopicName;
-use coordinator::jobs::{self as state, EnqueueJobs};
+use coordinator::{jobs as state, jobs::EnqueueJobs};
 use coordinator_runtime::BODY_BYTES_MAX;
 use http_api::{
     ErrorCode, Problem, paths,
@@ -19,22 +21,20 @@ use http_api::{
         PutJobQuery,
     },
 };
-use runtime::{
-    Permissions,
-    http::{BodyReader, PathParams, ProblemResponse, QueryParams},
+use http_server::{BodyReader, PathParams, ProblemResponse, QueryParams};
+use queue_service::{
+    problems::{check_id, from_jobs_error, invalid, suggest_creation, unavailable},
+    requests,
 };
+use record_service::problems::ProblemLimit;
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use super::{
-    convert::{check_id, job_status, new_job},
-    problems::{from_jobs_error, invalid, suggest_creation, unavailable},
-    requests,
-};
+use super::convert::{job_status, new_job};
 use crate::{
     context::Context,
     forward::{CoordinatorRequest, work_owner},
-    records::{ProblemLimit, process_bytes},
+    records::process_bytes,
 };
 
 /// How long the owner may take to store a large body.
@@ -56,6 +56,7 @@ const STORE_TIMEOUT: Duration = Duration::from_secs(60);
         (status = 404, description = "The queue does not exist", body = Problem, content_type = "application/problem+json"),
         (status = 413, description = "The body is too large", body = Problem, content_type = "application/problem+json"),
         (status = 503, description = "The owner of the queue is not available", body = Problem, content_type = "application/problem+json"),
+        (status = 504, description = "Jobs without an id may or may not be enqueued", body = Problem, content_type = "application/problem+json"),
     ),
 )]
 pub(crate) async fn post(
@@ -80,6 +81,7 @@ async fn enqueue_list(
 ) -> Result<Response, ProblemResponse> {
     let mut jobs = parse(&parts.headers, &bytes)?;
     drop(bytes);
+    let lacks_ids = jobs.iter().any(|job| job.id.is_none());
     let mut ids = GeneratedIds::new();
     for job in &mut jobs {
         // All attempts of this request must use the same ids, or a job could be enqueued twice.
@@ -87,13 +89,21 @@ async fn enqueue_list(
         check_id("id", id)?;
     }
     prepare(context, permissions, queue, creates_queue).await?;
+    check_queues_restored(context).await?;
     let request = EnqueueRequest { jobs };
     let forwarded = CoordinatorRequest::for_queue(context, queue, &parts).with_json(&request);
     let local = || async {
         let outcomes = enqueue_all(context, &parts, queue, creates_queue, &request.jobs).await?;
         Ok(Json(outcomes).into_response())
     };
-    Ok(forwarded.run(local).await.map_err(|problem| suggest_creation(problem, queue.as_str()))?)
+    match forwarded.run(local).await {
+        // An attempt may have stored the jobs, and the client's retry would get other ids.
+        Err(problem) if lacks_ids && problem.code == ErrorCode::CoordinatorNotAvailable => {
+            let detail = format!("the jobs may or may not be enqueued: {}", problem.detail);
+            Err(Problem::new(ErrorCode::CommitUnknown, detail).into())
+        }
+        result => Ok(result.map_err(|problem| suggest_creation(problem, queue.as_str()))?),
+    }
 }
 
 /// The ids for the jobs of one request that have none.
@@ -149,7 +159,7 @@ async fn prepare(
 ) -> Result<(), Problem> {
     if creates_queue {
         permissions.require_creation(queue.as_str())?;
-        requests::ensure_topic(context).await?;
+        requests::ensure_topic(&context.jobs).await?;
     }
     Ok(())
 }
@@ -181,8 +191,9 @@ async fn enqueue_all(
             }
         }
         let request = EnqueueJobs { queue: queue.clone(), creates_queue, jobs: accepted, source: None };
-        let mut statuses =
-            requests::call_for(context, work_owner(context, received), queue, request).await?.into_iter();
+        let mut statuses = requests::call_for(&context.jobs, work_owner(context, received), queue, request)
+            .await?
+            .into_iter();
         for refused in results {
             let of_owner = || Some(statuses.next()?.map_err(|error| from_jobs_error(queue.as_str(), &error)));
             outcomes.extend(refused.map(Err).or_else(of_owner).map(|result| match result {
@@ -249,8 +260,7 @@ pub(crate) async fn put(
     check_id("id", &id)?;
     let (parts, body) = request.into_parts();
     prepare(&context, &permissions, &queue, query.create).await?;
-    let (bytes, _memory) =
-        BodyReader::new(context.kafka.body_memory(), &parts).read(body, BODY_BYTES_MAX).await?;
+    let (bytes, _memory) = BodyReader::new(&context.body_memory, &parts).read(body, BODY_BYTES_MAX).await?;
     let forwarded = CoordinatorRequest::for_queue(&context, &queue, &parts)
         .with_body(|| bytes.clone())
         .wait_until(Instant::now() + STORE_TIMEOUT);
@@ -258,7 +268,8 @@ pub(crate) async fn put(
         let job = store(&context, &queue, &id, bytes.clone(), &query.options()).await?;
         let jobs = vec![job];
         let enqueue = EnqueueJobs { queue: queue.clone(), creates_queue: query.create, jobs, source: None };
-        let result = requests::call_for(&context, work_owner(&context, &parts), &queue, enqueue).await?.pop();
+        let result =
+            requests::call_for(&context.jobs, work_owner(&context, &parts), &queue, enqueue).await?.pop();
         let result = result.unwrap_or(Err(state::JobsError::UnknownJob));
         let status = result.map_err(|error| from_jobs_error(queue.as_str(), &error))?;
         let code = if status.is_new { StatusCode::CREATED } else { StatusCode::OK };

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use access::Operation;
+use auth::Permissions;
 use axum::{
     BoxError, Json,
     body::Body,
@@ -17,16 +18,13 @@ use http_api::{
     Problem, paths,
     queues::{JOBS_MAX, JobInfo, JobList, JobsQuery},
 };
-use runtime::{
-    Permissions,
-    http::{FrameBytes, NoQueryParams, PathParams, ProblemResponse, QueryParams},
-};
-
-use super::{
-    convert::{check_id, job_info, listed_state, parse_place, place_text},
-    problems::{check_range, from_jobs_error, with_name},
+use http_server::{FrameBytes, NoQueryParams, PathParams, ProblemResponse, QueryParams};
+use queue_service::{
+    problems::{check_id, check_range, from_jobs_error, with_name},
     requests,
 };
+
+use super::convert::{job_info, listed_state, parse_place, place_text};
 use crate::{context::Context, forward::CoordinatorRequest};
 
 /// Default number of jobs on a page.
@@ -45,7 +43,7 @@ async fn require_read(
     if permissions.is_unlimited() {
         return Ok(());
     }
-    let found = requests::call(context, queue, DescribeQueue { queue: queue.clone() }).await?;
+    let found = requests::call(&context.jobs, queue, DescribeQueue { queue: queue.clone() }).await?;
     let Some(target) = found.settings.deliver_to else { return Ok(()) };
     let missing = context
         .image
@@ -83,7 +81,7 @@ pub(crate) async fn list(
     let local = || async {
         require_read(&context, &permissions, &queue).await?;
         let list = ListJobs { queue: queue.clone(), state, limit, after };
-        let page = requests::call(&context, &queue, list).await?;
+        let page = requests::call(&context.jobs, &queue, list).await?;
         let jobs = page.jobs.iter().map(job_info).collect();
         Ok(Json(JobList { jobs, next: page.next.map(place_text) }).into_response())
     };
@@ -117,7 +115,7 @@ pub(crate) async fn describe(
     let local = || async {
         require_read(&context, &permissions, &queue).await?;
         let describe = DescribeJob { queue: queue.clone(), id: id.as_str().into() };
-        let job = requests::call(&context, &queue, describe).await;
+        let job = requests::call(&context.jobs, &queue, describe).await;
         let job = job.map_err(|problem| with_name(problem, queue.as_str(), &id))?;
         Ok(Json(job_info(&job)).into_response())
     };
@@ -153,7 +151,7 @@ pub(crate) async fn delete(
     let request = CoordinatorRequest::for_queue(&context, &queue, &received);
     let local = || async {
         let cancel = CancelJob { queue: queue.clone(), id: id.as_str().into() };
-        let cancelled = requests::call(&context, &queue, cancel).await;
+        let cancelled = requests::call(&context.jobs, &queue, cancel).await;
         cancelled.map_err(|problem| with_name(problem, queue.as_str(), &id))?;
         Ok(StatusCode::NO_CONTENT.into_response())
     };
@@ -187,7 +185,7 @@ pub(crate) async fn body(
     let local = || async {
         require_read(&context, &permissions, &queue).await?;
         let describe = DescribeJob { queue: queue.clone(), id: id.as_str().into() };
-        let job = requests::call(&context, &queue, describe).await;
+        let job = requests::call(&context.jobs, &queue, describe).await;
         let job = job.map_err(|problem| with_name(problem, queue.as_str(), &id))?;
         let unknown =
             || with_name(from_jobs_error(queue.as_str(), &JobsError::UnknownJob), queue.as_str(), &id);

@@ -40,7 +40,6 @@ struct QueueSnapshot {
 }
 
 impl JobMetrics {
-    /// Registers the metrics for `/metrics`.
     pub(crate) fn register(&self, registry: &mut Registry) {
         registry.register_collector(Box::new(self.clone()));
     }

@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use access::{Operation, ResourceType};
+use auth::Permissions;
 use axum::{
     Json,
     extract::State,
@@ -16,17 +17,17 @@ use http_api::{
     ErrorCode, Problem, headers, paths,
     queues::{DELAY_MS_MAX, PutQueueRequest, QueueInfo, QueuesQuery},
 };
-use runtime::{
-    Permissions,
-    http::{AuditNote, NoQueryParams, OptionalJsonBody, PathParams, ProblemResponse, QueryParams},
+use http_server::{AuditNote, NoQueryParams, OptionalJsonBody, PathParams, ProblemResponse, QueryParams};
+use queue_service::{
+    holds,
+    problems::{check_range, invalid},
+    requests,
 };
 use tokio::time::Instant;
 
 use super::{
     convert::{ATTEMPTS_MAX, queue_info},
     pages::{self, PAGE_ITEMS, Page},
-    problems::{check_range, invalid},
-    requests,
 };
 use crate::{
     context::Context,
@@ -34,7 +35,6 @@ use crate::{
         COORDINATOR_TIMEOUT, CoordinatorRequest, check_metadata, check_queues_restored, not_available,
         retry_until, work_owner,
     },
-    holds,
 };
 
 /// List job queues
@@ -100,7 +100,8 @@ async fn request_queues(
     if of_all_brokers {
         let owners = context.jobs.queues.topic().coordinators();
         let query = after.map(|name| format!("?after={name}")).unwrap_or_default();
-        let (others, missing) = context.records.ask_all(owners, &format!("{}{query}", paths::QUEUES)).await;
+        let (others, missing) =
+            context.records.peers.ask_all(owners, &format!("{}{query}", paths::QUEUES)).await;
         if let Some(broker) = missing.first() {
             return Err(not_available(format!("broker {broker} does not respond")));
         }
@@ -132,7 +133,7 @@ pub(crate) async fn describe(
 ) -> Result<Response, ProblemResponse> {
     let request = CoordinatorRequest::for_queue(&context, &queue, &received);
     let local = || async {
-        let found = requests::call(&context, &queue, DescribeQueue { queue: queue.clone() }).await?;
+        let found = requests::call(&context.jobs, &queue, DescribeQueue { queue: queue.clone() }).await?;
         Ok(Json(queue_info(found, context.broker_id)).into_response())
     };
     Ok(request.run(local).await?)
@@ -166,16 +167,16 @@ pub(crate) async fn put(
         audit.add("deliverTo", target);
         check_delivery(&context, &permissions, &queue, target).await?;
     }
-    requests::ensure_topic(&context).await?;
+    requests::ensure_topic(&context.jobs).await?;
     let request = CoordinatorRequest::for_queue(&context, &queue, &received).with_json(&settings);
     let local = || async {
         let deliver_to = settings.deliver_to.clone();
         let put = PutQueue { queue: queue.clone(), changes: changes.clone(), deliver_to };
-        let changed = requests::call_for(&context, work_owner(&context, &received), &queue, put).await?;
+        let changed = requests::call_for(&context.jobs, work_owner(&context, &received), &queue, put).await?;
         if let Some(target) = &settings.deliver_to {
-            holds::announce(&context).await;
+            holds::announce(&context.jobs).await;
             // The delay topic keeps the records that it delivers.
-            let added = context.kafka.inherited_denials().add(target, queue.as_str()).await;
+            let added = context.jobs.inherited_denials.add(target, queue.as_str()).await;
             added.map_err(|reason| {
                 Problem::new(ErrorCode::QuorumUnavailable, format!("{reason}; repeat the request"))
             })?;
@@ -237,7 +238,8 @@ async fn pause_if_looping(context: &Context, source: &TopicName, target: &TopicN
         return Ok(());
     }
     let changes = QueueChanges { is_paused: Some(true), ..QueueChanges::default() };
-    requests::call(context, source, PutQueue { queue: source.clone(), changes, deliver_to: None }).await?;
+    requests::call(&context.jobs, source, PutQueue { queue: source.clone(), changes, deliver_to: None })
+        .await?;
     let detail = format!(
         "after a concurrent change, records written to `{target}` loop back to `{source}`, so this \
          queue was paused; change one of the targets, then continue it"
@@ -292,7 +294,7 @@ pub(crate) async fn delete(
 ) -> Result<Response, ProblemResponse> {
     let request = CoordinatorRequest::for_queue(&context, &queue, &received);
     let local = || async {
-        requests::call(&context, &queue, DeleteQueue { queue: queue.clone() }).await?;
+        requests::call(&context.jobs, &queue, DeleteQueue { queue: queue.clone() }).await?;
         Ok(StatusCode::NO_CONTENT.into_response())
     };
     Ok(request.run(local).await?)

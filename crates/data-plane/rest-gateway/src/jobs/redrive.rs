@@ -14,9 +14,10 @@ use http_api::{
     Problem, paths,
     queues::{DELAY_MS_MAX, JOBS_MAX, RedriveRequest, RedriveResponse},
 };
-use runtime::http::{AuditNote, NoQueryParams, OptionalJsonBody, PathParams, ProblemResponse};
+use http_server::{AuditNote, NoQueryParams, OptionalJsonBody, PathParams, ProblemResponse};
+use queue_service::{problems::check_range, requests};
 
-use super::{problems::check_range, requests, settle::job_ids};
+use super::settle::job_ids;
 use crate::{
     context::Context,
     forward::{CoordinatorRequest, work_owner},
@@ -68,7 +69,8 @@ pub(crate) async fn redrive(
             delay_ms,
             is_dry_run: request.dry_run,
         };
-        let result = requests::call_for(&context, work_owner(&context, &received), &queue, redrive).await?;
+        let result =
+            requests::call_for(&context.jobs, work_owner(&context, &received), &queue, redrive).await?;
         let jobs = result.jobs.iter().map(ToString::to_string).collect();
         Ok(Json(RedriveResponse { jobs, more: result.has_more }).into_response())
     };

@@ -20,13 +20,15 @@ use http_api::{
     Problem, paths,
     queues::{DELAY_MS_MAX, JOB_ID_BYTES_MAX, PRIORITY_MAX, PutScheduleRequest, ScheduleInfo},
 };
-use runtime::http::{JsonBody, NoQueryParams, PathParams, ProblemResponse};
+use http_server::{JsonBody, NoQueryParams, PathParams, ProblemResponse};
+use queue_service::{
+    problems::{check_id, check_length, check_range, invalid, with_name},
+    requests,
+};
 
 use super::{
-    convert::{ATTEMPTS_MAX, check_id},
+    convert::ATTEMPTS_MAX,
     pages::{self, PAGE_ITEMS, Page},
-    problems::{check_length, check_range, invalid, with_name},
-    requests,
 };
 use crate::{
     context::Context,
@@ -77,7 +79,7 @@ fn read_page(
     let (context, queue) = (Arc::clone(context), queue.clone());
     Box::pin(async move {
         let list = ListSchedules { queue: queue.clone(), after, limit: PAGE_ITEMS };
-        let schedules = requests::call(&context, &queue, list).await?;
+        let schedules = requests::call(&context.jobs, &queue, list).await?;
         let next = schedules.get(PAGE_ITEMS - 1).map(|last| last.name.clone());
         Ok(Page { items: schedules.into_iter().map(schedule_info).collect(), next })
     })
@@ -128,7 +130,8 @@ pub(crate) async fn put(
             priority: request.priority,
             max_attempts: request.max_attempts,
         };
-        let schedule = requests::call_for(&context, work_owner(&context, &received), &queue, put).await?;
+        let schedule =
+            requests::call_for(&context.jobs, work_owner(&context, &received), &queue, put).await?;
         Ok(Json(schedule_info(schedule)).into_response())
     };
     Ok(queue_request.run(local).await?)
@@ -161,7 +164,7 @@ pub(crate) async fn delete(
     let request = CoordinatorRequest::for_queue(&context, &queue, &received);
     let local = || async {
         let delete = DeleteSchedule { queue: queue.clone(), name: name.as_str().into() };
-        let deleted = requests::call(&context, &queue, delete).await;
+        let deleted = requests::call(&context.jobs, &queue, delete).await;
         deleted.map_err(|problem| with_name(problem, queue.as_str(), &name))?;
         Ok(StatusCode::NO_CONTENT.into_response())
     };
@@ -170,14 +173,22 @@ pub(crate) async fn delete(
 
 fn recurrence(request: &PutScheduleRequest) -> Result<Recurrence, Problem> {
     match (request.every_ms, &request.cron) {
+        (Some(_), None) if request.timezone.is_some() => {
+            Err(invalid("timezone", "`timezone` applies only to `cron`"))
+        }
         (Some(ms), None) => {
             check_range("everyMs", ms, INTERVAL_MS_MIN..=DELAY_MS_MAX)?;
             Ok(Recurrence::Every(ms))
         }
         (None, Some(text)) => {
             check_length("cron", text.len(), CRON_BYTES_MAX)?;
-            let expression = text.parse::<CronExpression>();
-            expression.map(Recurrence::Cron).map_err(|error| invalid("cron", format!("`cron`: {error}")))
+            check_length("timezone", request.timezone.as_ref().map_or(0, String::len), CRON_BYTES_MAX)?;
+            let expression: CronExpression =
+                text.parse().map_err(|error| invalid("cron", format!("`cron`: {error}")))?;
+            let expression = expression.in_time_zone(request.timezone.as_deref());
+            expression
+                .map(Recurrence::Cron)
+                .map_err(|error| invalid("timezone", format!("`timezone`: {error}")))
         }
         _ => Err(invalid("everyMs", "send either `everyMs` or `cron`")),
     }
@@ -196,5 +207,13 @@ fn schedule_info(ScheduleDescription { name, schedule, pause_reason }: ScheduleD
         Recurrence::Cron(expression) => (None, Some(expression.to_string())),
     };
     let owner = schedule.owner.map(|owner| owner.principal.to_string());
-    ScheduleInfo { name: name.to_string(), every_ms, cron, next_at: schedule.next_ms, owner, pause_reason }
+    ScheduleInfo {
+        name: name.to_string(),
+        every_ms,
+        cron,
+        timezone: schedule.recurrence.time_zone(),
+        next_at: schedule.next_ms,
+        owner,
+        pause_reason,
+    }
 }

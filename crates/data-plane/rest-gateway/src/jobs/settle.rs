@@ -20,14 +20,14 @@ use http_api::{
         LEASE_MS,
     },
 };
-use runtime::http::{JsonBody, NoQueryParams, PathParams, ProblemResponse};
-
-use super::{
-    convert::job_status,
-    delay_topics::check_lease,
+use http_server::{JsonBody, NoQueryParams, PathParams, ProblemResponse};
+use queue_service::{
+    check_lease,
     problems::{check_range, invalid},
     requests,
 };
+
+use super::convert::job_status;
 use crate::{
     context::Context,
     forward::{CoordinatorRequest, work_owner},
@@ -79,7 +79,7 @@ pub(crate) async fn ack(
     let local = || async {
         let lease = JobLease(request.lease);
         let ack = AckJobs { queue: queue.clone(), lease, jobs: jobs.clone(), others };
-        let result = requests::call_for(&context, work_owner(&context, &received), &queue, ack).await?;
+        let result = requests::call_for(&context.jobs, work_owner(&context, &received), &queue, ack).await?;
         let names = |ids: Vec<JobId>| ids.iter().map(ToString::to_string).collect::<Vec<String>>();
         let response = AckJobsResponse {
             acknowledged: result.acknowledged,
@@ -130,7 +130,7 @@ pub(crate) async fn fail(
             retry_in_ms: request.retry_in_ms,
             is_final: request.dead,
         };
-        let failed = requests::call_for(&context, work_owner(&context, &received), &queue, fail).await?;
+        let failed = requests::call_for(&context.jobs, work_owner(&context, &received), &queue, fail).await?;
         Ok(Json(failed.iter().map(job_status).collect::<Vec<_>>()).into_response())
     };
     Ok(queue_request.run(local).await?)

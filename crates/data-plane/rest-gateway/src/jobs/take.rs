@@ -1,8 +1,9 @@
 //! Leases jobs to workers: `POST /api/v1/queues/{queue}/take`.
 
-use std::{pin::pin, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
-use access::{Operation, WorkOwner};
+use access::Operation;
+use auth::Permissions;
 use axum::{
     Json,
     extract::State,
@@ -11,22 +12,22 @@ use axum::{
 };
 use bytes::Bytes;
 use common::TopicName;
-use coordinator::jobs::{self as state, JobBody, JobLease, ReturnJobs, StopWaiting, TakeJobs};
-use futures_util::future;
+use coordinator::{
+    jobs as state,
+    jobs::{JobBody, JobLease, ReturnJobs, StopWaiting, TakeJobs},
+};
 use http_api::{
     Problem, paths,
     queues::{JOBS_MAX, LEASE_MS, TakeRequest, TakeResponse},
     records::WAIT_MS_MAX,
 };
-use runtime::{
-    Permissions, clock,
-    connections::current_client,
-    http::{NoQueryParams, OptionalJsonBody, PathParams, ProblemResponse},
-};
-use tokio::time::{Instant, sleep_until};
+use http_server::{NoQueryParams, OptionalJsonBody, PathParams, ProblemResponse};
+use queue_service::{check_lease, problems::check_range, requests};
+use runtime::{clock, connections::current_client};
+use tokio::time::Instant;
 use uuid::Uuid;
 
-use super::{convert::taken_job, delay_topics::check_lease, problems::check_range, requests};
+use super::convert::taken_job;
 use crate::{
     context::Context,
     forward::{CoordinatorRequest, work_owner},
@@ -87,10 +88,12 @@ pub(crate) async fn take(
             partitions: None,
         };
         let guard = ReturnGuard { context: &context, queue: &queue, lease: Some(lease) };
-        let jobs = wait_for_jobs(&context, work_owner(&context, &received), &queue, take, deadline).await?;
+        let jobs =
+            requests::wait_for_jobs(&context.jobs, work_owner(&context, &received), &queue, take, deadline)
+                .await?;
         let build = || Json(response(lease, &jobs)).into_response();
         let built = if is_large(&jobs) {
-            let thread = context.jobs.responses.thread_of(&current_client().0);
+            let thread = context.job_responses.thread_of(&current_client().0);
             thread.run_unreserved(build).await
         } else {
             build()
@@ -121,31 +124,6 @@ fn response(lease: JobLease, jobs: &[state::TakenJob]) -> TakeResponse {
         lease_ends_at: jobs.iter().map(|job| job.lease_ends_ms).min(),
         jobs: jobs.iter().map(taken_job).collect(),
     }
-}
-
-/// Takes jobs. If there are none, waits until `deadline`, or until the broker is shutting down.
-pub(super) async fn wait_for_jobs(
-    context: &Context,
-    worker: Option<WorkOwner>,
-    queue: &TopicName,
-    request: TakeJobs,
-    deadline: Instant,
-) -> Result<Vec<state::TakenJob>, Problem> {
-    let (lease, waits) = (request.lease, request.waits);
-    // The take must be in the owner's queue before the request that ends its wait.
-    let mut reply = pin!(requests::submit(context, worker, queue, request).await?);
-    if waits {
-        tokio::select! {
-            biased;
-            reply = &mut reply => return reply,
-            () = sleep_until(deadline) => {}
-            () = context.records.stopping() => {}
-        }
-        // This makes the reply arrive immediately, possibly with jobs.
-        let stop = context.jobs.queues.call(queue.as_str(), StopWaiting { queue: queue.clone(), lease });
-        return future::join(reply, stop).await.0;
-    }
-    reply.await
 }
 
 /// Releases the jobs if the worker disconnects before the response is built. The attempts are not

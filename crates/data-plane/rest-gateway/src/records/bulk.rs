@@ -7,6 +7,7 @@ use std::{
 };
 
 use access::Operation;
+use auth::Permissions;
 use bytes::{Bytes, BytesMut};
 use common::{PartitionId, Topic};
 use http_api::{
@@ -15,13 +16,11 @@ use http_api::{
         Acks, BulkPartition, BulkProblem, BulkProduceResponse, NewRecord, RecordOutcome, WrittenRecord,
     },
 };
-use runtime::{
-    Permissions,
-    http::{BodyReader, BodyTransfer},
-};
+use http_server::{BodyReader, BodyTransfer};
+use record_service::RecordService;
 use tokio::time::Instant;
 
-use super::{gateway::RecordGateway, produce::PendingRecord};
+use super::produce::PendingRecord;
 
 /// Maximum length of a line in bytes.
 const LINE_BYTES_MAX: usize = 4 << 20;
@@ -43,7 +42,7 @@ const PROBLEMS_MAX: usize = 100;
 /// body ends unexpectedly, all complete lines are written. The request is aborted if the client
 /// loses its permission.
 pub(super) async fn write(
-    gateway: &RecordGateway,
+    gateway: &RecordService,
     topic: &Topic,
     permissions: &Permissions,
     body: BodyTransfer,
@@ -97,7 +96,6 @@ pub(super) async fn write(
     Ok(bulk.response)
 }
 
-/// Parses a line as a record.
 fn parse(line: &[u8]) -> Result<NewRecord, Problem> {
     serde_json::from_slice(line).map_err(|error| Problem::new(ErrorCode::InvalidRecord, error.to_string()))
 }
@@ -110,7 +108,7 @@ struct Bulk {
 }
 
 impl Bulk {
-    async fn finish_one(&mut self, gateway: &RecordGateway) {
+    async fn finish_one(&mut self, gateway: &RecordService) {
         let Some((line, record)) = self.pending.pop_front() else { return };
         match record.outcome(gateway).await {
             RecordOutcome::Written(written) => self.add_written(&written),

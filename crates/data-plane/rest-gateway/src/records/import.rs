@@ -12,17 +12,15 @@ use http_api::{
     ErrorCode, Problem,
     backups::{IMPORT_BYTES_MAX, ImportQuery, ImportResponse},
 };
+use http_server::{AuditNote, BodyReader, PathParams, ProblemResponse, QueryParams};
+use record_service::problems;
 use replica_manager::partition::{Partition, PartitionError, PartitionEvent};
-use runtime::{
-    blocking,
-    http::{AuditNote, BodyReader, PathParams, ProblemResponse, QueryParams},
-};
+use runtime::blocking;
 use tokio::{
     sync::Notify,
     time::{Instant, timeout, timeout_at},
 };
 
-use super::problems;
 use crate::context::Context;
 
 /// Maximum time allowed for receiving a body. It is limited because the body holds memory that
@@ -86,7 +84,7 @@ pub(crate) async fn import(
         }
     }
     let (parts, body) = request.into_parts();
-    let reader = BodyReader::new(context.kafka.body_memory(), &parts);
+    let reader = BodyReader::new(&context.body_memory, &parts);
     let Ok(read) = timeout(TRANSFER_TIMEOUT, reader.read(body, IMPORT_BYTES_MAX)).await else {
         let detail = format!("the body did not arrive within {} s", TRANSFER_TIMEOUT.as_secs());
         return Err(ProblemResponse::because(ErrorCode::InvalidRequest, detail));

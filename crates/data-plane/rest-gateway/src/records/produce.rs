@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use auth::Permissions;
 use axum::{
     Json,
     extract::{Request, State},
@@ -13,35 +14,18 @@ use http_api::{
     ErrorCode, Problem, headers,
     records::{Acks, BulkProduceResponse, NewRecord, ProduceRequest, RecordOutcome, WrittenRecord},
 };
+use http_server::{BodyReader, NoQueryParams, PathParams, ProblemResponse};
 use kafka_client::{Delivery, ProduceError, producer::estimate_size};
-use runtime::{
-    Permissions,
-    http::{BodyReader, NoQueryParams, PathParams, ProblemResponse},
+use record_service::{
+    Admissions, RecordService,
+    decoded_record::DecodedRecord,
+    idempotent,
+    problems::{self, DESCRIBED_PROBLEMS_MAX, ProblemLimit},
 };
 use uuid::Uuid;
 
-use super::{
-    bulk,
-    decoded_record::DecodedRecord,
-    gateway::{Admissions, RecordGateway},
-    idempotent, problems, request_body,
-};
+use super::{bulk, request_body};
 use crate::context::Context;
-
-/// The number of problems that a response describes. A description needs several times as much
-/// memory as its record has reserved.
-const DESCRIBED_PROBLEMS_MAX: usize = 1_000;
-
-/// Counts the problems of a request, and keeps only the code of those above the maximum.
-#[derive(Default)]
-pub(crate) struct ProblemLimit(usize);
-
-impl ProblemLimit {
-    pub(crate) fn apply(&mut self, problem: Problem) -> Problem {
-        self.0 += 1;
-        if self.0 <= DESCRIBED_PROBLEMS_MAX { problem } else { Problem::new(problem.code, "") }
-    }
-}
 
 /// Write records
 ///
@@ -88,7 +72,7 @@ pub(crate) async fn produce(
             return Err(unsupported_key("a bulk request").into());
         }
         let (parts, body) = request.into_parts();
-        let reader = BodyReader::new(context.kafka.body_memory(), &parts);
+        let reader = BodyReader::new(&context.body_memory, &parts);
         let response = bulk::write(gateway, &topic, &permissions, reader.transfer(body)).await?;
         return Ok(Json(response).into_response());
     }
@@ -97,7 +81,7 @@ pub(crate) async fn produce(
 }
 
 async fn produce_json(
-    gateway: &RecordGateway,
+    gateway: &RecordService,
     topic: &Topic,
     idempotency_key: Option<Uuid>,
     ProduceRequest { records, acks }: ProduceRequest,
@@ -146,7 +130,7 @@ fn respond(outcomes: Vec<RecordOutcome>) -> Result<Response, ProblemResponse> {
 
 /// Writes records. Order is preserved within each partition.
 async fn write(
-    gateway: &RecordGateway,
+    gateway: &RecordService,
     topic: &Topic,
     records: &[NewRecord],
     acks: Acks,
@@ -188,7 +172,7 @@ pub(super) struct PendingRecord {
 impl PendingRecord {
     /// Sends a record. `default_partition` is for records with neither a key nor a partition.
     pub(super) async fn send(
-        gateway: &RecordGateway,
+        gateway: &RecordService,
         admissions: &mut Admissions<'_>,
         topic: &Topic,
         record: &NewRecord,
@@ -197,7 +181,7 @@ impl PendingRecord {
     ) -> Result<Self, Problem> {
         let decoded = DecodedRecord::new(record, topic, gateway.wall_clock())?;
         let partition = decoded.partition.unwrap_or(default_partition);
-        let leader = RecordGateway::leader(topic, partition)?;
+        let leader = RecordService::leader(topic, partition)?;
         admissions.admit(leader)?;
         let headers = decoded.headers();
         let record = decoded.with_headers(&headers);
@@ -210,10 +194,10 @@ impl PendingRecord {
     }
 
     /// Waits for the acknowledgement and returns the result.
-    pub(super) async fn outcome(self, gateway: &RecordGateway) -> RecordOutcome {
+    pub(super) async fn outcome(self, gateway: &RecordService) -> RecordOutcome {
         match self.delivery.acked().await {
             Ok(ack) => {
-                gateway.record_response(self.leader);
+                gateway.peers.record_response(self.leader);
                 RecordOutcome::Written(WrittenRecord {
                     partition: ack.partition,
                     offset: ack.offset,
@@ -223,10 +207,10 @@ impl PendingRecord {
             Err(error) => {
                 match &error {
                     ProduceError::NotWritten { code: None, .. } | ProduceError::Unknown { .. } => {
-                        gateway.record_failure(self.leader)
+                        gateway.peers.record_failure(self.leader)
                     }
                     ProduceError::NotWritten { code: Some(_), .. } | ProduceError::Refused { .. } => {
-                        gateway.record_response(self.leader)
+                        gateway.peers.record_response(self.leader)
                     }
                     ProduceError::TooLarge { .. } | ProduceError::Cluster(_) => {}
                 }

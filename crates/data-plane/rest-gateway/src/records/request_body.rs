@@ -5,7 +5,7 @@ use std::{future::Future, time::Duration};
 use axum::{extract::Request, http::request::Parts};
 use bytes::Bytes;
 use http_api::{ErrorCode, Problem};
-use runtime::http::{BodyReader, JsonBody, ProblemResponse};
+use http_server::{BodyReader, JsonBody, ProblemResponse};
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
@@ -52,13 +52,13 @@ pub(crate) async fn process_bytes<R, F: Future<Output = Result<R, ProblemRespons
     handle: impl FnOnce(Parts, Bytes) -> F,
 ) -> Result<R, ProblemResponse> {
     let (parts, body) = request.into_parts();
-    let reader = BodyReader::new(context.kafka.body_memory(), &parts);
+    let reader = BodyReader::new(&context.body_memory, &parts);
     let Ok(read) = timeout(TRANSFER_TIMEOUT, reader.read(body, BODY_BYTES_MAX)).await else {
         let detail = format!("the body did not arrive within {} s", TRANSFER_TIMEOUT.as_secs());
         return Err(ProblemResponse::because(ErrorCode::InvalidRequest, detail));
     };
     let (bytes, mut memory) = read?;
-    let cost = cost(&bytes, items_max, context.kafka.body_memory_bytes())?;
+    let cost = cost(&bytes, items_max, context.body_memory_bytes)?;
     if cost > BodyReader::SMALL_BYTES && !reader.account.try_grow(&mut memory, cost) {
         return Err(BodyReader::overloaded().into());
     }
@@ -66,7 +66,7 @@ pub(crate) async fn process_bytes<R, F: Future<Output = Result<R, ProblemRespons
     if cost < LONG_WORK_BYTES {
         return work.await;
     }
-    context.kafka.long_work().thread_of(&reader.owner).run(work).await
+    context.long_work.thread_of(&reader.owner).run(work).await
 }
 
 /// Returns the memory that a body and its items need, in bytes.

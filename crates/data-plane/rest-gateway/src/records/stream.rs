@@ -7,6 +7,7 @@
 use std::{collections::BTreeMap, fmt::Write as _, sync::Arc, time::Duration};
 
 use access::Operation;
+use auth::Permissions;
 use axum::{
     body::Body,
     extract::State,
@@ -20,24 +21,21 @@ use http_api::{
     ErrorCode, Problem, headers,
     records::{Isolation, RequestedFormat, StartOffset, StreamQuery},
 };
+use http_server::{PathParams, ProblemResponse, QueryParams};
 use kafka_client::{
     ConsumeError, Consumer, ConsumerOptions, FetchedRecords, IsolationLevel, OffsetSpec, StartAt,
     TopicPartition,
 };
 use record_batch::BatchError;
-use replica_manager::partition::ReservedMemory;
-use runtime::{
-    Permissions,
-    http::{PathParams, ProblemResponse, QueryParams},
+use record_service::{
+    RecordService,
+    convert::{self, UnreadableRecord},
+    local_read::conversion_job,
+    problems,
 };
+use replica_manager::partition::ReservedMemory;
 use tokio::time::Instant;
 
-use super::{
-    convert::{self, UnreadableRecord},
-    gateway::RecordGateway,
-    problems,
-    read::conversion_job,
-};
 use crate::context::Context;
 
 /// A comment is sent after this time without events, so that proxies do not close the connection.
@@ -91,7 +89,7 @@ pub(crate) async fn stream(
     let charge = context.records.reserve_stream()?;
     let topic = context.records.topic(&topic).await?;
     if let Some(partition) = query.partition {
-        RecordGateway::leader(&topic, partition)?;
+        RecordService::leader(&topic, partition)?;
     }
     let after = match request_headers.get(headers::LAST_EVENT_ID) {
         Some(id) if !id.is_empty() => Some(parse_id(&String::from_utf8_lossy(id.as_bytes()))?),
@@ -293,7 +291,7 @@ impl EventStream {
     async fn reserve_response(&mut self, size_bytes: usize) -> Result<(), Problem> {
         self.response_bytes_max = size_bytes.saturating_add(RESPONSE_BYTES);
         let bytes = self.response_bytes_max.saturating_mul(RESERVED_RESPONSES);
-        RecordGateway::enlarge_stream(&mut self.charge, bytes)?;
+        RecordService::enlarge_stream(&mut self.charge, bytes)?;
         // The limit belongs to the connections, so the stream needs a new consumer.
         self.leader_epochs.clear();
         self.follow_metadata().await
@@ -495,7 +493,6 @@ pub(super) fn from_consume_error(error: &ConsumeError) -> Problem {
     }
 }
 
-/// Parses the id of an event.
 fn parse_id(id: &str) -> Result<BTreeMap<PartitionId, Offset>, Problem> {
     let position = |part: &str| {
         let (partition, offset) = part.split_once(':')?;

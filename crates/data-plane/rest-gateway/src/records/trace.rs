@@ -16,11 +16,11 @@ use http_api::{
     ErrorCode, Problem, headers,
     records::{ClientInfo, RecordTrace, ReplicaConfirmation},
 };
-use kafka_server::ClientIdentity;
+use http_server::{NoQueryParams, PathParams, ProblemResponse};
+use record_service::{RecordService, clients::ClientIdentity, problems};
 use replica_manager::partition::PartitionError;
-use runtime::http::{NoQueryParams, PathParams, ProblemResponse};
 
-use super::{gateway::RecordGateway, problems, read::forward};
+use super::read::forward;
 use crate::context::Context;
 
 /// Find the client that wrote a record
@@ -53,12 +53,15 @@ pub(crate) async fn trace(
 ) -> Result<Response, ProblemResponse> {
     let gateway = &context.records;
     let topic = gateway.topic(&topic).await?;
-    let leader = RecordGateway::leader(&topic, partition)?;
+    let leader = RecordService::leader(&topic, partition)?;
     if leader == gateway.broker_id {
         return Ok(Json(trace_local(&context, &topic, partition, offset)?).into_response());
     }
     if request_headers.contains_key(headers::FORWARDED_BY) {
-        let detail = format!("broker {leader} leads the partition, not broker {}", gateway.broker_id);
+        let detail = format!(
+            "broker {leader} leads {}-{partition}, not broker {}",
+            topic.topic_name, gateway.broker_id
+        );
         return Err(Problem::new(ErrorCode::LeaderNotAvailable, detail).with("brokerId", leader.0).into());
     }
     Ok(forward(gateway, leader, &uri, &request_headers, 0).await?)
@@ -84,7 +87,7 @@ fn trace_local(
     let problem = |error: PartitionError| problems::from_partition_error(&error, name, partition);
     let replica = context.records.partitions.get_by_id(topic.topic_id, partition);
     let replica = replica.ok_or_else(|| problem(PartitionError::Unknown))?;
-    let Some(batch) = context.kafka.trace(&replica, offset).map_err(problem)? else {
+    let Some(batch) = context.activity.trace(&replica, offset).map_err(problem)? else {
         let detail = format!(
             "broker {} does not know who wrote offset {offset} of {name}-{partition}: a broker tracks \
              only the most recent batches since it started",

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use access::Operation;
+use auth::Permissions;
 use axum::{
     Json,
     extract::{Request, State},
@@ -14,17 +15,12 @@ use http_api::{
     records::{NewRecord, WrittenRecord},
     transactions::{TopicRecords, TransactionRequest, TransactionResponse, WrittenTopicRecords},
 };
+use http_server::{NoQueryParams, ProblemResponse};
 use kafka_client::{Delivery, TransactionError, TransactionFailure, TransactionalProducer};
-use runtime::{
-    Permissions,
-    connections::current_client,
-    http::{NoQueryParams, ProblemResponse},
-};
+use record_service::{RecordService, decoded_record::DecodedRecord, problems};
+use runtime::connections::current_client;
 
 use super::{
-    decoded_record::DecodedRecord,
-    gateway::RecordGateway,
-    problems,
     produce::{idempotency_key, unsupported_key},
     request_body,
 };
@@ -62,7 +58,7 @@ pub(crate) async fn write_transaction(
 }
 
 async fn check_and_commit(
-    gateway: &RecordGateway,
+    gateway: &RecordService,
     permissions: &Permissions,
     TransactionRequest { topics }: TransactionRequest,
 ) -> Result<Json<TransactionResponse>, ProblemResponse> {
@@ -80,7 +76,7 @@ async fn check_and_commit(
 
 /// Writes the records and commits. After an error other than COMMIT_UNKNOWN, no record is visible.
 async fn commit(
-    gateway: &RecordGateway,
+    gateway: &RecordService,
     topics: &[(Arc<Topic>, &[NewRecord])],
 ) -> Result<TransactionResponse, Problem> {
     let mut reserved = gateway.transactional_producers.reserve(&current_client().0).await?;
@@ -132,7 +128,7 @@ impl PendingRecord {
 
 /// Begins a transaction and sends the records of each topic.
 async fn send(
-    gateway: &RecordGateway,
+    gateway: &RecordService,
     producer: &mut TransactionalProducer,
     topics: &[(Arc<Topic>, &[NewRecord])],
 ) -> Result<Vec<Vec<PendingRecord>>, Problem> {
@@ -144,7 +140,7 @@ async fn send(
         for record in *records {
             let decoded = DecodedRecord::new(record, topic, gateway.wall_clock())?;
             let partition = decoded.partition.unwrap_or(default_partition);
-            RecordGateway::check_partition(topic, partition)?;
+            RecordService::check_partition(topic, partition)?;
             let headers = decoded.headers();
             let record = decoded.with_headers(&headers);
             let delivery = producer.send(topic.topic_name.as_str(), Some(partition), &record).await;

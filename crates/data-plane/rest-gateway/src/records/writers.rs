@@ -15,8 +15,8 @@ use http_api::{
     Problem, headers, paths,
     records::{ClientInfo, TopicWriter, TopicWriters, WrittenPartition},
 };
-use kafka_server::{ClientIdentity, RecentBatches};
-use runtime::http::{NoQueryParams, PathParams, ProblemResponse};
+use http_server::{NoQueryParams, PathParams, ProblemResponse};
+use record_service::{clients::ClientIdentity, traces::RecentBatches};
 
 use super::trace::describe_client;
 use crate::context::Context;
@@ -50,13 +50,13 @@ pub(crate) async fn writers(
     let gateway = &context.records;
     let topic = gateway.topic(&topic).await?;
     // Only the busiest clients stay in memory while the other leaders respond.
-    let mut found = merge(summarize(&context.kafka.recent_batches(topic.topic_id, PERIOD_MS)));
+    let mut found = merge(summarize(&context.activity.traces.recent(topic.topic_id, PERIOD_MS)));
     let mut missing_brokers = Vec::new();
     if !request_headers.contains_key(headers::FORWARDED_BY) {
         let leaders: BTreeSet<BrokerId> =
             topic.partitions.iter().filter_map(|partition| partition.leader).collect();
         let path = paths::writers(topic.topic_name.as_str());
-        let (responses, missing) = gateway.ask_all(leaders, &path).await;
+        let (responses, missing) = gateway.peers.ask_all(leaders, &path).await;
         found.extend(responses.into_iter().flat_map(|(_, response): (_, TopicWriters)| response.writers));
         missing_brokers = missing;
     }
@@ -122,7 +122,7 @@ fn merge(found: Vec<TopicWriter>) -> Vec<TopicWriter> {
 #[cfg(test)]
 mod tests {
     use common::{LeaderEpoch, PrincipalName, TopicId};
-    use kafka_server::BatchTrace;
+    use record_service::traces::BatchTrace;
     use tokio::time::Instant;
     use uuid::Uuid;
 

@@ -32,16 +32,16 @@ const CODECS: [Compression; 5] =
 
 /// Batches from other implementations.
 const FOREIGN: [&[u8]; 10] = [
-    include_bytes!("../../../record-batch/testdata/batches/java-gzip.bin"),
-    include_bytes!("../../../record-batch/testdata/batches/java-snappy.bin"),
-    include_bytes!("../../../record-batch/testdata/batches/java-lz4.bin"),
-    include_bytes!("../../../record-batch/testdata/batches/java-zstd.bin"),
-    include_bytes!("../../../record-batch/testdata/batches/kafka-python-gzip.bin"),
-    include_bytes!("../../../record-batch/testdata/batches/kafka-python-snappy.bin"),
-    include_bytes!("../../../record-batch/testdata/batches/kafka-python-lz4.bin"),
-    include_bytes!("../../../record-batch/testdata/batches/kafka-python-zstd.bin"),
-    include_bytes!("../../../record-batch/testdata/batches/librdkafka-snappy.bin"),
-    include_bytes!("../../../record-batch/testdata/batches/librdkafka-zstd.bin"),
+    include_bytes!("../../../../protocol/record-batch/testdata/batches/java-gzip.bin"),
+    include_bytes!("../../../../protocol/record-batch/testdata/batches/java-snappy.bin"),
+    include_bytes!("../../../../protocol/record-batch/testdata/batches/java-lz4.bin"),
+    include_bytes!("../../../../protocol/record-batch/testdata/batches/java-zstd.bin"),
+    include_bytes!("../../../../protocol/record-batch/testdata/batches/kafka-python-gzip.bin"),
+    include_bytes!("../../../../protocol/record-batch/testdata/batches/kafka-python-snappy.bin"),
+    include_bytes!("../../../../protocol/record-batch/testdata/batches/kafka-python-lz4.bin"),
+    include_bytes!("../../../../protocol/record-batch/testdata/batches/kafka-python-zstd.bin"),
+    include_bytes!("../../../../protocol/record-batch/testdata/batches/librdkafka-snappy.bin"),
+    include_bytes!("../../../../protocol/record-batch/testdata/batches/librdkafka-zstd.bin"),
 ];
 
 fn seeds() -> Vec<Vec<u8>> {

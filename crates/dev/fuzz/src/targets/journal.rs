@@ -83,7 +83,7 @@ fn repair(file: &mut Vec<u8>) {
     }
 }
 
-/// Corrects the checksums of a group, as described in `docs/data-files.md`.
+/// Corrects the checksums of a group, as described in `docs/develop/data-files.md`.
 fn repair_group(group: &mut [u8]) -> Option<()> {
     let number =
         |group: &[u8], at: usize| Some(u32::from_be_bytes(*group.get(at..)?.first_chunk()?) as usize);

@@ -11,9 +11,8 @@ use super::{fingerprint::Fingerprint, share_groups};
 use crate::{Limits, Target, nothing_to_repair};
 
 /// Messages of all APIs and versions, encoded by another implementation.
-const GOLDENS: &str = include_str!("../../../kafka-wire/tests/golden/messages.txt");
+const GOLDENS: &str = include_str!("../../../../protocol/kafka-wire/tests/golden/messages.txt");
 
-/// Maximum size of a frame.
 const FRAME_BYTES_MAX: usize = 16 << 10;
 
 pub(super) const BODIES: Target = Target {

@@ -32,7 +32,6 @@ fn seeds() -> Vec<Vec<u8>> {
     vec![log_object(1), log_object(3)]
 }
 
-/// Creates an object with this number of batches.
 fn log_object(batches: i64) -> Vec<u8> {
     let mut footer = LogObjectBuilder::new(Offset(0), &[]);
     let mut object = Vec::new();

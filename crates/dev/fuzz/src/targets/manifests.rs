@@ -88,7 +88,6 @@ fn run_backup_manifest(json: &[u8]) -> u64 {
     fingerprint.finish()
 }
 
-/// Creates a manifest with this number of objects.
 fn tier_manifest(objects: i64) -> Vec<u8> {
     let object = |index: i64| TierObject {
         id: Uuid::nil(),

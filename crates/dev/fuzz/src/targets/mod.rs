@@ -14,7 +14,6 @@ mod share_groups;
 
 use crate::Target;
 
-/// All targets.
 pub const ALL: &[Target] = &[
     batch::BATCH,
     kafka::CONNECTION,

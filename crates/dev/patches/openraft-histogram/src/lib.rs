@@ -8,8 +8,7 @@
 //! This crate replaces `base2histogram`. It implements the functions that openraft calls, with a
 //! single resolution: one bucket per power of two. Raft does not depend on the values.
 
-use std::fmt;
-use std::marker::PhantomData;
+use std::{fmt, marker::PhantomData};
 
 /// The number of buckets: one for 0 and one for each number of significant bits.
 const BUCKETS: usize = 65;
@@ -51,7 +50,6 @@ impl<T> Default for Histogram<T> {
 }
 
 impl<T> Histogram<T> {
-    /// Creates an empty histogram.
     pub fn new() -> Self {
         Self { counts: [0; BUCKETS], slot: PhantomData }
     }
@@ -111,7 +109,6 @@ impl fmt::Display for PercentileStats {
 pub struct AsciiChart(Vec<(String, PercentileStats)>);
 
 impl AsciiChart {
-    /// Creates an empty chart.
     pub fn new() -> Self {
         Self::default()
     }

@@ -3,8 +3,9 @@
 //! A command that takes too long is interrupted, as if its process were killed.
 
 use backup::{
+    Controllers,
     create::{CreateOptions, create},
-    cut::{Controllers, Source},
+    cut::Source,
     expire::expire,
     manifest::Manifest,
     restore::{RestoreOptions, plan::RestorePlan, restore},

@@ -147,7 +147,6 @@ impl Network {
         }
     }
 
-    /// Restores the power of a host.
     pub(crate) fn power_on(&self, host: Ipv4Addr) {
         self.state().off.remove(&host);
     }

@@ -145,7 +145,6 @@ impl SimCluster {
         .await;
     }
 
-    /// Waits until a server reports that it is ready.
     pub async fn wait_until_ready(&self, server: u16) {
         let request = HttpRequest::get(format!("{}{}", self.url(server), http_api::paths::READYZ));
         eventually(&format!("{server} is ready"), async || {

@@ -79,6 +79,21 @@ fn a_job_goes_from_its_producer_to_its_worker() {
     });
 }
 
+#[test]
+fn only_jobs_with_ids_may_be_retried_if_the_owner_does_not_respond() {
+    scenario(async |cluster| {
+        let owner = BrokerFixture::start(cluster, &[]).await;
+        post(&owner, "jobs?create=true", json!({"jobs": [{"body": 1}]})).await;
+        cluster.start_brokers(&[102], &[]).await;
+        let other = BrokerFixture::of(cluster, 102);
+        post(&other, "jobs", json!({"jobs": [{"body": 2}]})).await;
+        cluster.partition(101, 102).await;
+        let error = async |job| code(&other.post(&format!("{MAIL}/jobs"), &json!({"jobs": [job]})).await);
+        assert_eq!(error(json!({"body": 3})).await, "COMMIT_UNKNOWN");
+        assert_eq!(error(json!({"id": "a", "body": 4})).await, "COORDINATOR_NOT_AVAILABLE");
+    });
+}
+
 /// The changes that the broker has missed could include the creation of the internal topic.
 #[test]
 fn a_broker_updates_its_metadata_before_it_reports_a_missing_queue_or_group() {

@@ -1,5 +1,5 @@
 //! Tests of brokers with real metadata nodes, in simulated time. See "Write a scenario" in
-//! `docs/simulation.md`.
+//! `docs/develop/simulation.md`.
 //!
 //! All of them are in one binary, because linking the servers takes longer than most tests.
 //! `cargo test -p sim --test scenarios share_groups` runs one module.

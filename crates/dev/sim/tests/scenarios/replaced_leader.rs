@@ -21,7 +21,6 @@ use crate::support::{
 
 const TOPICS: [&str; 3] = ["orders", "__consumer_offsets", "__jobs"];
 
-/// Moves all partitions of a topic.
 async fn move_topic(cluster: &SimCluster, name: &str, replicas: &[i32]) {
     let replicas: Vec<_> = replicas.iter().copied().map(BrokerId).collect();
     let partitions = async || cluster.call(api::topic(name)).await.partitions;

@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use backup::{
+    Controllers,
     create::{CreateOptions, create},
-    cut::{Controllers, Source},
+    cut::Source,
     manifest::Manifest,
-    restore::{RestoreOptions, history::BackupPart, plan::RestorePlan, restore},
+    restore::{BackupPart, RestoreOptions, plan::RestorePlan, restore},
 };
 use futures_util::{StreamExt as _, stream};
 use http_api::{broker_configs::AlterBrokerConfigsRequest, topics::RestoreTopicRequest};

@@ -224,7 +224,6 @@ async fn controllers_survive_a_full_disk_as_root() {
     cluster.stop().await.unwrap();
 }
 
-/// Fills the disk.
 fn fill(ballast: &Path) {
     use std::io::Write as _;
     let mut file = fs::OpenOptions::new().create(true).append(true).open(ballast).unwrap();

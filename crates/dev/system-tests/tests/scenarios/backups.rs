@@ -4,14 +4,14 @@ use std::{pin::pin, time::Duration};
 
 use access::{AclBinding, AclFilter, Operation, PatternType, Permission, ResourceType};
 use backup::{
+    Controllers,
     create::{CreateOptions, create},
-    cut::{Controllers, Source},
+    cut::Source,
     import::wait_until_writable,
     manifest::{self, Manifest},
     restore::{RestoreOptions, plan::RestorePlan, restore},
     verify::verify,
 };
-
 use common::{LeaderEpoch, Offset, PartitionId};
 use http_api::{acls::AlterAclsRequest, kv::ChangesQuery, topics::RaiseLeaderEpochsRequest};
 use kafka_client::{

@@ -93,7 +93,7 @@ impl Query {
 
 /// Reads the queries of all dashboards and alert rules.
 fn queries() -> Vec<Query> {
-    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scripts/grafana");
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../deploy/grafana");
     let rules = std::fs::read_to_string(directory.join("alerts.yml")).unwrap();
     let rules: Value = serde_saphyr::from_str(&rules).unwrap();
     let text = |value: &Value| value.as_str().unwrap().to_owned();

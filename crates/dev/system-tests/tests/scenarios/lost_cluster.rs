@@ -1,5 +1,5 @@
 //! A lost cluster is restored from a backup, with all offsets. The commands that create and restore
-//! the backup come from `docs/backup.md`.
+//! the backup come from `docs/operate/backup.md`.
 
 use access::AclFilter;
 use common::{Offset, PartitionId};
@@ -18,7 +18,7 @@ pub(crate) const GROUP: &str = "billing";
 
 pub(crate) const SHARE_GROUP: &str = "mailer";
 
-const PAGE: &str = include_str!("../../../../docs/backup.md");
+const PAGE: &str = include_str!("../../../../../docs/operate/backup.md");
 
 /// The file with the key, in the directory of the shell.
 const KEY_FILE: &str = "backup.key";

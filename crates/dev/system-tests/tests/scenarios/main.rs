@@ -17,7 +17,7 @@
 //! | `clients` | Kafka clients in five languages, and parts of their own test suites |
 //! | `browser` | the web console in Chromium |
 //! | `pages` | every command of the README, the tour, and the pages about keys, groups and jobs |
-//! | `packages` | the Debian package and the image of `scripts/package.sh` |
+//! | `packages` | the Debian package and the image of `deploy/package/build.sh` |
 //! | `lost_cluster` | a lost cluster is restored from a backup |
 //! | `backups` | a deleted topic and lost metadata are restored |
 //! | `tiered_storage` | records are read from object storage after they left the local disks |
@@ -128,7 +128,6 @@ macro_rules! on_both_databases {
 }
 use on_both_databases;
 
-/// A request to create a topic.
 fn topic(name: &str, partitions: i64, replication_factor: i64) -> CreateTopicRequest {
     CreateTopicRequest {
         topic_name: name.to_owned(),

@@ -182,7 +182,7 @@ async fn check_metrics_of_a_lost_replica(cluster: &mut Cluster, http: &reqwest::
 
 /// Checks that the documentation contains each metric with its help text.
 fn check_documentation(broker: &Scrape, node: &Scrape) {
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/metrics.md");
+    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/reference/metrics.md");
     let page = std::fs::read_to_string(page).unwrap();
     let missing: Vec<String> = [broker, node]
         .into_iter()
@@ -190,5 +190,5 @@ fn check_documentation(broker: &Scrape, node: &Scrape) {
         .map(|(name, help)| format!("| `{name}` | {} |", help.trim_end_matches('.')))
         .filter(|row| !page.contains(row))
         .collect();
-    assert!(missing.is_empty(), "missing in docs/metrics.md:\n{}", missing.join("\n"));
+    assert!(missing.is_empty(), "missing in docs/reference/metrics.md:\n{}", missing.join("\n"));
 }

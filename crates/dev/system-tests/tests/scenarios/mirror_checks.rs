@@ -24,7 +24,7 @@ const PROMOTE: &str = "mirror promote old --quiet 1s";
 
 #[test]
 fn each_login_works_with_a_secured_kafka() {
-    run_with_dmq("mirror-secured/run.py", &["--short"]);
+    run_with_dmq("compat/mirror-secured/run.py", &["--short"]);
 }
 
 async fn start() -> (Cluster, Shell) {

@@ -29,12 +29,12 @@ fn find(directory: &Path, extension: &str) -> PathBuf {
 #[test]
 fn packages_of_this_binary_are_valid() {
     let directory = tempfile::tempdir().unwrap();
-    let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scripts");
+    let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../deploy/package");
     let packages = directory.path().join("packages");
-    run(Command::new(scripts.join("package.sh")).arg("--binary").arg(dmq()).arg("--fast").arg(&packages));
+    run(Command::new(scripts.join("build.sh")).arg("--binary").arg(dmq()).arg("--fast").arg(&packages));
 
     // The package's own configuration, on free ports.
-    let text = std::fs::read_to_string(scripts.join("package/services.json")).unwrap();
+    let text = std::fs::read_to_string(scripts.join("services.json")).unwrap();
     let mut config = ClusterConfig::parse(&text).unwrap();
     let ports = [(); 3].map(|()| ReservedPort::find().unwrap());
     let [node, rest, kafka] = ports.each_ref().map(ReservedPort::number);
@@ -42,7 +42,7 @@ fn packages_of_this_binary_are_valid() {
     config.brokers = vec![BrokerEntry::local(config.brokers[0].id.0, rest, Some(kafka))];
     let services = directory.path().join("services.json");
     std::fs::write(&services, config.to_json()).unwrap();
-    let test = run(Command::new(scripts.join("package/test.sh")).arg(find(&packages, ".deb")).arg(&services));
+    let test = run(Command::new(scripts.join("test.sh")).arg(find(&packages, ".deb")).arg(&services));
     assert!(test.ends_with("package passed\n"), "{test}");
 
     check_image(&find(&packages, ".oci.tar"), &directory.path().join("image"));

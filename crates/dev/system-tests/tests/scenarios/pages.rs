@@ -198,7 +198,7 @@ impl Reader {
 }
 
 fn type_page(name: &str) {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").canonicalize().unwrap();
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..").canonicalize().unwrap();
     let page = fs::read_to_string(root.join(name)).unwrap();
     let mut reader = Reader::new(&root);
     let mut first = None;
@@ -238,20 +238,20 @@ fn the_tour_can_be_typed_with_java() {
 
 #[test]
 fn the_page_about_keys_can_be_typed() {
-    type_page("docs/kv.md");
+    type_page("docs/use/kv.md");
 }
 
 #[test]
 fn the_page_about_transactions_can_be_typed() {
-    type_page("docs/transactions.md");
+    type_page("docs/use/transactions.md");
 }
 
 #[test]
 fn the_page_about_jobs_can_be_typed() {
-    type_page("docs/jobs.md");
+    type_page("docs/use/jobs.md");
 }
 
 #[test]
 fn the_page_about_share_groups_can_be_typed() {
-    type_page("docs/share-groups.md");
+    type_page("docs/use/share-groups.md");
 }

@@ -23,7 +23,6 @@ pub(crate) fn client(cluster: &Cluster) -> kafka_client::Cluster {
     client_with(cluster, ClusterOptions::default())
 }
 
-/// Creates a client with these options.
 pub(crate) fn client_with(cluster: &Cluster, options: ClusterOptions) -> kafka_client::Cluster {
     let brokers = cluster.config().brokers.iter();
     let addresses = brokers.filter_map(|broker| Some(Address::new(broker.host.clone(), broker.kafka_port?)));

@@ -10,7 +10,7 @@ use testkit::{Cluster, Storage};
 use crate::dmq;
 
 pub(crate) fn directory() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scripts")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../scripts")
 }
 
 /// Runs a script that starts its own cluster. Returns its standard output.
@@ -36,7 +36,7 @@ async fn run(name: &'static str, cluster: &Cluster) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn examples_with_curl_pass() {
     let cluster = Cluster::start(dmq(), Storage::Sqlite, |_| {}).await;
-    for name in ["curl-tour.sh", "curl-redirect.sh"] {
+    for name in ["examples/curl-tour.sh", "examples/curl-redirect.sh"] {
         run(name, &cluster).await;
     }
 }

@@ -23,13 +23,17 @@ async fn wait_for(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn spans_of_all_processes_reach_the_collector() {
-    let collector = SpanCollector::start();
-    let variable = ("OTEL_EXPORTER_OTLP_ENDPOINT".to_owned(), collector.url().to_owned());
-    let mut cluster = Cluster::start(dmq(), Storage::Sqlite, |spec| spec.variables.push(variable)).await;
+    let collector = SpanCollector::start(Some("x-api-key: secret"));
+    let variables = [
+        ("OTEL_EXPORTER_OTLP_ENDPOINT".to_owned(), collector.server().url()),
+        ("OTEL_EXPORTER_OTLP_CERTIFICATE".to_owned(), collector.server().ca_file().display().to_string()),
+        ("OTEL_EXPORTER_OTLP_HEADERS".to_owned(), "x-api-key=secret".to_owned()),
+    ];
+    let mut cluster = Cluster::start(dmq(), Storage::Sqlite, |spec| spec.variables.extend(variables)).await;
     cluster.client().call(&api::create_topic(&topic("orders", 1, 3))).await.unwrap();
     let created = |span: &ReceivedSpan| span.attribute("dmq.command") == "createTopic";
     let change = wait_for(&collector, "the creation of a topic", created).await;
-    assert_eq!(change.field("name"), "metadata change");
+    assert_eq!(change.name(), "metadata change");
     assert!(change.process.starts_with("metadata-"), "{change:?}");
 
     check_records(&cluster, &collector).await;
@@ -53,20 +57,18 @@ async fn check_records(cluster: &Cluster, collector: &SpanCollector) {
     producing::write(&producing::producer(cluster), "orders", 1, 10).await;
     let is_append = |span: &ReceivedSpan| span.attribute("messaging.destination.name") == "orders";
     let append = wait_for(collector, "an append", is_append).await;
-    assert_eq!((append.field("name"), append.attribute("messaging.kafka.offset")), ("append", "0"));
-    let parent = append.field("parentSpanId");
-    let produce = wait_for(collector, "its request", |span| span.field("spanId") == parent).await;
-    assert_eq!((produce.field("name"), produce.attribute("messaging.system")), ("Produce", "kafka"));
-    let is_wait = |span: &ReceivedSpan| {
-        span.field("name") == "wait for replicas" && span.field("parentSpanId") == parent
-    };
+    assert_eq!((append.name(), &*append.attribute("messaging.kafka.offset")), ("append", "0"));
+    let parent = append.parent_id;
+    let produce = wait_for(collector, "its request", |span| span.id == parent).await;
+    assert_eq!((produce.name(), &*produce.attribute("messaging.system")), ("Produce", "kafka"));
+    let is_wait = |span: &ReceivedSpan| span.name() == "wait for replicas" && span.parent_id == parent;
     wait_for(collector, "the acknowledgement", is_wait).await;
 
     let mut consumer = Consumer::new(producing::client(cluster), ConsumerOptions::default());
     let partition = TopicPartition::new("orders", PartitionId(0));
     consumer.assign([(partition, StartAt::Offset(Offset(0)))]).await.unwrap();
     consumer.next().await.unwrap();
-    wait_for(collector, "a fetch", |span| span.field("name") == "Fetch").await;
+    wait_for(collector, "a fetch", |span| span.name() == "Fetch").await;
 }
 
 /// A broker that does not lead the partition forwards the request with its trace.
@@ -80,14 +82,14 @@ async fn check_trace_of_a_client(cluster: &mut Cluster, collector: &SpanCollecto
     let request = http.get(url).header("traceparent", format!("00-{TRACE_ID}-{CLIENT_SPAN_ID}-01"));
     request.send().await.unwrap().error_for_status().unwrap();
 
-    let is_first = |span: &ReceivedSpan| span.field("parentSpanId") == CLIENT_SPAN_ID;
+    let is_first = |span: &ReceivedSpan| span.parent_id == CLIENT_SPAN_ID;
     let first = wait_for(collector, "the request of the client", is_first).await;
-    assert_eq!((first.process.as_str(), first.field("traceId")), (other.name.as_str(), TRACE_ID));
+    assert_eq!((first.process.as_str(), first.trace_id.as_str()), (other.name.as_str(), TRACE_ID));
     let route = "GET /api/v1/topics/{topic}/partitions/{partition}/records";
-    assert_eq!((first.field("name"), first.attribute("http.response.status_code")), (route, "200"));
-    let is_second = |span: &ReceivedSpan| span.field("parentSpanId") == first.field("spanId");
+    assert_eq!((first.name(), &*first.attribute("http.response.status_code")), (route, "200"));
+    let is_second = |span: &ReceivedSpan| span.parent_id == first.id;
     let second = wait_for(collector, "the forwarded request", is_second).await;
-    assert_eq!((second.process.as_str(), second.field("traceId")), (leader.as_str(), TRACE_ID));
+    assert_eq!((second.process.as_str(), second.trace_id.as_str()), (leader.as_str(), TRACE_ID));
 }
 
 /// The span of an election contains its events, from the loss of the previous leader.
@@ -98,11 +100,11 @@ async fn check_election(cluster: &mut Cluster, collector: &SpanCollector) {
     let lost = format!("LeaderLost (node {})", former.id);
     let term = |span: &ReceivedSpan| Term(span.attribute("dmq.raft.term").parse().unwrap_or(0));
     let is_election = |span: &ReceivedSpan| {
-        let events = span.json["events"].to_string();
+        let events = format!("{:?}", span.message.events);
         term(span) > former.term && events.contains(&lost) && events.contains("Elected")
     };
     let election = wait_for(collector, "the election", is_election).await;
-    assert_eq!(election.field("name"), "election");
+    assert_eq!(election.name(), "election");
     let winner = cluster.observer().nodes().find(|node| cluster::node_name(*node) == election.process);
     let query = api::raft_events(&RaftEventsQuery::default());
     let events = cluster.observer().call(winner.unwrap(), &query).await.unwrap();

@@ -151,7 +151,7 @@ pub(crate) async fn check(url: &str, server: Option<&UploadTrap>) {
     let size = format!("kafka_server_brokertopicmetrics_remotelogsizebytes{{topic=\"{TOPIC}\"}}");
     assert!(metrics.contains(&size), "{metrics}");
     let listed = run(&shell, &["topic", "list", "-o", "wide"]).await.stdout;
-    assert!(listed.contains("OBJECT STORAGE") && listed.contains(" KiB"), "{listed}");
+    assert!(listed.contains("OBJECT STORAGE") && listed.contains(" kB"), "{listed}");
     run(&shell, &["topic", "delete", TOPIC, "--purge"]).await;
     eventually("the objects of the topic are deleted", DEADLINE, async || {
         let mut objects = storage.list("").await.map_err(|error| error.to_string())?;
@@ -172,7 +172,6 @@ async fn create_topic(cluster: &Cluster) {
         configs: configs.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
         ..CreateTopicRequest::default()
     };
-    // Brokers that registered before the feature level was raised have to register again.
     eventually("all brokers have registered their object storage", DEADLINE, async || {
         cluster.client().call(&api::create_topic(&request)).await
     })

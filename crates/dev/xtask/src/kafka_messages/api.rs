@@ -30,7 +30,6 @@ impl Api {
         self.request.valid_versions.and(self.response.valid_versions)
     }
 
-    /// The content of the file.
     pub(super) fn file(&self, kafka_version: &str) -> Result<String, String> {
         let versions = self.versions();
         let mut text = format!(

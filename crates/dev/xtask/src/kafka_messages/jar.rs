@@ -26,7 +26,6 @@ pub(super) fn fetch(root: &Path, artifact: &str, version: &str) -> Result<PathBu
     }
 }
 
-/// Reads a text file from a jar.
 pub(super) fn read(jar: &Path, file: &str) -> Result<String, String> {
     let output = Command::new("unzip")
         .arg("-p")

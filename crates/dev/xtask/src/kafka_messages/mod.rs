@@ -1,5 +1,5 @@
-//! `cargo xtask kafka-messages`: generates the Rust messages in `crates/kafka-wire/src/messages`
-//! from Kafka's schemas.
+//! `cargo xtask kafka-messages`: generates the Rust messages in
+//! `crates/protocol/kafka-wire/src/messages` from Kafka's schemas.
 //!
 //! Kafka describes each message in a JSON file, which is part of the `kafka-clients` jar on Maven
 //! Central. The jars of the coordinators contain the records of their internal topics in the same
@@ -45,7 +45,7 @@ pub fn run(root: &Path, check: bool) -> Result<(), String> {
         .collect::<Result<_, String>>()?;
     let mut changed = Vec::new();
     for (name, text) in files(&apis, &topics)? {
-        let path = root.join("crates/kafka-wire/src").join(&name);
+        let path = root.join("crates/protocol/kafka-wire/src").join(&name);
         let text = format_rust(root, &text)?;
         if fs::read_to_string(&path).is_ok_and(|current| current == text) {
             continue;

@@ -29,7 +29,6 @@ impl CoordinatorRecord {
         Ok(Self { number: key.api_key, name: name.to_owned(), module: snake_case(name), key, value })
     }
 
-    /// The content of the file.
     pub(super) fn file(&self, kafka_version: &str) -> Result<String, String> {
         let (name, number, versions) = (&self.name, self.number, self.value.valid_versions);
         let mut text = format!(

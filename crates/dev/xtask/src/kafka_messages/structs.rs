@@ -56,10 +56,9 @@ pub(super) fn render(of: &Struct<'_>, rename: &dyn Fn(&str) -> String) -> Result
     let plain_default = members.iter().all(|member| member.has_rust_default());
     let derives =
         if plain_default { "Debug, Clone, PartialEq, Eq, Default" } else { "Debug, Clone, PartialEq, Eq" };
-    let mut text = format!("{}#[derive({derives})]\npub struct {} {{\n", doc(&of.about, "", 0), of.name);
+    let mut text = format!("{}#[derive({derives})]\npub struct {} {{\n", doc(&of.about, 0), of.name);
     for member in &members {
-        let about = format!("`{}`, of type `{}`", member.field.name, member.field.kind);
-        text += &doc(&about, &member.remarks(all), 4);
+        text.extend(member.remarks(all).map(|remarks| doc(&remarks, 4)));
         text += &format!("pub {}: {},\n", member.name, member.rust_type);
     }
     text += "}\n\n";
@@ -331,15 +330,16 @@ impl Member<'_> {
         })
     }
 
-    /// Additional information for the documentation of the field.
-    fn remarks(&self, all: Versions) -> String {
+    /// The versions in which the field exists or can be null, if they are not all versions.
+    fn remarks(&self, all: Versions) -> Option<String> {
         let nulls = self.field.nullable_versions.and(self.versions);
         let remarks = [
             self.versions.words(all),
             self.nulls_differ().and_then(|_| nulls.words(self.versions)).map(|words| format!("null {words}")),
         ];
-        let remarks: Vec<String> = remarks.into_iter().flatten().collect();
-        if remarks.is_empty() { String::new() } else { format!(" ({})", remarks.join("; ")) }
+        let mut text = remarks.into_iter().flatten().collect::<Vec<_>>().join("; ");
+        text.get_mut(..1)?.make_ascii_uppercase();
+        Some(text)
     }
 }
 
@@ -352,9 +352,9 @@ fn number(text: &str) -> Result<i64, String> {
 }
 
 /// Formats a doc comment with line breaks.
-fn doc(about: &str, remarks: &str, indent: usize) -> String {
+fn doc(about: &str, indent: usize) -> String {
     let about = about.trim().trim_end_matches('.');
-    let text = format!("{about}{remarks}.");
+    let text = format!("{about}.");
     let mut lines = vec![String::new()];
     for word in text.split_whitespace() {
         let line = lines.last_mut().filter(|line| line.len() + word.len() + indent + 5 <= LINE_WIDTH);

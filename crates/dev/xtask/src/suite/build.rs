@@ -42,7 +42,6 @@ impl Build {
         Ok(Self { metadata, directory: parsed.target_directory.join("checked") })
     }
 
-    /// Returns a command for a program of the workspace.
     pub(super) fn command(&self, program: &str) -> Command {
         process::command(self.directory.join(program))
     }

@@ -31,7 +31,7 @@ pub enum Part {
     Sim,
     /// Half an hour of random faults in a real cluster
     Soak,
-    /// The whole test suites of Kafka clients; writes docs/compatibility-report.md
+    /// The whole test suites of Kafka clients; writes docs/reference/compatibility-report.md
     Suites,
     /// The migration from a secured Apache Kafka, and back
     Migration,
@@ -74,12 +74,13 @@ fn run_part(part: Part, summary: &Summary, nextest: &Nextest, unmet: &[Unmet]) {
         Part::Sim => program("simulation", "sim", "--first-seed 1 --seeds 3000 --keep-going"),
         Part::Soak => program("soak", "dmq", "drill run soak --ephemeral --seconds 1800 --brokers 4"),
         Part::Suites => summary.check("suites of Kafka clients", || {
-            let mut suites = process::command("scripts/suites/run.sh");
+            let mut suites = process::command("scripts/compat/suites/run.sh");
             process::run(suites.env("DMQ", build.directory.join("dmq")).env("PATH", requirements::path()))
         }),
         Part::Migration => summary.check("migration from Apache Kafka", || {
             process::run(
-                process::command("scripts/mirror-secured/run.py").env("DMQ", build.directory.join("dmq")),
+                process::command("scripts/compat/mirror-secured/run.py")
+                    .env("DMQ", build.directory.join("dmq")),
             )
         }),
         Part::Package => summary.check("packages", test_packages),
@@ -103,7 +104,7 @@ fn test_packages() -> Result<(), String> {
         debian::install(&["musl-tools"])?;
     }
     process::run(&mut process::cargo("install --locked --path crates/cli --root target/install"))?;
-    let script = "target/install/bin/dmq --version && rm -rf target/package && scripts/package.sh && \
-                  scripts/package/test.sh target/package/*.deb";
+    let script = "target/install/bin/dmq --version && rm -rf target/package && deploy/package/build.sh && \
+                  deploy/package/test.sh target/package/*.deb";
     process::run(process::command("sh").args(["-c", script]))
 }

@@ -1,4 +1,4 @@
-//! Builds and runs the tests. `docs/contributing.md` describes the four tiers.
+//! Builds and runs the tests. `docs/develop/contributing.md` describes the four tiers.
 //!
 //! | module | contents |
 //! |---|---|

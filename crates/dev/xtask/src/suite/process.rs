@@ -11,7 +11,7 @@ use std::{
 /// Returns the directory with the workspace's `Cargo.toml`.
 pub(super) fn root() -> &'static Path {
     let manifest = Path::new(env!("CARGO_MANIFEST_DIR"));
-    manifest.ancestors().nth(2).unwrap_or(manifest)
+    manifest.ancestors().nth(3).unwrap_or(manifest)
 }
 
 /// Returns a command without the variables that `cargo run` sets for this crate. Some build scripts

@@ -139,7 +139,7 @@ const REQUIREMENTS: &[Requirement] = &[
         tier: Tier::Full,
         tests: "test(/_with_java$/)",
         packages: &[("default-jdk-headless", Program("javac")), ("maven", Program("mvn"))],
-        prepare: || run_script("scripts/kafka-tools.sh jars"),
+        prepare: || run_script("scripts/compat/kafka-tools.sh jars"),
     },
     Requirement {
         name: "a secured Apache Kafka",
@@ -151,7 +151,7 @@ const REQUIREMENTS: &[Requirement] = &[
             ("openssl", Program("openssl")),
             ("python3", Program("python3")),
         ],
-        prepare: || run_script("scripts/mirror-secured/run.py --install"),
+        prepare: || run_script("scripts/compat/mirror-secured/run.py --install"),
     },
     Requirement {
         name: "Chromium",
@@ -243,11 +243,11 @@ fn run_script(line: &str) -> Result<(), String> {
 
 fn install_clients() -> Result<(), String> {
     // Since version 1.21, Go downloads the toolchain that a module needs.
-    if run_script("cd scripts/clients/franz-go && go env GOTOOLCHAIN | grep -q .").is_err() {
+    if run_script("cd scripts/compat/clients/franz-go && go env GOTOOLCHAIN | grep -q .").is_err() {
         tools::GO.install()?;
     }
     eprintln!("xtask: installing Kafka clients and their test suites");
-    run_script("scripts/clients/run.sh --install && scripts/suites/run.sh --install --short")
+    run_script("scripts/compat/clients/run.sh --install && scripts/compat/suites/run.sh --install --short")
 }
 
 fn check_loop_devices() -> Result<(), String> {

@@ -1,12 +1,12 @@
-//! Checks the result lists of Kafka clients' own tests (`scripts/suites/allow/`). Each test that
-//! fails or does not run has a reason after it, and no test is listed twice.
+//! Checks the result lists of Kafka clients' own tests (`scripts/compat/suites/allow/`). Each test
+//! that fails or does not run has a reason after it, and no test is listed twice.
 
 use std::{collections::BTreeSet, fs, path::Path};
 
 use super::Finding;
 
 pub(super) fn check(root: &Path) -> Vec<Finding> {
-    let directory = Path::new("scripts/suites/allow");
+    let directory = Path::new("scripts/compat/suites/allow");
     let Ok(entries) = fs::read_dir(root.join(directory)) else {
         return vec![Finding { path: directory.into(), line: 0, message: "cannot be read".to_owned() }];
     };

@@ -8,7 +8,6 @@ use super::Finding;
 /// The rule applies to commits after this one.
 const BEFORE: &str = "01ad9c9";
 
-/// Maximum characters of a subject.
 const SUBJECT_CHARACTERS_MAX: usize = 72;
 
 /// Checks new commits. A tree without history, such as an unpacked archive, passes.

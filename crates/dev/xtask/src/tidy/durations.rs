@@ -12,7 +12,12 @@ use super::{Finding, budgets::is_test_module};
 use crate::workspace::SourceFile;
 
 /// The drills, and the crate whose clock is always simulated.
-const EXEMPT: &[&str] = &["crates/drill", "crates/sim", "crates/system-tests/tests/scenarios/drills.rs"];
+const EXEMPT: &[&str] = &[
+    "crates/tools/bench",
+    "crates/tools/drill",
+    "crates/dev/sim",
+    "crates/dev/system-tests/tests/scenarios/drills.rs",
+];
 
 /// A test that contains one of these texts does not run on a real clock.
 const PAUSED: &[&str] =
@@ -123,7 +128,7 @@ mod tests {
         assert_eq!(lines(TEST_FILE, "impl A { fn slowest() -> Duration { TOOK } }"), [1]);
         let module = format!("fn product() {{ TOOK; }}\n#[cfg(test)]\nmod tests {{\n{test}\n}}");
         assert_eq!(lines("crates/x/src/x.rs", &module), [6]);
-        assert_eq!(lines("crates/drill/tests/x.rs", test), [0; 0]);
+        assert_eq!(lines("crates/tools/drill/tests/x.rs", test), [0; 0]);
         assert_eq!(lines(TEST_FILE, "#[test]\nfn f() { println!(\"{:?}\",\nTOOK); }"), [0; 0]);
     }
 

@@ -8,11 +8,15 @@ use super::{
 use crate::workspace::SourceFile;
 
 /// The crates that run outside of servers: they start real processes and measure real time.
-const TOOLS: &[&str] = &["certificates", "cli", "drill", "fuzz", "local-cluster", "sim", "testkit", "xtask"];
+const TOOLS: &[&str] =
+    &["bench", "certificates", "cli", "drill", "fuzz", "local-cluster", "sim", "testkit", "xtask"];
 
 /// The only files that may access the operating system directly; all other code goes through them.
-const ALLOWED: &[&str] =
-    &["crates/runtime/src/blocking.rs", "crates/runtime/src/clock.rs", "crates/runtime/src/parent.rs"];
+const ALLOWED: &[&str] = &[
+    "crates/platform/runtime/src/blocking.rs",
+    "crates/platform/runtime/src/clock.rs",
+    "crates/platform/runtime/src/parent.rs",
+];
 
 const BANNED: &[BannedPath] = &[
     (&["task", "spawn_blocking"], "use `runtime::blocking::run`"),
@@ -48,8 +52,8 @@ mod tests {
             "fn f() { std::thread::sleep(PAUSE); }",
         ] {
             assert_eq!(findings("broker", "crates/broker/src/x.rs", text), 1, "{text}");
-            assert_eq!(findings("drill", "crates/drill/src/x.rs", text), 0, "{text}");
-            assert_eq!(findings("runtime", "crates/runtime/src/clock.rs", text), 0, "{text}");
+            assert_eq!(findings("drill", "crates/tools/drill/src/x.rs", text), 0, "{text}");
+            assert_eq!(findings("runtime", "crates/platform/runtime/src/clock.rs", text), 0, "{text}");
             let test = format!("#[cfg(test)] mod tests {{ {text} }}");
             assert_eq!(findings("broker", "crates/broker/src/x.rs", &test), 0, "{text}");
         }

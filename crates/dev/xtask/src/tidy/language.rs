@@ -49,10 +49,10 @@ pub(super) fn check(workspace: &Workspace) -> Vec<Finding> {
 
 /// Generated messages of the Kafka protocol contain Kafka's own comments.
 pub(super) fn is_generated(path: &Path) -> bool {
-    path.starts_with("crates/kafka-wire/src/messages")
-        || path.starts_with("crates/kafka-wire/src/group_records")
-        || path.starts_with("crates/kafka-wire/src/share_state_records")
-        || path.starts_with("crates/kafka-wire/src/transaction_records")
+    path.starts_with("crates/protocol/kafka-wire/src/messages")
+        || path.starts_with("crates/protocol/kafka-wire/src/group_records")
+        || path.starts_with("crates/protocol/kafka-wire/src/share_state_records")
+        || path.starts_with("crates/protocol/kafka-wire/src/transaction_records")
 }
 
 fn in_text(path: &Path, text: &str, is_code: bool) -> Vec<Finding> {
@@ -102,7 +102,7 @@ fn comment_of(line: &str) -> Option<&str> {
 /// All Markdown pages, relative to the root.
 fn pages(root: &Path) -> io::Result<Vec<PathBuf>> {
     let mut pages = vec![PathBuf::from("README.md")];
-    let mut left = vec![PathBuf::from("docs"), PathBuf::from("crates"), PathBuf::from("scripts")];
+    let mut left = ["crates", "deploy", "docs", "scripts"].map(PathBuf::from).to_vec();
     while let Some(directory) = left.pop() {
         for entry in fs::read_dir(root.join(&directory))? {
             let entry = entry?;

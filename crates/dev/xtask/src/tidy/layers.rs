@@ -1,38 +1,27 @@
-//! A crate only depends on crates in lower layers. A pure crate has no dependency that does I/O.
+//! A directory of `crates/` is a layer. A crate depends only on crates in its own layer and in
+//! lower ones. A pure crate has no dependency that does I/O.
 
-use super::Finding;
-use super::purity::is_pure;
+use std::path::Path;
+
+use super::{Finding, purity::is_pure};
 use crate::workspace::Workspace;
 
-/// The layers from top to bottom. Crates in the same layer do not depend on each other.
+/// The directories from bottom to top.
 const LAYERS: &[&[&str]] = &[
+    &["common"],
+    &["protocol", "core"],
+    &["platform"],
+    &["clients"],
+    &["storage"],
+    &["data-plane"],
+    &["broker", "metadata-node"],
+    &["tools"],
     &["cli"],
-    &["drill"],
-    &["local-cluster"],
-    &["broker", "metadata-node", "console"],
-    &["rest-gateway"],
-    &["kafka-server"],
-    &["coordinator-runtime"],
-    &["replica-manager", "mirror"],
-    &["cluster-link", "backup", "tiered-storage"],
-    &["metadata-client", "kafka-client"],
-    &["runtime", "commit-log", "object-storage"],
-    &["transport"],
-    &["certificates", "oidc"],
-    &["record-batch"],
-    &["explain"],
-    &["http-api"],
-    &["replica"],
-    &["coordinator", "share"],
-    &["kafka-wire"],
-    &["metadata-core"],
-    &["settings", "access"],
-    // base2histogram and chrono-tz (crates/openraft-*) are dependencies of openraft.
-    &["common", "local-files", "base2histogram", "chrono-tz"],
+    &["dev"],
 ];
 
-/// Only tests may depend on these crates, which may depend on any crate.
-const DEVELOPMENT_ONLY: &[&str] = &["testkit", "xtask", "fuzz", "sim", "system-tests"];
+/// The front ends and the servers. No other crate of their layer depends on them.
+const TOPS_OF_LAYERS: &[&str] = &["kafka-server", "rest-gateway", "broker", "metadata-node"];
 
 /// A pure crate must not depend on these crates, directly or indirectly: runtimes, sockets,
 /// databases, randomness.
@@ -48,29 +37,24 @@ pub(super) fn check(workspace: &Workspace) -> Vec<Finding> {
     for (name, info) in &workspace.crates {
         let mut find =
             |message: String| findings.push(Finding { path: info.dir.join("Cargo.toml"), line: 0, message });
-        if DEVELOPMENT_ONLY.contains(&name.as_str()) {
-            continue;
-        }
-        let Some(own) = layer(name) else {
-            find(format!("crate `{name}` has no layer; give it one in xtask/src/tidy/layers.rs"));
+        let Some(own) = layer(&info.dir) else {
+            find(format!(
+                "crate `{name}` has no layer; move it to one of the directories {:?}",
+                LAYERS.concat()
+            ));
             continue;
         };
         for dependency in &info.workspace_dependencies {
-            match layer(dependency) {
-                Some(below) if below > own => {}
-                Some(_) => {
-                    find(format!("crate `{name}` depends on `{dependency}`, which is not in a lower layer"))
-                }
-                None => {
-                    find(format!("crate `{name}` depends on `{dependency}`, which is only for development"))
-                }
+            let other = workspace.crates.get(dependency).and_then(|it| layer(&it.dir));
+            if other > Some(own) || (other == Some(own) && TOPS_OF_LAYERS.contains(&dependency.as_str())) {
+                find(format!("crate `{name}` depends on `{dependency}`, which is not below it"));
             }
         }
         for library in OTHER_TLS_LIBRARIES.iter().filter(|library| info.all_dependencies.contains(**library))
         {
             find(format!("crate `{name}` depends on `{library}`; use rustls with aws-lc-rs"));
         }
-        if is_pure(name) {
+        if is_pure(&info.dir) {
             for impure in IMPURE.iter().filter(|impure| info.all_dependencies.contains(**impure)) {
                 find(format!("the pure crate `{name}` depends on `{impure}`"));
             }
@@ -79,49 +63,56 @@ pub(super) fn check(workspace: &Workspace) -> Vec<Finding> {
     findings
 }
 
-fn layer(name: &str) -> Option<usize> {
-    LAYERS.iter().position(|layer| layer.contains(&name))
+fn layer(directory: &Path) -> Option<usize> {
+    let directory = directory.strip_prefix("crates").ok()?;
+    LAYERS.iter().position(|layer| layer.iter().any(|name| directory.starts_with(name)))
 }
 
 #[cfg(test)]
 mod tests {
-    use std::{collections::BTreeMap, path::PathBuf};
+    use std::path::PathBuf;
 
     use super::*;
     use crate::workspace::CrateInfo;
 
-    fn workspace(name: &str, own: &[&str], all: &[&str]) -> Workspace {
-        let names = |list: &[&str]| list.iter().map(|name| (*name).to_owned()).collect();
-        let info = CrateInfo {
-            dir: PathBuf::from(name),
-            all_dependencies: names(all),
-            workspace_dependencies: names(own),
-            files: Vec::new(),
+    /// `dir` and `own` are directories in `crates/`.
+    fn workspace(dir: &str, own: &[&str], all: &[&str]) -> Workspace {
+        let name = |dir: &&str| dir.rsplit('/').next().unwrap().to_owned();
+        let entry = |dir: &str, own: &[&str], all: &[&str]| {
+            let info = CrateInfo {
+                dir: Path::new("crates").join(dir),
+                all_dependencies: all.iter().map(name).collect(),
+                workspace_dependencies: own.iter().map(name).collect(),
+                files: Vec::new(),
+            };
+            (name(&dir), info)
         };
-        Workspace { root: PathBuf::new(), crates: BTreeMap::from([(name.to_owned(), info)]) }
+        let crates = own.iter().map(|dir| entry(dir, &[], &[])).chain([entry(dir, own, all)]);
+        Workspace { root: PathBuf::new(), crates: crates.collect() }
     }
 
     #[test]
     fn downward_dependencies_pass() {
-        assert_eq!(check(&workspace("broker", &["metadata-client", "common"], &["tokio"])), []);
+        assert_eq!(check(&workspace("broker", &["clients/metadata-client", "common"], &["tokio"])), []);
     }
 
     #[test]
     fn upward_and_sideways_dependencies_are_found() {
-        assert_eq!(check(&workspace("metadata-client", &["broker"], &[])).len(), 1);
+        assert_eq!(check(&workspace("clients/metadata-client", &["broker"], &[])).len(), 1);
         assert_eq!(check(&workspace("broker", &["metadata-node"], &[])).len(), 1);
-        assert_eq!(check(&workspace("cli", &["testkit"], &[])).len(), 1);
+        assert_eq!(check(&workspace("data-plane/rest-gateway", &["data-plane/kafka-server"], &[])).len(), 1);
+        assert_eq!(check(&workspace("cli", &["dev/testkit"], &[])).len(), 1);
     }
 
     #[test]
     fn a_pure_crate_that_reaches_tokio_is_found() {
-        assert_eq!(check(&workspace("metadata-core", &["common"], &["serde", "tokio"])).len(), 1);
+        assert_eq!(check(&workspace("core/metadata-core", &["common"], &["serde", "tokio"])).len(), 1);
     }
 
     #[test]
     fn a_second_tls_library_is_found() {
-        assert_eq!(check(&workspace("transport", &["common"], &["rustls", "aws-lc-rs"])), []);
-        assert_eq!(check(&workspace("transport", &["common"], &["rustls", "ring"])).len(), 1);
+        assert_eq!(check(&workspace("platform/transport", &["common"], &["rustls", "aws-lc-rs"])), []);
+        assert_eq!(check(&workspace("platform/transport", &["common"], &["rustls", "ring"])).len(), 1);
     }
 
     #[test]

@@ -12,7 +12,7 @@ use super::Finding;
 const IGNORED: &[&str] = &[".git", "target", "data", "logs", "node_modules"];
 
 /// The top-level directories with which a root-relative path can start.
-const ROOTS: &[&str] = &["crates", "docs", "migrations", "scripts"];
+const ROOTS: &[&str] = &["crates", "deploy", "docs", "migrations", "scripts"];
 
 /// File extensions that distinguish a partial path from other text with a slash.
 const EXTENSIONS: &[&str] = &["java", "md", "py", "rs", "sh", "sql"];
@@ -146,8 +146,13 @@ mod tests {
 
     fn findings(text: &str) -> Vec<String> {
         let mut tree = Tree::default();
-        let paths =
-            ["docs", "docs/a.md", "crates/drill/src/run/mod.rs", "crates/drill/src/run", "scripts/run.sh"];
+        let paths = [
+            "docs",
+            "docs/a.md",
+            "crates/tools/drill/src/run/mod.rs",
+            "crates/tools/drill/src/run",
+            "scripts/run.sh",
+        ];
         tree.paths.extend(paths.map(PathBuf::from));
         tree.pages.insert("docs/a.md".into(), "# `up`: it's A_1\n".to_owned());
         tree.check(Path::new("docs/b.md"), text).into_iter().map(|finding| finding.message).collect()
@@ -163,7 +168,7 @@ mod tests {
     #[test]
     fn paths_in_code_exist() {
         assert_eq!(
-            findings("`run/mod.rs`, `mod.rs`, `crates/drill/src/run/`, `a/b`, `tool.sh`, `*.rs`"),
+            findings("`run/mod.rs`, `mod.rs`, `crates/tools/drill/src/run/`, `a/b`, `tool.sh`, `*.rs`"),
             [""; 0]
         );
         assert_eq!(findings("`run/list.rs`"), ["`run/list.rs` does not exist"]);

@@ -3,6 +3,7 @@
 mod allow_lists;
 mod banned_paths;
 mod budgets;
+mod comments;
 mod commits;
 mod durations;
 mod environment;
@@ -51,10 +52,11 @@ pub fn check(workspace: &Workspace) -> Vec<Finding> {
     findings.extend(commits::check(&workspace.root));
     findings.extend(language::check(workspace));
     for (crate_name, file) in workspace.files() {
-        if purity::is_pure(crate_name) {
+        if purity::is_pure(&file.path) {
             findings.extend(purity::check(file));
         }
         findings.extend(environment::check(crate_name, file));
+        findings.extend(comments::check(crate_name, file));
         findings.extend(budgets::check(file));
         findings.extend(durations::check(file));
         findings.extend(tasks::check(crate_name, file));

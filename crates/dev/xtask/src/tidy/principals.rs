@@ -8,12 +8,12 @@ use crate::workspace::SourceFile;
 
 /// The files of the authenticators.
 const AUTHENTICATORS: &[&str] = &[
-    "crates/runtime/src/client_session.rs",
-    "crates/access/src/certificate_names.rs",
-    "crates/access/src/plain.rs",
-    "crates/access/src/scram/exchange.rs",
-    "crates/access/src/users.rs",
-    "crates/oidc/src/validator.rs",
+    "crates/platform/auth/src/client_session.rs",
+    "crates/core/access/src/certificate_names.rs",
+    "crates/core/access/src/plain.rs",
+    "crates/core/access/src/scram/exchange.rs",
+    "crates/core/access/src/users.rs",
+    "crates/platform/auth/src/oidc/validator.rs",
 ];
 
 const CONSTRUCTOR: &[BannedPath] =

@@ -1,20 +1,20 @@
 //! A pure crate must not read the clock, random numbers, files or the environment. It receives such
 //! inputs as arguments.
 
+use std::path::Path;
+
 use super::{
     Finding,
     banned_paths::{self, BannedPath},
 };
 use crate::workspace::SourceFile;
 
-/// The pure crates.
-const PURE: &[&str] =
-    &["access", "common", "coordinator", "explain", "metadata-core", "replica", "settings", "share"];
-
 /// Paths that access the outside world, each with an alternative.
 const BANNED: &[BannedPath] = &[
     (&["Instant", "now"], "take the time as an argument"),
     (&["SystemTime", "now"], "take the time as an argument"),
+    (&["Timestamp", "now"], "take the time as an argument"),
+    (&["ZonedDateTime", "now"], "take the time as an argument"),
     (&["Uuid", "new_v4"], "take the id as an argument"),
     (&["Uuid", "now_v7"], "take the id as an argument"),
     (&["std", "fs"], "read files in an impure crate"),
@@ -30,8 +30,8 @@ const BANNED: &[BannedPath] = &[
     (&["collections", "HashSet"], "its order is random: use a BTreeSet"),
 ];
 
-pub(super) fn is_pure(crate_name: &str) -> bool {
-    PURE.contains(&crate_name)
+pub(super) fn is_pure(path: &Path) -> bool {
+    path.starts_with("crates/common") || path.starts_with("crates/core")
 }
 
 pub(super) fn check(file: &SourceFile) -> Vec<Finding> {

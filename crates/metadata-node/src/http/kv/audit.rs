@@ -1,8 +1,8 @@
 //! Records the deletions of keys and the changes of mirrors in the audit log.
 
+use auth::{Authorizer, ClientSession};
 use http_api::kv::MIRROR_KEYS;
 use metadata_core::kv::{JsonText, KvCommand, KvOperation, KvOutcome};
-use runtime::{Authorizer, ClientSession};
 use serde_json::Value;
 
 /// The fields of a mirror's definition that decide which records it copies, and where to.

@@ -14,8 +14,9 @@ use http_api::{
     paths,
     query::Consistency,
 };
+use http_server::JsonBody;
 use metadata_core::kv::KvCommand;
-use runtime::{blocking, http::JsonBody};
+use runtime::blocking;
 
 use super::client::KvClient;
 use crate::http::{

@@ -8,6 +8,7 @@ use http_api::{
     kv::{BatchQuery, BatchRequest, BatchResult, WriteResult, result_gone, revision_mismatch},
     paths,
 };
+use http_server::JsonBody;
 use metadata_core::{
     Allowance, Sender,
     kv::{
@@ -15,7 +16,6 @@ use metadata_core::{
         limits::{BATCH_BYTES_MAX, VALUE_BYTES_MAX},
     },
 };
-use runtime::http::JsonBody;
 
 use super::{
     client::{KvClient, unexpected_outcome},

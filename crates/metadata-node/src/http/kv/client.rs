@@ -3,6 +3,7 @@
 use std::sync::{Arc, OnceLock};
 
 use access::Operation;
+use auth::Permissions;
 use axum::{extract::FromRequestParts, http::request::Parts};
 use common::{
     PrincipalName, Revision, SessionId,
@@ -14,11 +15,10 @@ use http_api::{
     query::Consistency,
 };
 use metadata_core::{
-    Allowance, Rejection, RequestId, Sender,
-    command::KEY_VALUE_LEVEL,
+    Allowance, RequestId, Sender,
     kv::{KvBatch, KvCommand, KvCondition, KvOperation, KvOutcome, KvProposal, KvResult, OperationResult},
 };
-use runtime::{Permissions, budget::Account};
+use runtime::budget::Account;
 
 use super::audit::AuditedChanges;
 use crate::{
@@ -46,18 +46,9 @@ impl FromRequestParts<Arc<Api>> for KvClient {
     type Rejection = ProblemResponse;
 
     async fn from_request_parts(parts: &mut Parts, api: &Arc<Api>) -> Result<Self, ProblemResponse> {
-        if api.consensus.feature_level() < KEY_VALUE_LEVEL {
-            // Clients do not retry the rejection below, so it must not come from a node that has
-            // just started, is empty or lags.
+        if !api.consensus.has_applied_entries() {
+            // A node that has just started or is empty must not report that keys are missing.
             api.wait_for_consistency(Consistency::Linearizable).await?;
-        }
-        let level = api.consensus.feature_level();
-        if level < KEY_VALUE_LEVEL {
-            let detail = format!(
-                "the key-value store requires feature level {KEY_VALUE_LEVEL}, but the cluster is at \
-                 level {level}; raise it once all nodes support it"
-            );
-            return Err(Rejection::InvalidFeatureLevel { detail }.into());
         }
         let request_id = idempotency_key(parts)?;
         let author = Author::from_request_parts(parts, api).await?;

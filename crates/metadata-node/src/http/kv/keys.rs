@@ -13,11 +13,11 @@ use http_api::{
     },
     paths,
 };
+use http_server::JsonBody;
 use metadata_core::kv::{
     JsonText, Key, KeyEntry, KeyHistory, KeyValueStore, KvOperation, OperationResult,
     limits::{KEYS_MAX, STORE_BYTES_MAX},
 };
-use runtime::http::JsonBody;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::{

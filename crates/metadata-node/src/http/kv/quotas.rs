@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use auth::Permissions;
 use axum::{
     extract::{FromRequestParts as _, MatchedPath, Request, State},
     http::request::Parts,
@@ -11,11 +12,8 @@ use axum::{
 };
 use common::pool::Class;
 use http_api::{kv::MIRROR_KEYS, paths};
+use http_server::{kv_quota_keys, run_within_quotas};
 use metadata_core::kv::limits::RESTORE_KEYS;
-use runtime::{
-    Permissions,
-    http::{kv_quota_keys, run_within_quotas},
-};
 use serde::Deserialize;
 
 use crate::http::{api::Api, author::Author, params::parse_query};

@@ -64,7 +64,6 @@ impl ResponseMemory {
         Bytes::from_owner(ReservedBytes { data, _reserved: self.reserved })
     }
 
-    /// Returns the response with this body.
     pub(super) fn respond(self, body: &impl Serialize) -> Response {
         let json = serde_json::to_vec(body).expect("keys can be serialized as JSON");
         ([(header::CONTENT_TYPE, "application/json")], self.hold(json)).into_response()

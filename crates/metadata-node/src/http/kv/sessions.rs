@@ -7,8 +7,8 @@ use http_api::{
     kv::{SessionInfo, StartSessionRequest},
     paths,
 };
+use http_server::JsonBody;
 use metadata_core::kv::{KvCommand, KvOutcome, KvRejection};
-use runtime::http::JsonBody;
 use uuid::Uuid;
 
 use super::client::{KvClient, unexpected_outcome};

@@ -436,7 +436,7 @@ async fn history_contains_authors_and_changes() {
     let all = node.get("/api/v1/metadata/history?since=0").await.expect_status(200);
     let kinds: Vec<_> = all.as_array().unwrap().iter().map(|event| event["kind"].as_str().unwrap()).collect();
     let registered = "BROKER_REGISTERED";
-    assert_eq!(kinds, ["FEATURE_LEVEL_CHANGED", registered, registered, registered, "TOPIC_CREATED"]);
+    assert_eq!(kinds, [registered, registered, registered, "TOPIC_CREATED"]);
     let path = format!("/api/v1/metadata/history?limit=1&before={}", created["version"]);
     assert_eq!(node.get(&path).await.expect_status(200)[0]["kind"], registered);
 }

@@ -1,6 +1,6 @@
 //! Random requests that are generated from the OpenAPI document. No response has a 5xx status, and
-//! the document describes all responses. `scripts/fuzz-rest.sh` is the long form, which uses a
-//! schema library.
+//! the document describes all responses. `scripts/compat/fuzz-rest.sh` is the long form, which uses
+//! a schema library.
 
 use std::collections::BTreeSet;
 

@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use auth::ClientSession;
 use axum::{
     Router,
     body::Body,
@@ -10,8 +11,7 @@ use axum::{
 use common::{ClusterId, ListenerName, NodeId};
 use http_api::{ErrorCode, Problem};
 use http_body_util::BodyExt;
-use metadata_core::{State, command::FEATURE_LEVEL_MAX};
-use runtime::{ClientSession, Tasks, budget::PoolCollector};
+use runtime::{Tasks, budget::PoolCollector};
 use serde_json::Value;
 use settings::services_json::SecurityConfig;
 use tower::ServiceExt;
@@ -77,7 +77,6 @@ impl TestResponse {
         problem
     }
 
-    /// Returns the text of a header.
     pub(crate) fn header(&self, name: &str) -> Option<&str> {
         self.headers.get(name).map(|value| value.to_str().unwrap())
     }
@@ -96,7 +95,7 @@ pub(crate) async fn founders(size: u64) -> BTreeMap<NodeId, String> {
     let mut listeners = Vec::new();
     let mut founders = BTreeMap::new();
     for id in 1..=size {
-        let listener = runtime::http::bind("127.0.0.1", 0).await.unwrap();
+        let listener = runtime::listen::bind("127.0.0.1", 0).await.unwrap();
         founders.insert(NodeId(id), format!("http://{}", listener.local_addr().unwrap()));
         listeners.push(listener);
     }
@@ -114,9 +113,6 @@ impl TestNode {
         let node = Self::start(1, &founders(1).await, session_timeout).await;
         node.admit();
         node.eventually("leadership", || node.consensus.leader().is_self.then_some(())).await;
-        // The controller raises the feature level of a new cluster. Tests start after that.
-        let level = || node.consensus.read(State::feature_level);
-        node.eventually("the feature level", || (level() == FEATURE_LEVEL_MAX).then_some(())).await;
         node
     }
 
@@ -153,13 +149,13 @@ impl TestNode {
         let router = router(Arc::clone(&api));
         let url = founders[&NodeId(id)].clone();
         let (host, port) = url.trim_start_matches("http://").split_once(':').unwrap();
-        let listener = runtime::http::bind(host, port.parse().unwrap()).await.unwrap();
-        runtime::http::serve(
+        let listener = runtime::listen::bind(host, port.parse().unwrap()).await.unwrap();
+        http_server::serve(
             &tasks,
             listener,
             router.clone(),
-            runtime::http::HttpLimits::default(),
-            runtime::http::KnownHosts::default(),
+            http_server::HttpLimits::default(),
+            http_server::KnownHosts::default(),
         );
         Self { consensus, router, api, url, tasks }
     }

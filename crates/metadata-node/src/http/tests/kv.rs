@@ -2,6 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use auth::ClientSession;
 use axum::{
     body::{Body, BodyDataStream},
     http::{Method, Request, request},
@@ -10,8 +11,7 @@ use axum::{
 use common::ListenerName;
 use futures_util::{FutureExt as _, StreamExt as _};
 use http_api::ErrorCode;
-use metadata_core::{State, command::FEATURE_LEVEL_MAX};
-use runtime::{ClientSession, clock};
+use runtime::clock;
 use serde_json::{Value, json};
 use testkit::with_network;
 use tokio::time::{Instant, advance, sleep, timeout};
@@ -29,8 +29,7 @@ const KEYS: &str = "/api/v1/kv/keys";
 async fn quorum() -> Vec<TestNode> {
     let nodes = followers::quorum().await;
     for node in &nodes {
-        let level = || node.consensus.read(State::feature_level);
-        node.eventually("the feature level", || (level() == FEATURE_LEVEL_MAX).then_some(())).await;
+        node.eventually("the first entry", || node.consensus.has_applied_entries().then_some(())).await;
     }
     nodes
 }
@@ -321,7 +320,7 @@ async fn a_stream_sends_its_position_while_only_other_keys_change() {
 }
 
 #[tokio::test]
-async fn a_node_without_the_log_does_not_claim_that_the_feature_level_is_too_low() {
+async fn a_node_without_the_log_does_not_claim_that_keys_are_missing() {
     let empty = TestNode::start(1, &founders(3).await, SESSION).await;
     tokio::time::pause();
     empty.get(&format!("{KEYS}/a")).await.expect_status(503);

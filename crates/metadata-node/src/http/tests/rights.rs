@@ -2,6 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use auth::ClientSession;
 use axum::{
     Router,
     body::Body,
@@ -11,7 +12,6 @@ use common::ListenerName;
 use futures_util::FutureExt as _;
 use http_api::rights::{self, Right};
 use http_body_util::BodyExt as _;
-use runtime::ClientSession;
 use serde_json::{Value, json};
 use settings::services_json::{AuthorizationMode, SecurityConfig};
 use tower::ServiceExt as _;

@@ -11,10 +11,8 @@ use http_api::{
     ErrorCode, Livez, ProcessRole,
     headers::{BROKER_PROOF, IDEMPOTENCY_KEY, ON_BEHALF_OF},
 };
-use runtime::{
-    Tasks,
-    http::{HttpLimits, KnownHosts},
-};
+use http_server::{HttpLimits, KnownHosts};
+use runtime::Tasks;
 use serde_json::{Value, json};
 use uuid::Uuid;
 
@@ -33,7 +31,7 @@ struct Process {
 
 impl Process {
     async fn start(seed: u8, port: u16) -> Self {
-        let listener = runtime::http::bind("127.0.0.1", port).await.unwrap();
+        let listener = runtime::listen::bind("127.0.0.1", port).await.unwrap();
         let port = listener.local_addr().unwrap().port();
         let (key, incarnation, tasks) = (BrokerKey::new([seed; 32]), Uuid::new_v4(), Tasks::new());
         let livez = Livez {
@@ -44,8 +42,8 @@ impl Process {
             public_key: Some(key.public_key()),
             max_feature_level: None,
         };
-        let routes = runtime::http::livez(&tasks, livez);
-        runtime::http::serve(&tasks, listener, routes, HttpLimits::default(), KnownHosts::default());
+        let routes = http_server::livez(&tasks, livez);
+        http_server::serve(&tasks, listener, routes, HttpLimits::default(), KnownHosts::default());
         Self { key, incarnation, port, tasks }
     }
 

@@ -1,12 +1,6 @@
 //! The applied state and its readers.
 
-use std::{
-    collections::BTreeSet,
-    sync::{
-        RwLock,
-        atomic::{AtomicU16, Ordering},
-    },
-};
+use std::{collections::BTreeSet, sync::RwLock};
 
 use common::{
     MetadataVersion, NodeId, Revision,
@@ -30,11 +24,8 @@ const KEY_CHANGES_BYTES_MAX: usize = 16 * 1024 * 1024;
 #[derive(Debug, Clone)]
 pub(crate) struct AppliedState {
     pub(crate) state: State,
-    /// The key-value store.
     pub(crate) kv: KeyValueStore,
-    /// The id of the last applied entry.
     pub(crate) last_applied: Option<LogId>,
-    /// The last applied membership.
     pub(crate) membership: StoredMembership,
     /// All node ids that were ever members.
     pub(crate) used_ids: BTreeSet<NodeId>,
@@ -79,9 +70,6 @@ pub(crate) struct RecentHistory {
 /// The applied state behind a lock. Watch channels signal changes.
 pub(crate) struct StateHandle {
     applied: RwLock<(AppliedState, RecentHistory)>,
-    /// The feature level of the cluster. Each request to the key-value store checks it, and would
-    /// otherwise wait for the lock while a batch is applied.
-    feature_level: AtomicU16,
     version: watch::Sender<MetadataVersion>,
     /// The revision of the key-value store.
     revision: watch::Sender<Revision>,
@@ -95,14 +83,12 @@ impl StateHandle {
         let version = applied.state.version();
         let progress = progress(&applied);
         let revision = applied.kv.revision();
-        let feature_level = AtomicU16::new(applied.state.feature_level());
         let history = RecentHistory {
             metadata: new_change_log(version),
             keys: KeyHistory::new(revision, KEY_CHANGES_MAX, KEY_CHANGES_BYTES_MAX),
         };
         Self {
             applied: RwLock::new((applied, history)),
-            feature_level,
             version: watch::Sender::new(version),
             revision: watch::Sender::new(revision),
             progress: watch::Sender::new(progress),
@@ -114,9 +100,9 @@ impl StateHandle {
         f(&abort_if_poisoned(self.applied.read()).0)
     }
 
-    /// Returns the feature level of the cluster without a lock.
-    pub(crate) fn feature_level(&self) -> u16 {
-        self.feature_level.load(Ordering::Acquire)
+    /// The term of the last applied entry.
+    pub(crate) fn term(&self) -> u64 {
+        *self.term.borrow()
     }
 
     /// Reads the recent changes under a short read lock.
@@ -135,7 +121,6 @@ impl StateHandle {
         let mut guard = abort_if_poisoned(self.applied.write());
         let (applied, history) = &mut *guard;
         let result = f(applied, history);
-        self.feature_level.store(applied.state.feature_level(), Ordering::Release);
         let (version, revision, progress) =
             (applied.state.version(), applied.kv.revision(), progress(applied));
         drop(guard);

@@ -221,7 +221,6 @@ fn apply_entry(applied: &mut AppliedState, log_id: LogId, payload: EntryPayload)
     Ok(effect)
 }
 
-/// Applies a metadata command.
 fn apply_command(state: &mut State, index: u64, proposal: &Proposal) -> io::Result<EntryEffect> {
     let done = state.apply(MetadataVersion(index), proposal);
     if !state.is_supported() {

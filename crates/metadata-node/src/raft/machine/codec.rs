@@ -15,7 +15,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use common::{ClusterId, NodeId, hex};
+use common::{ClusterId, NodeId};
 use metadata_core::{
     Record, State,
     kv::{KeyValueStore, KvRecord},
@@ -32,7 +32,6 @@ use crate::{
     store::SnapshotRecord,
 };
 
-/// The version of this format.
 const FORMAT: u16 = 1;
 /// zstd's fastest regular level. It compresses these records 7:1 at 400 MB/s.
 const LEVEL: i32 = 1;
@@ -47,14 +46,7 @@ struct HeadLine {
     last_log_id: Option<WireLogId>,
     membership: WireStoredMembership,
     used_ids: BTreeSet<NodeId>,
-    /// Absent in snapshots from older releases, which have no key-value store.
-    #[serde(default, skip_serializing_if = "is_zero")]
     kv_records: usize,
-}
-
-#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde requires this signature")]
-fn is_zero(count: &usize) -> bool {
-    *count == 0
 }
 
 #[derive(Serialize, Deserialize)]
@@ -121,7 +113,7 @@ pub(super) fn encode(applied: &AppliedState) -> io::Result<Bytes> {
         lines.write(&record)?;
         records += 1;
     }
-    let sha256 = hex::encode(&lines.hash.clone().finalize());
+    let sha256 = hex::encode(lines.hash.clone().finalize());
     lines.write(&TrailerLine { records, sha256 })?;
     Ok(Bytes::from(lines.out.finish()?))
 }
@@ -196,7 +188,7 @@ impl<R: BufRead> LineReader<R> {
             let text = format!("it has {} records, but its trailer says {}", self.records, trailer.records);
             return Err(damaged(&text));
         }
-        if trailer.sha256 != hex::encode(&self.hash.finalize()) {
+        if trailer.sha256 != hex::encode(self.hash.finalize()) {
             return Err(damaged("its checksum is wrong"));
         }
         Ok(())

@@ -36,7 +36,6 @@ pub(crate) struct SnapshotData {
 }
 
 impl SnapshotData {
-    /// Creates a snapshot from stored bytes.
     pub(super) fn stored(bytes: Bytes) -> Self {
         Self { bytes, decoded: None }
     }
@@ -84,7 +83,6 @@ impl SnapshotData {
     }
 }
 
-/// Decodes a snapshot on a blocking thread.
 pub(super) async fn decode_off_thread(bytes: Bytes, cluster_id: ClusterId) -> io::Result<AppliedState> {
     blocking::run(move || decode(&bytes, &cluster_id)).await
 }

@@ -25,7 +25,6 @@ const ANSWER_BYTES_MAX: usize = 1024 * 1024;
 pub(crate) struct Endpoint {
     host_name: String,
     port: u16,
-    /// The value of the `Host` header.
     host: HeaderValue,
 }
 

@@ -95,10 +95,6 @@ impl PeerContext {
         self.applied.read(|applied| applied.membership.get_node(&id)?.storage_id)
     }
 
-    pub(super) fn is_voter(&self, id: NodeId) -> bool {
-        self.applied.read(|applied| applied.membership.voter_ids().any(|voter| voter == id))
-    }
-
     /// Logs once when a peer becomes unreachable and once when it responds again. openraft would
     /// log the failure on every heartbeat.
     pub(super) fn record_reachability(&self, id: NodeId, outcome: Result<(), &PeerError>) {

@@ -9,7 +9,7 @@ use std::{
 use bytes::Bytes;
 use common::{NodeId, Term};
 use futures_util::{Stream, future::BoxFuture, stream::BoxStream};
-use http::{HeaderName, HeaderValue, Method, StatusCode, header};
+use http::{HeaderName, HeaderValue, Method, header};
 use http_api::raft::RaftEventKind;
 use http_body_util::{BodyExt, Full};
 use openraft::{
@@ -65,7 +65,7 @@ pub(crate) const PROOF_HEADER: HeaderName = HeaderName::from_static("x-raft-proo
 /// node participates.
 pub(crate) const STARTS_HEADER: HeaderName = HeaderName::from_static("x-raft-starts");
 /// Carries the factor by which the sender's timeouts are longer than configured. A request omits
-/// the factor 1. A response omits it only if the node's release has fixed timeouts.
+/// the factor 1.
 pub(crate) const SLOWDOWN_HEADER: HeaderName = HeaderName::from_static("x-raft-slowdown");
 /// Carries the [`Request`] during a snapshot transfer, since the HTTP body holds the snapshot
 /// itself.
@@ -78,7 +78,6 @@ pub(crate) struct PeerClient {
     member: Member,
     /// The number of times that the node had opened its database, as of its last response.
     starts: Option<u64>,
-    /// The value of [`PROOF_HEADER`].
     proof: HeaderValue,
     /// The lock is never taken, because all access is through `&mut self`. openraft requires a
     /// `Sync` type, and a connection is not `Sync`.
@@ -109,23 +108,17 @@ impl PeerClient {
         self.post(path::HELLO, &(), timeout).await
     }
 
-    /// Requests the node's card. Returns `None` if the node runs an older release without cards.
-    pub(crate) async fn card(&mut self, timeout: Duration) -> Result<Option<wire::NodeCard>, PeerError> {
+    /// Requests the node's card.
+    pub(crate) async fn card(&mut self, timeout: Duration) -> Result<wire::NodeCard, PeerError> {
         let request =
             wire::CardRequest { proof_digest: Some(self.context.identity.proof_digest_for(self.id)) };
-        let (node_id, cluster_id, card) = match self.call(path::CARD, &request, timeout).await {
-            Ok(card) => {
-                let card: wire::NodeCard = card;
-                (card.node_id, card.cluster_id.clone(), Some(card))
-            }
-            Err(PeerError::Refused { status: StatusCode::NOT_FOUND, .. }) => {
-                let hello: wire::Hello = self.call(path::HELLO, &(), timeout).await?;
-                (hello.node_id, hello.cluster_id, None)
-            }
-            Err(error) => return Err(error),
-        };
-        if node_id != self.id || cluster_id != *self.context.identity.cluster_id() {
-            return Err(PeerError::OtherNode { expected: self.id, found: node_id, cluster_id });
+        let card: wire::NodeCard = self.call(path::CARD, &request, timeout).await?;
+        if card.node_id != self.id || card.cluster_id != *self.context.identity.cluster_id() {
+            return Err(PeerError::OtherNode {
+                expected: self.id,
+                found: card.node_id,
+                cluster_id: card.cluster_id,
+            });
         }
         Ok(card)
     }
@@ -223,9 +216,6 @@ impl PeerClient {
             {
                 return Err(PeerError::ForeignStorage { id: self.id, known, found: storage_id });
             }
-            if !answer.headers.contains_key(SLOWDOWN_HEADER) && self.context.is_voter(self.id) {
-                self.context.timers.record_fixed_timeouts();
-            }
             if self.member.storage_id.is_none() || has_started {
                 self.starts = starts.max(self.starts);
                 let report = PeerReport { id: self.id, storage_id, starts: self.starts };
@@ -283,7 +273,6 @@ impl PeerClient {
     }
 }
 
-/// The responses to a stream of AppendEntries.
 type ResponseStream<'s> = BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>>;
 
 /// Except for snapshots, the timeouts that openraft suggests are too short for a slow peer; see

@@ -2,21 +2,18 @@
 
 use std::{collections::BTreeMap, future::Future, path::PathBuf, sync::Mutex, time::Duration};
 
-use axum::{extract::Request, middleware::Next, response::Response};
 use common::{BrokerId, ClusterId, NodeId};
+use http_server::{HttpLimits, KnownHosts};
 use local_cluster::ports::ReservedPort;
 use metadata_core::{Command, CommandResult, Proposal};
-use runtime::{
-    TaskHandle, TaskKind, Tasks,
-    http::{HttpLimits, KnownHosts},
-};
+use runtime::{TaskHandle, TaskKind, Tasks};
 use tempfile::TempDir;
 use tokio::time::timeout;
 use uuid::Uuid;
 
 use crate::{
     http::raft_rpc,
-    raft::{AdmissionError, Consensus, ConsensusConfig, ProposeError, config::Timings, net::SLOWDOWN_HEADER},
+    raft::{AdmissionError, Consensus, ConsensusConfig, ProposeError, config::Timings},
     store::{Store, StoreConfig, memory::MemoryDatabase},
 };
 
@@ -43,8 +40,6 @@ pub(super) struct Quorum {
     databases: Databases,
     pub(super) founders: BTreeMap<NodeId, String>,
     pub(super) timings: Timings,
-    /// Nodes that neither read nor send the factor of the timeouts, like an older release.
-    pub(super) with_fixed_timeouts: Vec<u64>,
     pub(super) nodes: BTreeMap<u64, Node>,
 }
 
@@ -61,13 +56,6 @@ pub(super) fn fresh_addresses(size: u64) -> BTreeMap<NodeId, String> {
     (1..=size).map(reserve).collect()
 }
 
-async fn without_slowdown(mut request: Request, next: Next) -> Response {
-    request.headers_mut().remove(SLOWDOWN_HEADER);
-    let mut response = next.run(request).await;
-    response.headers_mut().remove(SLOWDOWN_HEADER);
-    response
-}
-
 impl Quorum {
     /// Creates a quorum without starting its nodes. Their databases are in memory.
     pub(super) fn new(size: u64) -> Self {
@@ -82,7 +70,7 @@ impl Quorum {
     fn with(databases: Databases, size: u64) -> Self {
         let founders = fresh_addresses(size);
         let timings = Timings::new(100, (200, 300));
-        Self { databases, founders, timings, with_fixed_timeouts: Vec::new(), nodes: BTreeMap::new() }
+        Self { databases, founders, timings, nodes: BTreeMap::new() }
     }
 
     /// Starts a quorum of `size` nodes.
@@ -139,7 +127,7 @@ impl Quorum {
             timings: self.timings,
         };
         let consensus = Consensus::start(config, store, &opened, &tasks).await.unwrap();
-        let listener = runtime::http::bind("127.0.0.1", port_of(url)).await.unwrap();
+        let listener = runtime::listen::bind("127.0.0.1", port_of(url)).await.unwrap();
         let livez = http_api::Livez {
             alive: true,
             role: http_api::ProcessRole::MetadataNode,
@@ -149,11 +137,8 @@ impl Quorum {
             max_feature_level: None,
         };
         let bodies = runtime::budget::Budget::new("raft_bodies", 64 << 20);
-        let mut app = raft_rpc::router(consensus.clone(), bodies).merge(runtime::http::livez(&tasks, livez));
-        if self.with_fixed_timeouts.contains(&id) {
-            app = app.layer(axum::middleware::from_fn(without_slowdown));
-        }
-        runtime::http::serve(&tasks, listener, app, HttpLimits::default(), KnownHosts::default());
+        let app = raft_rpc::router(consensus.clone(), bodies).merge(http_server::livez(&tasks, livez));
+        http_server::serve(&tasks, listener, app, HttpLimits::default(), KnownHosts::default());
         let joining = consensus.clone();
         #[expect(clippy::disallowed_methods, reason = "a test that checks the result of the task")]
         let admitted = tokio::spawn(async move { joining.admit().await });
@@ -170,7 +155,6 @@ impl Quorum {
         node.writer.ended().await;
     }
 
-    /// Returns the port of a founder.
     pub(super) fn port(&self, id: u64) -> u16 {
         port_of(&self.founders[&NodeId(id)])
     }

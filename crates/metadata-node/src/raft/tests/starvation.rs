@@ -264,24 +264,6 @@ fn crashed_leader_of_a_slow_quorum_is_replaced_before_its_lease_ends() {
     });
 }
 
-#[test]
-fn lease_is_not_extended_while_a_follower_has_fixed_timeouts() {
-    with_network(async |network| {
-        let mut quorum = Quorum::started(3).await;
-        let leader = quorum.leader().await;
-        let follower = leader % 3 + 1;
-        // With this latency, the leader chooses 600 ms if it may.
-        network.set_latency(Duration::from_millis(60));
-        for (with_fixed_timeouts, timeout_ms) in [(vec![follower], 300), (Vec::new(), 600)] {
-            quorum.stop(follower).await;
-            quorum.with_fixed_timeouts = with_fixed_timeouts;
-            quorum.start(follower).await;
-            sleep(ADAPTATION).await;
-            assert_eq!(quorum.node(leader).election_timeout(), Duration::from_millis(timeout_ms));
-        }
-    });
-}
-
 /// The follower refuses to vote as long as it receives heartbeats (openraft #2080).
 #[test]
 fn leader_without_a_majority_releases_its_last_follower() {

@@ -56,7 +56,6 @@ impl AdaptiveTimers {
         }
     }
 
-    /// The configured timings.
     pub(in crate::raft) fn configured(&self) -> &Timings {
         &self.timings
     }
@@ -104,11 +103,6 @@ impl AdaptiveTimers {
     /// Records a response to a vote or pre-vote request that this node sent at `sent`.
     pub(in crate::raft) fn record_vote_response(&self, sent: Instant) {
         self.update(|slowdown, now| slowdown.record_vote_response(now, sent));
-    }
-
-    /// Records a response from a node that does not adopt the factor.
-    pub(in crate::raft) fn record_fixed_timeouts(&self) {
-        self.update(Slowdown::record_fixed_timeouts);
     }
 
     /// Waits for this node's response to a request from the leader.

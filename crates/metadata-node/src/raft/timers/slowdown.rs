@@ -35,8 +35,6 @@ pub(super) struct Slowdown {
     last_led: Option<Instant>,
     /// The factor in that message.
     leaders_factor: u32,
-    /// The last response from a node whose release has fixed timeouts.
-    last_fixed: Option<Instant>,
 }
 
 impl Slowdown {
@@ -49,14 +47,10 @@ impl Slowdown {
             needed: BTreeMap::new(),
             last_led: None,
             leaders_factor: 1,
-            last_fixed: None,
         }
     }
 
     pub(super) fn factor(&self, now: Instant) -> u32 {
-        if self.last_fixed.is_some_and(|at| now.duration_since(at) < MEMORY) {
-            return 1;
-        }
         let followed = self.last_led.map(|at| (self.leaders_factor, at));
         let factors = self.needed.iter().map(|(factor, at)| (*factor, *at)).chain(followed);
         let recent = factors.filter(|(_, at)| now.duration_since(*at) < MEMORY);
@@ -94,12 +88,6 @@ impl Slowdown {
         if self.last_led.is_none_or(|at| at <= sent) {
             self.record_delay(now, now.duration_since(sent));
         }
-    }
-
-    /// Records a response from a node with fixed timeouts. That node could elect a successor within
-    /// an extended lease, so the configured timeouts apply.
-    pub(super) fn record_fixed_timeouts(&mut self, now: Instant) {
-        self.last_fixed = Some(now);
     }
 
     /// Records that the quorum needs at least `factor`.

@@ -40,7 +40,6 @@ struct Contents {
 /// A persistent fault of a database.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MemoryFault {
-    /// The disk is full.
     Full,
     /// Connections break and cannot be restored.
     Disconnected,
@@ -71,7 +70,6 @@ impl MemoryDatabase {
         self.lock().open = None;
     }
 
-    /// Sets the duration of each commit.
     pub fn set_commit_time(&self, time: Duration) {
         self.lock().commit_time = time;
     }

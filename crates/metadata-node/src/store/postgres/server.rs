@@ -21,7 +21,6 @@ pub enum PostgresServerError {
     /// A database could not be read, created or dropped.
     #[error("cannot read, create or drop database {name}: {source}")]
     Database {
-        /// The name of the database.
         name: String,
         /// The error returned by the server.
         source: sqlx::Error,

@@ -17,7 +17,6 @@ use crate::store::{
     handle::DatabaseParts,
 };
 
-/// All migrations of the schema.
 pub(in crate::store) const MIGRATIONS: &[Migration] = &[
     Migration {
         number: 1,

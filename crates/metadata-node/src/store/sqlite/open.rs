@@ -27,7 +27,6 @@ use crate::store::{
     handle::DatabaseParts,
 };
 
-/// All migrations of the schema.
 pub(in crate::store) const MIGRATIONS: &[Migration] = &[
     Migration { number: 1, sql: include_str!("../../../../../migrations/sqlite/0001_raft_and_metadata.sql") },
     Migration {

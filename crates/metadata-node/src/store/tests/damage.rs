@@ -26,13 +26,13 @@ async fn damaged_entries_are_reported(database: TestDatabase) {
         ("payload = '{\"cut'", "payload of raft_log entry 2"),
         ("payload = NULL", "entry 2 of kind command has no payload"),
         ("kind = 'wish'", "unrecognized kind `wish`"),
-        ("kind = 'command', payload = '{}', fmt = 7", "fmt is 7"),
-        ("fmt = 6, term = -1", "raft_log.term is -1"),
+        ("kind = 'command', payload = '{}', fmt = 8", "fmt is 8"),
+        ("fmt = 7, term = -1", "raft_log.term is -1"),
     ] {
         database.sql(&format!("UPDATE raft_log SET {change} WHERE idx = 2")).await;
         expect_damage(running.store.log(1, 10).await, names).await;
     }
-    database.sql("UPDATE raft_log SET fmt = 1, term = 1 WHERE idx = 2").await;
+    database.sql("UPDATE raft_log SET fmt = 6, term = 1 WHERE idx = 2").await;
     let refused = running.store.log(1, 10).await.unwrap_err().to_string();
     assert!(refused.contains("an earlier build has written this database"), "{refused}");
     running.close().await;

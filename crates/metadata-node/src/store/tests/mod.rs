@@ -62,7 +62,6 @@ pub(super) struct TestDatabase {
     pub(super) url: String,
     /// The directory of a SQLite file. It is removed with this value.
     pub(super) dir: Option<TempDir>,
-    /// The name of a Postgres database.
     pub(super) postgres_name: Option<String>,
     pub(super) memory: Option<MemoryDatabase>,
 }

@@ -34,7 +34,6 @@ pub struct OwnerThread {
 }
 
 impl LongWork {
-    /// Returns the thread of an owner.
     pub fn thread_of(&self, owner: &Owner) -> OwnerThread {
         let locks = self.owners.get_or_create(owner.clone(), OwnerLocks::default);
         OwnerThread { locks, unreserved: Arc::clone(&self.unreserved) }

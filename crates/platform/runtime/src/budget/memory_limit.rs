@@ -32,7 +32,7 @@ pub fn memory_headroom() -> usize {
 /// Returns the memory limit in bytes, or `usize::MAX` if there is none. A simulation has none, so
 /// that its result does not depend on the machine.
 ///
-/// The table "Limit the memory" in docs/operations.md lists the fractions that are in use.
+/// The table "Limit the memory" in docs/operate/operations.md lists the fractions that are in use.
 pub fn memory_limit() -> usize {
     if simulation::is_active() { usize::MAX } else { LIMIT_BYTES.unwrap_or(usize::MAX) }
 }

@@ -9,7 +9,7 @@
 mod pool;
 mod ranking;
 
-pub(crate) use pool::record_request_with_turns;
+pub use pool::record_request_with_turns;
 pub use pool::{
     ConnectionLimits, ConnectionPool, ConnectionSlot, begin_rating, connections_within, current_client,
     record_request,

@@ -110,7 +110,7 @@ pub fn record_request(owner: &Owner, class: Class) {
 }
 
 /// Like [`record_request`], for a request that takes its [turns](cpu) in another class.
-pub(crate) fn record_request_with_turns(owner: &Owner, class: Class, turns: Class) {
+pub fn record_request_with_turns(owner: &Owner, class: Class, turns: Class) {
     // Tests call handlers without a connection.
     let _ = CURRENT.try_with(|connection| connection.record_request(owner, class));
     cpu::charge_to(owner, turns);
@@ -189,7 +189,7 @@ impl ConnectionTable {
         self.evictions += 1;
         Some(format!(
             "{count} connections{scope} are open, which is the maximum; closing the idlest ones of {owner}. \
-             See \"Connections\" in docs/untrusted-input.md"
+             See \"Connections\" in docs/develop/untrusted-input.md"
         ))
     }
 

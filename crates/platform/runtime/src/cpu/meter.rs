@@ -123,7 +123,7 @@ pub(crate) async fn metered(
 }
 
 /// Charges the work of this task's connection to a client, beginning with the current poll.
-pub(crate) fn charge_to(owner: &Owner, class: Class) {
+pub fn charge_to(owner: &Owner, class: Class) {
     with_meter(|meter| {
         meter.is_identified = true;
         if !meter.share.as_ref().is_some_and(|share| share.is_of(owner, class)) {
@@ -134,7 +134,7 @@ pub(crate) fn charge_to(owner: &Owner, class: Class) {
 }
 
 /// Whether [`charge_to`] was called since the previous call of this function.
-pub(crate) fn take_identified() -> bool {
+pub fn take_identified() -> bool {
     with_meter(|meter| std::mem::take(&mut meter.is_identified)).unwrap_or(true)
 }
 
@@ -160,7 +160,8 @@ pub async fn take_turn() {
     poll_fn(poll_turn).await;
 }
 
-pub(crate) fn poll_turn(context: &mut Context<'_>) -> Poll<()> {
+/// Like [`take_turn`], for hand-written futures.
+pub fn poll_turn(context: &mut Context<'_>) -> Poll<()> {
     let must_wait = with_meter(|meter| {
         if meter.passes > 0 {
             meter.passes -= 1;

@@ -24,6 +24,8 @@ mod share;
 mod tests;
 mod utilization;
 
-pub(crate) use meter::{charge_to, charged, metered, poll_turn, take_identified};
-pub use meter::{credit_login, credit_records, forfeit_credit, take_turn};
+pub use meter::{
+    charge_to, credit_login, credit_records, forfeit_credit, poll_turn, take_identified, take_turn,
+};
+pub(crate) use meter::{charged, metered};
 pub(crate) use scheduler::{CpuCollector, CpuScheduler, is_pacing_enabled};

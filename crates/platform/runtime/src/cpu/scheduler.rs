@@ -137,7 +137,7 @@ impl CpuScheduler {
             tracing::warn!(
                 event = "cpu.paced", %user,
                 "the cores are overloaded, so this user's requests are slowed down; see \"CPU time\" in \
-                 docs/untrusted-input.md"
+                 docs/develop/untrusted-input.md"
             );
         }
     }

@@ -1,50 +1,48 @@
 //! [`TraceContext`]: identifies a span across processes.
 
-use std::fmt;
+use std::{collections::HashMap, fmt};
 
-/// The version of `traceparent` that is reserved as invalid.
-const INVALID_VERSION: u128 = 0xff;
-
-/// The flag that marks a trace as sampled.
-const SAMPLED: u128 = 1;
+use opentelemetry::{
+    Context, SpanId, TraceFlags, TraceId,
+    propagation::TextMapPropagator as _,
+    trace::{SpanContext, TraceContextExt as _, TraceState},
+};
+use opentelemetry_sdk::propagation::TraceContextPropagator;
 
 /// A span's ids, as carried in the `traceparent` header (W3C Trace Context).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TraceContext {
-    /// The id of the trace. Not 0.
-    pub(super) trace_id: u128,
-    /// The id of the span. Not 0.
-    pub(super) span_id: u64,
-    /// Whether the trace is recorded.
+    trace_id: TraceId,
+    span_id: SpanId,
     pub(super) is_sampled: bool,
 }
 
 impl TraceContext {
     /// Parses the value of `traceparent`. As the standard requires, invalid values are ignored.
     pub fn parse(text: &str) -> Option<Self> {
-        let mut parts = text.split('-');
-        let version = parse_hex(parts.next()?, 2)?;
-        let trace_id = parse_hex(parts.next()?, 32)?;
-        let span_id = u64::try_from(parse_hex(parts.next()?, 16)?).ok()?;
-        let flags = parse_hex(parts.next()?, 2)?;
-        // Future versions may append more fields.
-        let is_known = version != INVALID_VERSION && (version > 0 || parts.next().is_none());
-        let is_valid = is_known && trace_id != 0 && span_id != 0;
-        is_valid.then_some(Self { trace_id, span_id, is_sampled: flags & SAMPLED != 0 })
+        let headers = HashMap::from([(super::TRACEPARENT.to_owned(), text.to_owned())]);
+        let context = TraceContextPropagator::new().extract(&headers);
+        let parsed = context.has_active_span().then(|| Self::of(context.span().span_context()));
+        // The library accepts a sign in front of an id.
+        parsed.filter(|_| !text.contains('+'))
+    }
+
+    pub(super) fn of(span: &SpanContext) -> Self {
+        Self { trace_id: span.trace_id(), span_id: span.span_id(), is_sampled: span.is_sampled() }
+    }
+
+    pub(super) fn as_parent(self, is_remote: bool) -> Context {
+        let span =
+            SpanContext::new(self.trace_id, self.span_id, TraceFlags::SAMPLED, is_remote, TraceState::NONE);
+        Context::new().with_remote_span_context(span)
     }
 }
 
 /// Writes the value of `traceparent`.
 impl fmt::Display for TraceContext {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "00-{:032x}-{:016x}-{:02x}", self.trace_id, self.span_id, u8::from(self.is_sampled))
+        write!(f, "00-{}-{}-{:02x}", self.trace_id, self.span_id, u8::from(self.is_sampled))
     }
-}
-
-/// Parses a number with exactly this many lowercase hex digits.
-fn parse_hex(text: &str, digits: usize) -> Option<u128> {
-    let is_valid = text.len() == digits && text.bytes().all(|it| matches!(it, b'0'..=b'9' | b'a'..=b'f'));
-    if is_valid { u128::from_str_radix(text, 16).ok() } else { None }
 }
 
 #[cfg(test)]

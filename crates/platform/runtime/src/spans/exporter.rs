@@ -1,24 +1,31 @@
-//! [`Exporter`]: sends finished spans to the collector (OTLP over HTTP, as JSON).
+//! [`Exporter`]: sends finished spans to the collector (OTLP over HTTP).
 
-use std::{error::Error as _, time::Duration};
+use std::{
+    sync::{Arc, Mutex, PoisonError, atomic::Ordering},
+    time::Duration,
+};
 
 use bytes::Bytes;
-use common::{ClusterMember, NodeName};
-use http::{HeaderValue, Method, Request, Uri, header::CONTENT_TYPE};
-use http_body_util::{BodyExt as _, Full, Limited};
-use hyper_util::{
-    client::legacy::{Client, connect::HttpConnector},
-    rt::{TokioExecutor, TokioTimer},
+use common::{ClusterMember, NodeName, error_text::with_causes};
+use http::{Request, Response, Uri};
+use opentelemetry::KeyValue;
+use opentelemetry_http::{HttpClient, HttpError};
+use opentelemetry_otlp::{SpanExporter, WithExportConfig as _, WithHttpConfig as _};
+use opentelemetry_sdk::{
+    Resource,
+    trace::{SpanData, SpanExporter as _},
 };
 use tokio::{
     sync::mpsc,
-    time::{Instant, timeout, timeout_at},
+    time::{Instant, timeout_at},
 };
+use transport::WebConnector;
 
 use super::{
-    otlp::{self, Attribute, AttributeValue, SpanRecord},
-    recorder::Recorder,
+    options::{CERTIFICATE, SpanOptions},
+    recorder::SpanCounts,
 };
+use crate::web;
 
 /// The maximum number of spans in a request.
 const BATCH_MAX: usize = 512;
@@ -26,11 +33,7 @@ const BATCH_MAX: usize = 512;
 /// How long the first span of a batch waits for more spans.
 const BATCH_DELAY: Duration = Duration::from_millis(500);
 
-/// The timeout of a request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// The maximum size of a collector response. Its content is discarded.
-const RESPONSE_BYTES_MAX: usize = 64 << 10;
 
 /// The minimum time between two warnings about lost spans.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
@@ -38,32 +41,43 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 /// Sends finished spans to the collector. If an export fails, its spans are dropped and counted.
 pub(super) struct Exporter {
     url: Uri,
-    /// Describes this process.
-    resource: Vec<Attribute>,
-    recorder: &'static Recorder,
-    client: Client<HttpConnector, Full<Bytes>>,
+    otlp: SpanExporter,
+    client: CollectorClient,
     last_warning: Option<Instant>,
 }
 
 impl Exporter {
-    pub(super) fn new(url: Uri, name: &NodeName, recorder: &'static Recorder) -> Self {
+    pub(super) fn new(options: &SpanOptions, name: &NodeName) -> Result<Self, String> {
+        let tls = match &options.ca_file {
+            Some(file) => std::fs::read(file)
+                .map_err(|error| error.to_string())
+                .and_then(|content| WebConnector::with_authorities(&content))
+                .map_err(|reason| format!("{CERTIFICATE}: {reason}"))?,
+            None => WebConnector::with_system_roots().map_err(|error| error.to_string())?,
+        };
+        let http = web::client(&tls).timeout(REQUEST_TIMEOUT).build().map_err(|error| with_causes(&error))?;
+        let client = CollectorClient { http, last_failure: Arc::default() };
+        let builder = SpanExporter::builder().with_http().with_http_client(client.clone());
+        let mut otlp =
+            builder.with_endpoint(options.url.to_string()).build().map_err(|error| error.to_string())?;
+
         let service = match name.member {
             ClusterMember::MetadataNode(_) => "dmq-metadata-node",
             ClusterMember::Broker(_) => "dmq-broker",
         };
-        let attribute = |key, value: String| Attribute { key, value: AttributeValue::StringValue(value) };
-        let resource = vec![
-            attribute("service.name", service.to_owned()),
-            attribute("service.namespace", name.cluster_id.to_string()),
-            attribute("service.instance.id", name.member.to_string()),
-            attribute("service.version", env!("CARGO_PKG_VERSION").to_owned()),
+        let attributes = [
+            KeyValue::new("service.namespace", name.cluster_id.to_string()),
+            KeyValue::new("service.instance.id", name.member.to_string()),
+            KeyValue::new("service.version", env!("CARGO_PKG_VERSION")),
         ];
-        let client = Client::builder(TokioExecutor::new()).pool_timer(TokioTimer::new()).build_http();
-        Self { url, resource, recorder, client, last_warning: None }
+        otlp.set_resource(
+            &Resource::builder().with_service_name(service).with_attributes(attributes).build(),
+        );
+        Ok(Self { url: options.url.clone(), otlp, client, last_warning: None })
     }
 
     /// Sends spans until the process ends.
-    pub(super) async fn run(mut self, mut finished: mpsc::Receiver<SpanRecord>) {
+    pub(super) async fn run(mut self, mut finished: mpsc::Receiver<SpanData>, counts: Arc<SpanCounts>) {
         let mut batch = Vec::with_capacity(BATCH_MAX);
         while finished.recv_many(&mut batch, BATCH_MAX).await > 0 {
             let deadline = Instant::now() + BATCH_DELAY;
@@ -74,33 +88,18 @@ impl Exporter {
                     _ => break,
                 }
             }
-            match timeout(REQUEST_TIMEOUT, self.send(&batch)).await {
-                Ok(Ok(())) => self.recorder.add_exported(batch.len()),
-                Ok(Err(reason)) => self.lose(batch.len(), &reason),
-                Err(_) => self.lose(batch.len(), "the request timed out"),
+            let spans = batch.len() as u64;
+            let result = self.otlp.export(std::mem::take(&mut batch)).await;
+            let count = if result.is_ok() { &counts.exported } else { &counts.dropped };
+            count.fetch_add(spans, Ordering::Relaxed);
+            if let Err(error) = result {
+                let cause = self.client.last_failure.lock().unwrap_or_else(PoisonError::into_inner).take();
+                self.warn(spans, &cause.unwrap_or_else(|| error.to_string()));
             }
-            batch.clear();
         }
     }
 
-    async fn send(&self, batch: &[SpanRecord]) -> Result<(), String> {
-        let body = otlp::encode(&self.resource, batch);
-        let mut request = Request::new(Full::new(Bytes::from(body)));
-        *request.method_mut() = Method::POST;
-        *request.uri_mut() = self.url.clone();
-        request.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
-        let response = self.client.request(request).await.map_err(|error| match error.source() {
-            Some(cause) => cause.to_string(),
-            None => error.to_string(),
-        })?;
-        let status = response.status();
-        // The connection can only be reused after the body has been read.
-        let _ = Limited::new(response.into_body(), RESPONSE_BYTES_MAX).collect().await;
-        if status.is_success() { Ok(()) } else { Err(format!("status {status}")) }
-    }
-
-    fn lose(&mut self, spans: usize, reason: &str) {
-        self.recorder.add_dropped(spans);
+    fn warn(&mut self, spans: u64, reason: &str) {
         if self.last_warning.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
             self.last_warning = Some(Instant::now());
             tracing::warn!(
@@ -108,5 +107,22 @@ impl Exporter {
                 "the collector did not accept {spans} spans: {reason}"
             );
         }
+    }
+}
+
+/// Keeps the cause of a failed request, which the library reduces to "network error".
+#[derive(Debug, Clone)]
+struct CollectorClient {
+    http: reqwest::Client,
+    last_failure: Arc<Mutex<Option<String>>>,
+}
+
+#[async_trait::async_trait]
+impl HttpClient for CollectorClient {
+    async fn send_bytes(&self, request: Request<Bytes>) -> Result<Response<Bytes>, HttpError> {
+        let result = self.http.send_bytes(request).await;
+        let failure = result.as_ref().err().map(|error| with_causes(&**error));
+        *self.last_failure.lock().unwrap_or_else(PoisonError::into_inner) = failure;
+        result
     }
 }

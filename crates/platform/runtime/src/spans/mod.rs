@@ -13,17 +13,20 @@
 mod context;
 mod exporter;
 mod options;
-mod otlp;
 mod recorder;
 mod span;
 #[cfg(test)]
 mod tests;
 
-use std::{future::Future, pin::pin, sync::OnceLock};
+use std::{
+    future::Future,
+    pin::pin,
+    sync::{Arc, OnceLock},
+};
 
 use common::NodeName;
 
-pub use self::{context::TraceContext, otlp::AttributeValue, span::Span};
+pub use self::{context::TraceContext, span::Span};
 use self::{exporter::Exporter, options::SpanOptions, recorder::Recorder};
 use crate::{TaskKind, Tasks};
 
@@ -42,23 +45,22 @@ tokio::task_local! {
 
 /// Starts exporting spans if the environment specifies a collector. `name` identifies this process.
 pub fn start(name: &NodeName, tasks: &Tasks) {
-    let options = match SpanOptions::from_environment() {
-        Ok(Some(options)) => options,
-        Ok(None) => return,
-        // The variables may be meant for other programs, so invalid values do not prevent startup.
-        Err(problem) => {
-            tracing::warn!(event = "spans.disabled", "cannot record spans: {problem}");
-            return;
-        }
-    };
-    let (recorder, finished) = Recorder::new(options.ratio);
-    if RECORDER.set(recorder).is_err() {
-        return;
+    // The variables may be meant for other programs, so invalid values do not prevent startup.
+    if let Err(problem) = try_start(name, tasks) {
+        tracing::warn!(event = "spans.disabled", "cannot record spans: {problem}");
     }
-    let Some(recorder) = RECORDER.get() else { return };
-    tracing::info!(event = "spans.started", url = %options.url, ratio = options.ratio, "exporting spans");
-    let exporter = Exporter::new(options.url, name, recorder);
-    tasks.spawn(TaskKind::Observer, "spans.export", move |_stop| exporter.run(finished));
+}
+
+fn try_start(name: &NodeName, tasks: &Tasks) -> Result<(), String> {
+    let Some(options) = SpanOptions::from_environment()? else { return Ok(()) };
+    let exporter = Exporter::new(&options, name)?;
+    let (recorder, finished) = Recorder::new(options.ratio);
+    let counts = Arc::clone(&recorder.counts);
+    if RECORDER.set(recorder).is_ok() {
+        tracing::info!(event = "spans.started", url = %options.url, ratio = options.ratio, "exporting spans");
+        tasks.spawn(TaskKind::Observer, "spans.export", move |_stop| exporter.run(finished, counts));
+    }
+    Ok(())
 }
 
 /// Whether this process records spans.

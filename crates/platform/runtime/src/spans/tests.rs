@@ -1,103 +1,70 @@
 //! Tests of the recorder and the exporter with a real HTTP server.
 
-use std::time::Duration;
-
-use axum::{Json, Router, http::StatusCode, routing::post};
 use common::{ClusterId, ClusterMember, NodeId, NodeName};
-use serde_json::{Value, json};
+use opentelemetry_sdk::trace::SpanData;
+use testkit::{DEADLINE, SpanCollector, eventually};
 use tokio::sync::mpsc;
 
-use super::{otlp::SpanRecord, recorder::QUEUE_MAX, *};
-use crate::http::{HttpLimits, KnownHosts, bind, serve};
+use super::{recorder::QUEUE_MAX, *};
 
-/// A deadline that only a failed test reaches.
-const DEADLINE: Duration = Duration::from_secs(30);
-
-fn recorder(ratio: f64) -> (&'static Recorder, mpsc::Receiver<SpanRecord>) {
-    let (recorder, finished) = Recorder::new(ratio);
-    (Box::leak(Box::new(recorder)), finished)
-}
-
-/// Starts a collector that responds with `status`, and an exporter for it. Returns the requests.
-async fn export(
-    tasks: &Tasks,
-    recorder: &'static Recorder,
-    finished: mpsc::Receiver<SpanRecord>,
-    status: StatusCode,
-) -> mpsc::Receiver<Value> {
-    let (received, requests) = mpsc::channel(64);
-    let collect = move |Json(request): Json<Value>| async move {
-        received.send(request).await.unwrap();
-        status
-    };
-    let listener = bind("localhost", 0).await.unwrap();
-    let url = format!("http://{}/v1/traces", listener.local_addr().unwrap()).parse().unwrap();
-    let router = Router::new().route("/v1/traces", post(collect));
-    serve(tasks, listener, router, HttpLimits::default(), KnownHosts::default());
+fn export(collector: &SpanCollector, recorder: &Recorder, finished: mpsc::Receiver<SpanData>) -> Tasks {
+    let url = format!("{}/v1/traces", collector.server().url()).parse().unwrap();
+    let options = SpanOptions { url, ratio: 1.0, ca_file: Some(collector.server().ca_file().to_owned()) };
     let member = ClusterMember::MetadataNode(NodeId(1));
     let name = NodeName { cluster_id: ClusterId("orders".to_owned()), member };
-    let exporter = Exporter::new(url, &name, recorder);
-    tasks.spawn(TaskKind::Observer, "spans.export", move |_stop| exporter.run(finished));
-    requests
+    let exporting = Exporter::new(&options, &name).unwrap().run(finished, Arc::clone(&recorder.counts));
+    let tasks = Tasks::new();
+    tasks.spawn(TaskKind::Observer, "spans.export", move |_stop| exporting);
+    tasks
 }
 
 #[tokio::test]
 async fn spans_reach_the_collector() {
-    let (tasks, (recorder, finished)) = (Tasks::new(), recorder(0.0));
-    let mut requests = export(&tasks, recorder, finished, StatusCode::OK).await;
+    let collector = SpanCollector::start(None);
+    let (recorder, finished) = Recorder::new(0.0);
+    let tasks = export(&collector, &recorder, finished);
     let parent = TraceContext::parse("00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01").unwrap();
     let mut request = recorder.start_request("Produce", Some(parent)).unwrap();
-    request.set("messaging.client.id", "checkout").set("dmq.bytes", 7_u64);
-    let mut part = recorder.start_span("append", Some(request.context()));
-    part.fail("no space left");
-    drop(part);
-    let request_id = format!("{:016x}", request.context().span_id);
+    request.set("messaging.client.id", "checkout").set_number("dmq.bytes", 7);
+    request.add_event("earlier".to_owned(), 5);
+    recorder.start_span("append", Some(request.context())).fail("no space left");
     drop(request);
 
-    let received = tokio::time::timeout(DEADLINE, requests.recv()).await.unwrap().unwrap();
-    let process = &received["resourceSpans"][0];
-    let instance = json!({"key": "service.instance.id", "value": {"stringValue": "metadata-1"}});
-    assert!(process["resource"]["attributes"].as_array().unwrap().contains(&instance), "{received}");
-    let [part, request] = [0_usize, 1].map(|index| &process["scopeSpans"][0]["spans"][index]);
-    assert_eq!((&request["name"], &request["kind"]), (&json!("Produce"), &json!(2)));
-    assert_eq!(request["parentSpanId"], "00f067aa0ba902b7");
-    assert_eq!(request["spanId"], request_id);
-    let attributes = json!([
-        {"key": "messaging.client.id", "value": {"stringValue": "checkout"}},
-        {"key": "dmq.bytes", "value": {"intValue": "7"}},
-    ]);
-    assert_eq!(request["attributes"], attributes);
-    assert_eq!((&part["parentSpanId"], &part["kind"]), (&json!(request_id), &json!(1)));
-    assert_eq!(part["status"], json!({"code": 2, "message": "no space left"}));
+    let both = async || <[_; 2]>::try_from(collector.spans()).map_err(|spans| spans.len());
+    let [part, request] = eventually("both spans arrive", DEADLINE, both).await;
+    assert_eq!(request.process, "metadata-1");
+    assert_eq!((request.name(), request.message.kind), ("Produce", 2));
+    assert_eq!(request.parent_id, "00f067aa0ba902b7");
+    assert_eq!(request.attribute("messaging.client.id"), "checkout");
+    assert_eq!(request.attribute("dmq.bytes"), "7");
+    assert_eq!(request.message.start_time_unix_nano, 5_000);
+    assert_eq!((&part.parent_id, part.message.kind), (&request.id, 1));
+    assert_eq!(part.message.status.as_ref().unwrap().message, "no space left");
     for span in [part, request] {
-        assert_eq!(span["traceId"], "4bf92f3577b34da6a3ce929d0e0e4736");
-        let time = |field: &str| span[field].as_str().unwrap().parse::<u64>().unwrap();
-        assert!(time("startTimeUnixNano") <= time("endTimeUnixNano"), "{span}");
+        assert_eq!(span.trace_id, "4bf92f3577b34da6a3ce929d0e0e4736");
     }
     tasks.drain(DEADLINE).await;
 }
 
 #[tokio::test]
 async fn spans_that_the_collector_does_not_accept_are_counted() {
-    let (tasks, (recorder, finished)) = (Tasks::new(), recorder(1.0));
+    let (recorder, finished) = Recorder::new(1.0);
     // The exporter has not started, as if the collector did not respond.
     for _ in 0..QUEUE_MAX + 3 {
         assert!(recorder.start_request("Fetch", None).is_some());
     }
     assert_eq!(recorder.counts(), (0, 3));
-    let _requests = export(&tasks, recorder, finished, StatusCode::SERVICE_UNAVAILABLE).await;
-    let all_lost = async {
-        while recorder.counts() != (0, QUEUE_MAX as u64 + 3) {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-    };
-    tokio::time::timeout(DEADLINE, all_lost).await.unwrap();
+    let collector = SpanCollector::start(Some("x-api-key: unknown"));
+    let tasks = export(&collector, &recorder, finished);
+    let all_lost =
+        async || (recorder.counts() == (0, QUEUE_MAX as u64 + 3)).then_some(()).ok_or("some remain");
+    eventually("all spans are counted", DEADLINE, all_lost).await;
     tasks.drain(DEADLINE).await;
 }
 
 #[test]
 fn the_ratio_limits_requests_without_a_trace() {
-    let (recorder, _finished) = recorder(0.01);
+    let (recorder, _finished) = Recorder::new(0.01);
     let count = (0..10_000).filter(|_| recorder.start_request("Fetch", None).is_some()).count();
     assert!((95..=105).contains(&count), "{count}");
     let ignored = TraceContext::parse("00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-00");

@@ -26,7 +26,6 @@ pub enum TaskKind {
     Background,
     /// Accepts connections.
     Listener,
-    /// Serves one connection.
     Connection,
     /// Completes a request whose client may have disconnected.
     Request,

@@ -16,7 +16,7 @@ mod registry;
 
 pub use handle::{StopSignal, TaskHandle};
 pub use kind::TaskKind;
-pub(crate) use output::panic_message;
+pub use output::panic_message;
 pub use output::{CriticalTaskFailed, TaskOutput};
 pub use registry::Tasks;
 

@@ -20,7 +20,8 @@ impl<E: fmt::Display + Send + 'static> TaskOutput for Result<(), E> {
     }
 }
 
-pub(crate) fn panic_message(panic: &(dyn Any + Send)) -> &str {
+/// Returns the text that was passed to `panic!`.
+pub fn panic_message(panic: &(dyn Any + Send)) -> &str {
     panic
         .downcast_ref::<&'static str>()
         .copied()
@@ -31,7 +32,6 @@ pub(crate) fn panic_message(panic: &(dyn Any + Send)) -> &str {
 /// A critical task has failed, so the process had to stop.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CriticalTaskFailed {
-    /// The name of the task.
     pub task: &'static str,
     /// The reason, for example "panicked: ...".
     pub detail: String,

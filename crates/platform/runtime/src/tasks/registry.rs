@@ -63,7 +63,6 @@ impl Default for Tasks {
 }
 
 impl Tasks {
-    /// Creates an empty registry.
     pub fn new() -> Self {
         let inner = Inner {
             shutdown: Shutdown::new(),

@@ -28,7 +28,6 @@ const SMALL_ITEM_COST: usize = 32;
 pub struct CostLimit {
     /// The cost of an array element without its strings, in bytes.
     pub item_bytes: usize,
-    /// The maximum cost in bytes.
     pub bytes_max: usize,
 }
 

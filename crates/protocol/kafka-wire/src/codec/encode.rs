@@ -25,7 +25,6 @@ pub struct Encoder {
 pub struct Insert {
     /// The byte position in the encoded message, not counting inserted records.
     pub at: usize,
-    /// The records.
     pub records: Records,
 }
 

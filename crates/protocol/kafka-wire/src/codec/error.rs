@@ -14,7 +14,6 @@ pub struct DecodeError {
     pub version: i16,
     /// The field name, as in Kafka's schema.
     pub field: &'static str,
-    /// The reason.
     pub problem: Box<DecodeProblem>,
 }
 
@@ -62,12 +61,7 @@ pub enum DecodeProblem {
     },
     /// The length is below -1 or above the maximum.
     #[error("length {length} is outside the range 0 to {max}")]
-    Length {
-        /// The length.
-        length: i64,
-        /// The maximum.
-        max: i64,
-    },
+    Length { length: i64, max: i64 },
     /// The field is null, but not nullable in this version.
     #[error("null is not allowed")]
     Null,
@@ -82,10 +76,7 @@ pub enum DecodeProblem {
     },
     /// The marker means neither null nor present.
     #[error("presence marker is {marker}, not -1 or 1")]
-    Presence {
-        /// The marker.
-        marker: i8,
-    },
+    Presence { marker: i8 },
     /// Bytes remain after the end of the message or of a tagged field.
     #[error("{left} bytes left over")]
     Trailing {
@@ -103,7 +94,6 @@ pub struct EncodeError {
     pub version: i16,
     /// The field name, as in Kafka's schema.
     pub field: &'static str,
-    /// The reason.
     pub problem: &'static str,
 }
 

@@ -8,9 +8,7 @@ use super::prelude::*;
 /// The key of ConsumerGroupCurrentMemberAssignment.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ConsumerGroupCurrentMemberAssignmentKey {
-    /// `GroupId`, of type `string`.
     pub group_id: String,
-    /// `MemberId`, of type `string`.
     pub member_id: String,
 }
 
@@ -40,15 +38,10 @@ impl CoordinatorRecordKey for ConsumerGroupCurrentMemberAssignmentKey {
 /// The value of ConsumerGroupCurrentMemberAssignment.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ConsumerGroupCurrentMemberAssignmentValue {
-    /// `MemberEpoch`, of type `int32`.
     pub member_epoch: i32,
-    /// `PreviousMemberEpoch`, of type `int32`.
     pub previous_member_epoch: i32,
-    /// `State`, of type `int8`.
     pub state: i8,
-    /// `AssignedPartitions`, of type `[]TopicPartitions`.
     pub assigned_partitions: Vec<TopicPartitions>,
-    /// `PartitionsPendingRevocation`, of type `[]TopicPartitions`.
     pub partitions_pending_revocation: Vec<TopicPartitions>,
 }
 
@@ -84,11 +77,8 @@ impl CoordinatorRecordValue for ConsumerGroupCurrentMemberAssignmentValue {
 /// Part of [`ConsumerGroupCurrentMemberAssignmentValue`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TopicPartitions {
-    /// `TopicId`, of type `uuid`.
     pub topic_id: Uuid,
-    /// `Partitions`, of type `[]int32`.
     pub partitions: Vec<i32>,
-    /// `AssignmentEpochs`, of type `[]int32`.
     pub assignment_epochs: Option<Vec<i32>>,
 }
 

@@ -8,9 +8,7 @@ use super::prelude::*;
 /// The key of ConsumerGroupMemberMetadata.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ConsumerGroupMemberMetadataKey {
-    /// `GroupId`, of type `string`.
     pub group_id: String,
-    /// `MemberId`, of type `string`.
     pub member_id: String,
 }
 
@@ -40,25 +38,15 @@ impl CoordinatorRecordKey for ConsumerGroupMemberMetadataKey {
 /// The value of ConsumerGroupMemberMetadata.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConsumerGroupMemberMetadataValue {
-    /// `InstanceId`, of type `string`.
     pub instance_id: Option<String>,
-    /// `RackId`, of type `string`.
     pub rack_id: Option<String>,
-    /// `ClientId`, of type `string`.
     pub client_id: String,
-    /// `ClientHost`, of type `string`.
     pub client_host: String,
-    /// `SubscribedTopicNames`, of type `[]string`.
     pub subscribed_topic_names: Vec<String>,
-    /// `SubscribedTopicRegex`, of type `string`.
     pub subscribed_topic_regex: Option<String>,
-    /// `RebalanceTimeoutMs`, of type `int32`.
     pub rebalance_timeout_ms: i32,
-    /// `ServerAssignor`, of type `string`.
     pub server_assignor: Option<String>,
-    /// `ClassicMemberMetadata`, of type `ClassicMemberMetadata`.
     pub classic_member_metadata: Option<ClassicMemberMetadata>,
-    /// `OwnerDigest`, of type `int64`.
     pub owner_digest: i64,
 }
 
@@ -133,9 +121,7 @@ impl CoordinatorRecordValue for ConsumerGroupMemberMetadataValue {
 /// The fields of `ClassicMemberMetadata`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ClassicMemberMetadata {
-    /// `SessionTimeoutMs`, of type `int32`.
     pub session_timeout_ms: i32,
-    /// `SupportedProtocols`, of type `[]ClassicProtocol`.
     pub supported_protocols: Vec<ClassicProtocol>,
 }
 
@@ -159,9 +145,7 @@ impl Struct for ClassicMemberMetadata {
 /// An element of `SupportedProtocols`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ClassicProtocol {
-    /// `Name`, of type `string`.
     pub name: String,
-    /// `Metadata`, of type `bytes`.
     pub metadata: Bytes,
 }
 

@@ -8,7 +8,6 @@ use super::prelude::*;
 /// The key of ConsumerGroupMetadata.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ConsumerGroupMetadataKey {
-    /// `GroupId`, of type `string`.
     pub group_id: String,
 }
 
@@ -36,9 +35,7 @@ impl CoordinatorRecordKey for ConsumerGroupMetadataKey {
 /// The value of ConsumerGroupMetadata.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ConsumerGroupMetadataValue {
-    /// `Epoch`, of type `int32`.
     pub epoch: i32,
-    /// `MetadataHash`, of type `int64`.
     pub metadata_hash: i64,
 }
 

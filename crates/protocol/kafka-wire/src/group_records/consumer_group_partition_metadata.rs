@@ -8,7 +8,6 @@ use super::prelude::*;
 /// The key of ConsumerGroupPartitionMetadata.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ConsumerGroupPartitionMetadataKey {
-    /// `GroupId`, of type `string`.
     pub group_id: String,
 }
 
@@ -36,7 +35,6 @@ impl CoordinatorRecordKey for ConsumerGroupPartitionMetadataKey {
 /// The value of ConsumerGroupPartitionMetadata.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ConsumerGroupPartitionMetadataValue {
-    /// `Topics`, of type `[]TopicMetadata`.
     pub topics: Vec<TopicMetadata>,
 }
 
@@ -64,13 +62,9 @@ impl CoordinatorRecordValue for ConsumerGroupPartitionMetadataValue {
 /// An element of `Topics`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct TopicMetadata {
-    /// `TopicId`, of type `uuid`.
     pub topic_id: Uuid,
-    /// `TopicName`, of type `string`.
     pub topic_name: String,
-    /// `NumPartitions`, of type `int32`.
     pub num_partitions: i32,
-    /// `PartitionMetadata`, of type `[]PartitionMetadata`.
     pub partition_metadata: Vec<PartitionMetadata>,
 }
 
@@ -98,9 +92,7 @@ impl Struct for TopicMetadata {
 /// An element of `PartitionMetadata`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct PartitionMetadata {
-    /// `Partition`, of type `int32`.
     pub partition: i32,
-    /// `Racks`, of type `[]string`.
     pub racks: Vec<String>,
 }
 

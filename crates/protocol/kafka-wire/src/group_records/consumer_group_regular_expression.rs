@@ -8,9 +8,7 @@ use super::prelude::*;
 /// The key of ConsumerGroupRegularExpression.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ConsumerGroupRegularExpressionKey {
-    /// `GroupId`, of type `string`.
     pub group_id: String,
-    /// `RegularExpression`, of type `string`.
     pub regular_expression: String,
 }
 
@@ -40,13 +38,9 @@ impl CoordinatorRecordKey for ConsumerGroupRegularExpressionKey {
 /// The value of ConsumerGroupRegularExpression.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ConsumerGroupRegularExpressionValue {
-    /// `Topics`, of type `[]string`.
     pub topics: Vec<String>,
-    /// `Version`, of type `int64`.
     pub version: i64,
-    /// `Timestamp`, of type `int64`.
     pub timestamp: i64,
-    /// `OwnerDigest`, of type `int64`.
     pub owner_digest: i64,
 }
 

@@ -8,9 +8,7 @@ use super::prelude::*;
 /// The key of ConsumerGroupTargetAssignmentMember.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ConsumerGroupTargetAssignmentMemberKey {
-    /// `GroupId`, of type `string`.
     pub group_id: String,
-    /// `MemberId`, of type `string`.
     pub member_id: String,
 }
 
@@ -40,7 +38,6 @@ impl CoordinatorRecordKey for ConsumerGroupTargetAssignmentMemberKey {
 /// The value of ConsumerGroupTargetAssignmentMember.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ConsumerGroupTargetAssignmentMemberValue {
-    /// `TopicPartitions`, of type `[]TopicPartition`.
     pub topic_partitions: Vec<TopicPartition>,
 }
 
@@ -68,9 +65,7 @@ impl CoordinatorRecordValue for ConsumerGroupTargetAssignmentMemberValue {
 /// An element of `TopicPartitions`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct TopicPartition {
-    /// `TopicId`, of type `uuid`.
     pub topic_id: Uuid,
-    /// `Partitions`, of type `[]int32`.
     pub partitions: Vec<i32>,
 }
 

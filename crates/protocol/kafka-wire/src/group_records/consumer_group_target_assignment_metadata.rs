@@ -8,7 +8,6 @@ use super::prelude::*;
 /// The key of ConsumerGroupTargetAssignmentMetadata.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ConsumerGroupTargetAssignmentMetadataKey {
-    /// `GroupId`, of type `string`.
     pub group_id: String,
 }
 
@@ -36,9 +35,7 @@ impl CoordinatorRecordKey for ConsumerGroupTargetAssignmentMetadataKey {
 /// The value of ConsumerGroupTargetAssignmentMetadata.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ConsumerGroupTargetAssignmentMetadataValue {
-    /// `AssignmentEpoch`, of type `int32`.
     pub assignment_epoch: i32,
-    /// `AssignmentTimestamp`, of type `int64`.
     pub assignment_timestamp: i64,
 }
 

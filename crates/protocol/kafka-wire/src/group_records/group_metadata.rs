@@ -8,7 +8,6 @@ use super::prelude::*;
 /// The key of GroupMetadata.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct GroupMetadataKey {
-    /// `group`, of type `string`.
     pub group: String,
 }
 
@@ -36,17 +35,12 @@ impl CoordinatorRecordKey for GroupMetadataKey {
 /// The value of GroupMetadata.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupMetadataValue {
-    /// `protocolType`, of type `string`.
     pub protocol_type: String,
-    /// `generation`, of type `int32`.
     pub generation: i32,
-    /// `protocol`, of type `string`.
     pub protocol: Option<String>,
-    /// `leader`, of type `string`.
     pub leader: Option<String>,
-    /// `currentStateTimestamp`, of type `int64` (since v2).
+    /// Since v2.
     pub current_state_timestamp: i64,
-    /// `members`, of type `[]MemberMetadata`.
     pub members: Vec<MemberMetadata>,
 }
 
@@ -103,23 +97,17 @@ impl CoordinatorRecordValue for GroupMetadataValue {
 /// Part of [`GroupMetadataValue`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemberMetadata {
-    /// `memberId`, of type `string`.
     pub member_id: String,
-    /// `groupInstanceId`, of type `string` (since v3).
+    /// Since v3.
     pub group_instance_id: Option<String>,
-    /// `clientId`, of type `string`.
     pub client_id: String,
-    /// `clientHost`, of type `string`.
     pub client_host: String,
-    /// `rebalanceTimeout`, of type `int32` (since v1).
+    /// Since v1.
     pub rebalance_timeout: i32,
-    /// `sessionTimeout`, of type `int32`.
     pub session_timeout: i32,
-    /// `subscription`, of type `bytes`.
     pub subscription: Bytes,
-    /// `assignment`, of type `bytes`.
     pub assignment: Bytes,
-    /// `OwnerDigest`, of type `int64` (since v4).
+    /// Since v4.
     pub owner_digest: i64,
 }
 

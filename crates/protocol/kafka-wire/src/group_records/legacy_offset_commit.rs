@@ -8,11 +8,8 @@ use super::prelude::*;
 /// The key of LegacyOffsetCommit.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct LegacyOffsetCommitKey {
-    /// `group`, of type `string`.
     pub group: String,
-    /// `topic`, of type `string`.
     pub topic: String,
-    /// `partition`, of type `int32`.
     pub partition: i32,
 }
 
@@ -44,11 +41,8 @@ impl CoordinatorRecordKey for LegacyOffsetCommitKey {
 /// The value of LegacyOffsetCommit.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct LegacyOffsetCommitValue {
-    /// `offset`, of type `int64`.
     pub offset: i64,
-    /// `metadata`, of type `string`.
     pub metadata: String,
-    /// `commitTimestamp`, of type `int64`.
     pub commit_timestamp: i64,
 }
 

@@ -8,11 +8,8 @@ use super::prelude::*;
 /// The key of OffsetCommit.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct OffsetCommitKey {
-    /// `group`, of type `string`.
     pub group: String,
-    /// `topic`, of type `string`.
     pub topic: String,
-    /// `partition`, of type `int32`.
     pub partition: i32,
 }
 
@@ -44,21 +41,18 @@ impl CoordinatorRecordKey for OffsetCommitKey {
 /// The value of OffsetCommit.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OffsetCommitValue {
-    /// `offset`, of type `int64`.
     pub offset: i64,
-    /// `leaderEpoch`, of type `int32` (since v3).
+    /// Since v3.
     pub leader_epoch: i32,
-    /// `metadata`, of type `string`.
     pub metadata: String,
-    /// `commitTimestamp`, of type `int64`.
     pub commit_timestamp: i64,
-    /// `expireTimestamp`, of type `int64` (v1 only).
+    /// V1 only.
     pub expire_timestamp: i64,
-    /// `topicId`, of type `uuid` (since v4).
+    /// Since v4.
     pub topic_id: Uuid,
-    /// `OwnerDigest`, of type `int64` (since v4).
+    /// Since v4.
     pub owner_digest: i64,
-    /// `ExpireTimestampMs`, of type `int64` (since v4).
+    /// Since v4.
     pub expire_timestamp_ms: i64,
 }
 

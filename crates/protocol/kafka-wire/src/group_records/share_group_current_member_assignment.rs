@@ -8,9 +8,7 @@ use super::prelude::*;
 /// The key of ShareGroupCurrentMemberAssignment.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ShareGroupCurrentMemberAssignmentKey {
-    /// `GroupId`, of type `string`.
     pub group_id: String,
-    /// `MemberId`, of type `string`.
     pub member_id: String,
 }
 
@@ -40,13 +38,9 @@ impl CoordinatorRecordKey for ShareGroupCurrentMemberAssignmentKey {
 /// The value of ShareGroupCurrentMemberAssignment.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ShareGroupCurrentMemberAssignmentValue {
-    /// `MemberEpoch`, of type `int32`.
     pub member_epoch: i32,
-    /// `PreviousMemberEpoch`, of type `int32`.
     pub previous_member_epoch: i32,
-    /// `State`, of type `int8`.
     pub state: i8,
-    /// `AssignedPartitions`, of type `[]TopicPartitions`.
     pub assigned_partitions: Vec<TopicPartitions>,
 }
 
@@ -80,9 +74,7 @@ impl CoordinatorRecordValue for ShareGroupCurrentMemberAssignmentValue {
 /// Part of [`ShareGroupCurrentMemberAssignmentValue`].
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct TopicPartitions {
-    /// `TopicId`, of type `uuid`.
     pub topic_id: Uuid,
-    /// `Partitions`, of type `[]int32`.
     pub partitions: Vec<i32>,
 }
 

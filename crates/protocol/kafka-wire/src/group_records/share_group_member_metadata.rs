@@ -8,9 +8,7 @@ use super::prelude::*;
 /// The key of ShareGroupMemberMetadata.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ShareGroupMemberMetadataKey {
-    /// `GroupId`, of type `string`.
     pub group_id: String,
-    /// `MemberId`, of type `string`.
     pub member_id: String,
 }
 
@@ -40,15 +38,10 @@ impl CoordinatorRecordKey for ShareGroupMemberMetadataKey {
 /// The value of ShareGroupMemberMetadata.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ShareGroupMemberMetadataValue {
-    /// `RackId`, of type `string`.
     pub rack_id: Option<String>,
-    /// `ClientId`, of type `string`.
     pub client_id: String,
-    /// `ClientHost`, of type `string`.
     pub client_host: String,
-    /// `SubscribedTopicNames`, of type `[]string`.
     pub subscribed_topic_names: Vec<String>,
-    /// `OwnerDigest`, of type `int64`.
     pub owner_digest: i64,
 }
 

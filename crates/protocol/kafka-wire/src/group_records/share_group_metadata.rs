@@ -8,7 +8,6 @@ use super::prelude::*;
 /// The key of ShareGroupMetadata.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ShareGroupMetadataKey {
-    /// `GroupId`, of type `string`.
     pub group_id: String,
 }
 
@@ -36,9 +35,7 @@ impl CoordinatorRecordKey for ShareGroupMetadataKey {
 /// The value of ShareGroupMetadata.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ShareGroupMetadataValue {
-    /// `Epoch`, of type `int32`.
     pub epoch: i32,
-    /// `MetadataHash`, of type `int64`.
     pub metadata_hash: i64,
 }
 

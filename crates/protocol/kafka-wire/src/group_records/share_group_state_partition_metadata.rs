@@ -8,7 +8,6 @@ use super::prelude::*;
 /// The key of ShareGroupStatePartitionMetadata.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ShareGroupStatePartitionMetadataKey {
-    /// `GroupId`, of type `string`.
     pub group_id: String,
 }
 
@@ -36,13 +35,9 @@ impl CoordinatorRecordKey for ShareGroupStatePartitionMetadataKey {
 /// The value of ShareGroupStatePartitionMetadata.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ShareGroupStatePartitionMetadataValue {
-    /// `InitializingTopics`, of type `[]TopicPartitionsInfo`.
     pub initializing_topics: Vec<TopicPartitionsInfo>,
-    /// `InitializedTopics`, of type `[]TopicPartitionsInfo`.
     pub initialized_topics: Vec<TopicPartitionsInfo>,
-    /// `DeletingTopics`, of type `[]TopicInfo`.
     pub deleting_topics: Vec<TopicInfo>,
-    /// `OwnerDigest`, of type `int64`.
     pub owner_digest: i64,
 }
 
@@ -82,11 +77,8 @@ impl CoordinatorRecordValue for ShareGroupStatePartitionMetadataValue {
 /// Part of [`ShareGroupStatePartitionMetadataValue`].
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct TopicPartitionsInfo {
-    /// `TopicId`, of type `uuid`.
     pub topic_id: Uuid,
-    /// `TopicName`, of type `string`.
     pub topic_name: String,
-    /// `Partitions`, of type `[]int32`.
     pub partitions: Vec<i32>,
 }
 
@@ -112,9 +104,7 @@ impl Struct for TopicPartitionsInfo {
 /// Part of [`ShareGroupStatePartitionMetadataValue`].
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct TopicInfo {
-    /// `TopicId`, of type `uuid`.
     pub topic_id: Uuid,
-    /// `TopicName`, of type `string`.
     pub topic_name: String,
 }
 

@@ -8,9 +8,7 @@ use super::prelude::*;
 /// The key of ShareGroupTargetAssignmentMember.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ShareGroupTargetAssignmentMemberKey {
-    /// `GroupId`, of type `string`.
     pub group_id: String,
-    /// `MemberId`, of type `string`.
     pub member_id: String,
 }
 
@@ -40,7 +38,6 @@ impl CoordinatorRecordKey for ShareGroupTargetAssignmentMemberKey {
 /// The value of ShareGroupTargetAssignmentMember.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ShareGroupTargetAssignmentMemberValue {
-    /// `TopicPartitions`, of type `[]TopicPartition`.
     pub topic_partitions: Vec<TopicPartition>,
 }
 
@@ -68,9 +65,7 @@ impl CoordinatorRecordValue for ShareGroupTargetAssignmentMemberValue {
 /// An element of `TopicPartitions`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct TopicPartition {
-    /// `TopicId`, of type `uuid`.
     pub topic_id: Uuid,
-    /// `Partitions`, of type `[]int32`.
     pub partitions: Vec<i32>,
 }
 

@@ -8,7 +8,6 @@ use super::prelude::*;
 /// The key of ShareGroupTargetAssignmentMetadata.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ShareGroupTargetAssignmentMetadataKey {
-    /// `GroupId`, of type `string`.
     pub group_id: String,
 }
 
@@ -36,9 +35,7 @@ impl CoordinatorRecordKey for ShareGroupTargetAssignmentMetadataKey {
 /// The value of ShareGroupTargetAssignmentMetadata.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ShareGroupTargetAssignmentMetadataValue {
-    /// `AssignmentEpoch`, of type `int32`.
     pub assignment_epoch: i32,
-    /// `AssignmentTimestamp`, of type `int64`.
     pub assignment_timestamp: i64,
 }
 

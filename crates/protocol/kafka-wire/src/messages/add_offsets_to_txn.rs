@@ -8,13 +8,9 @@ use super::prelude::*;
 /// The request of AddOffsetsToTxn.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct AddOffsetsToTxnRequest {
-    /// `TransactionalId`, of type `string`.
     pub transactional_id: String,
-    /// `ProducerId`, of type `int64`.
     pub producer_id: i64,
-    /// `ProducerEpoch`, of type `int16`.
     pub producer_epoch: i16,
-    /// `GroupId`, of type `string`.
     pub group_id: String,
 }
 
@@ -53,9 +49,7 @@ impl Request for AddOffsetsToTxnRequest {
 /// The response of AddOffsetsToTxn.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct AddOffsetsToTxnResponse {
-    /// `ThrottleTimeMs`, of type `int32`.
     pub throttle_time_ms: i32,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
 }
 

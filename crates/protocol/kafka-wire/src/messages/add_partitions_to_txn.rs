@@ -8,15 +8,15 @@ use super::prelude::*;
 /// The request of AddPartitionsToTxn.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct AddPartitionsToTxnRequest {
-    /// `Transactions`, of type `[]AddPartitionsToTxnTransaction` (since v4).
+    /// Since v4.
     pub transactions: Vec<AddPartitionsToTxnTransaction>,
-    /// `V3AndBelowTransactionalId`, of type `string` (until v3).
+    /// Until v3.
     pub v3_and_below_transactional_id: String,
-    /// `V3AndBelowProducerId`, of type `int64` (until v3).
+    /// Until v3.
     pub v3_and_below_producer_id: i64,
-    /// `V3AndBelowProducerEpoch`, of type `int16` (until v3).
+    /// Until v3.
     pub v3_and_below_producer_epoch: i16,
-    /// `V3AndBelowTopics`, of type `[]AddPartitionsToTxnTopic` (until v3).
+    /// Until v3.
     pub v3_and_below_topics: Vec<AddPartitionsToTxnTopic>,
 }
 
@@ -74,15 +74,10 @@ impl Request for AddPartitionsToTxnRequest {
 /// An element of `Transactions`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct AddPartitionsToTxnTransaction {
-    /// `TransactionalId`, of type `string`.
     pub transactional_id: String,
-    /// `ProducerId`, of type `int64`.
     pub producer_id: i64,
-    /// `ProducerEpoch`, of type `int16`.
     pub producer_epoch: i16,
-    /// `VerifyOnly`, of type `bool`.
     pub verify_only: bool,
-    /// `Topics`, of type `[]AddPartitionsToTxnTopic`.
     pub topics: Vec<AddPartitionsToTxnTopic>,
 }
 
@@ -112,11 +107,9 @@ impl Struct for AddPartitionsToTxnTransaction {
 /// Part of [`AddPartitionsToTxnRequest`].
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct AddPartitionsToTxnTopic {
-    /// `Name`, of type `string`.
     pub name: String,
-    /// `Partitions`, of type `[]int32`.
     pub partitions: Vec<i32>,
-    /// `TopicId`, of type `uuid` (since v4).
+    /// Since v4.
     pub topic_id: Uuid,
 }
 
@@ -152,13 +145,12 @@ impl Struct for AddPartitionsToTxnTopic {
 /// The response of AddPartitionsToTxn.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct AddPartitionsToTxnResponse {
-    /// `ThrottleTimeMs`, of type `int32`.
     pub throttle_time_ms: i32,
-    /// `ErrorCode`, of type `int16` (since v4).
+    /// Since v4.
     pub error_code: ErrorCode,
-    /// `ResultsByTransaction`, of type `[]AddPartitionsToTxnResult` (since v4).
+    /// Since v4.
     pub results_by_transaction: Vec<AddPartitionsToTxnResult>,
-    /// `ResultsByTopicV3AndBelow`, of type `[]AddPartitionsToTxnTopicResult` (until v3).
+    /// Until v3.
     pub results_by_topic_v3_and_below: Vec<AddPartitionsToTxnTopicResult>,
 }
 
@@ -213,9 +205,7 @@ impl Response for AddPartitionsToTxnResponse {
 /// An element of `ResultsByTransaction`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct AddPartitionsToTxnResult {
-    /// `TransactionalId`, of type `string`.
     pub transactional_id: String,
-    /// `TopicResults`, of type `[]AddPartitionsToTxnTopicResult`.
     pub topic_results: Vec<AddPartitionsToTxnTopicResult>,
 }
 
@@ -239,9 +229,7 @@ impl Struct for AddPartitionsToTxnResult {
 /// Part of [`AddPartitionsToTxnResponse`].
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct AddPartitionsToTxnTopicResult {
-    /// `Name`, of type `string`.
     pub name: String,
-    /// `ResultsByPartition`, of type `[]AddPartitionsToTxnPartitionResult`.
     pub results_by_partition: Vec<AddPartitionsToTxnPartitionResult>,
 }
 
@@ -265,9 +253,7 @@ impl Struct for AddPartitionsToTxnTopicResult {
 /// Part of [`AddPartitionsToTxnResponse`].
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct AddPartitionsToTxnPartitionResult {
-    /// `PartitionIndex`, of type `int32`.
     pub partition_index: i32,
-    /// `PartitionErrorCode`, of type `int16`.
     pub partition_error_code: ErrorCode,
 }
 

@@ -8,9 +8,7 @@ use super::prelude::*;
 /// The request of AlterClientQuotas.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct AlterClientQuotasRequest {
-    /// `Entries`, of type `[]EntryData`.
     pub entries: Vec<RequestEntryData>,
-    /// `ValidateOnly`, of type `bool`.
     pub validate_only: bool,
 }
 
@@ -45,9 +43,7 @@ impl Request for AlterClientQuotasRequest {
 /// An element of `Entries`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct RequestEntryData {
-    /// `Entity`, of type `[]EntityData`.
     pub entity: Vec<RequestEntityData>,
-    /// `Ops`, of type `[]OpData`.
     pub ops: Vec<OpData>,
 }
 
@@ -71,9 +67,7 @@ impl Struct for RequestEntryData {
 /// An element of `Entity`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RequestEntityData {
-    /// `EntityType`, of type `string`.
     pub entity_type: String,
-    /// `EntityName`, of type `string`.
     pub entity_name: Option<String>,
 }
 
@@ -103,11 +97,8 @@ impl Struct for RequestEntityData {
 /// An element of `Ops`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct OpData {
-    /// `Key`, of type `string`.
     pub key: String,
-    /// `Value`, of type `float64`.
     pub value: Float64,
-    /// `Remove`, of type `bool`.
     pub remove: bool,
 }
 
@@ -133,9 +124,7 @@ impl Struct for OpData {
 /// The response of AlterClientQuotas.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct AlterClientQuotasResponse {
-    /// `ThrottleTimeMs`, of type `int32`.
     pub throttle_time_ms: i32,
-    /// `Entries`, of type `[]EntryData`.
     pub entries: Vec<ResponseEntryData>,
 }
 
@@ -172,11 +161,8 @@ impl Response for AlterClientQuotasResponse {
 /// An element of `Entries`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ResponseEntryData {
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `ErrorMessage`, of type `string`.
     pub error_message: Option<String>,
-    /// `Entity`, of type `[]EntityData`.
     pub entity: Vec<ResponseEntityData>,
 }
 
@@ -212,9 +198,7 @@ impl Struct for ResponseEntryData {
 /// An element of `Entity`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ResponseEntityData {
-    /// `EntityType`, of type `string`.
     pub entity_type: String,
-    /// `EntityName`, of type `string`.
     pub entity_name: Option<String>,
 }
 

@@ -8,11 +8,9 @@ use super::prelude::*;
 /// The request of AlterPartitionReassignments.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AlterPartitionReassignmentsRequest {
-    /// `TimeoutMs`, of type `int32`.
     pub timeout_ms: i32,
-    /// `AllowReplicationFactorChange`, of type `bool` (since v1).
+    /// Since v1.
     pub allow_replication_factor_change: bool,
-    /// `Topics`, of type `[]ReassignableTopic`.
     pub topics: Vec<ReassignableTopic>,
 }
 
@@ -63,9 +61,7 @@ impl Request for AlterPartitionReassignmentsRequest {
 /// An element of `Topics`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ReassignableTopic {
-    /// `Name`, of type `string`.
     pub name: String,
-    /// `Partitions`, of type `[]ReassignablePartition`.
     pub partitions: Vec<ReassignablePartition>,
 }
 
@@ -89,9 +85,7 @@ impl Struct for ReassignableTopic {
 /// An element of `Partitions`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ReassignablePartition {
-    /// `PartitionIndex`, of type `int32`.
     pub partition_index: i32,
-    /// `Replicas`, of type `[]int32`.
     pub replicas: Option<Vec<i32>>,
 }
 
@@ -115,15 +109,11 @@ impl Struct for ReassignablePartition {
 /// The response of AlterPartitionReassignments.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AlterPartitionReassignmentsResponse {
-    /// `ThrottleTimeMs`, of type `int32`.
     pub throttle_time_ms: i32,
-    /// `AllowReplicationFactorChange`, of type `bool` (since v1).
+    /// Since v1.
     pub allow_replication_factor_change: bool,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `ErrorMessage`, of type `string`.
     pub error_message: Option<String>,
-    /// `Responses`, of type `[]ReassignableTopicResponse`.
     pub responses: Vec<ReassignableTopicResponse>,
 }
 
@@ -184,9 +174,7 @@ impl Response for AlterPartitionReassignmentsResponse {
 /// An element of `Responses`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ReassignableTopicResponse {
-    /// `Name`, of type `string`.
     pub name: String,
-    /// `Partitions`, of type `[]ReassignablePartitionResponse`.
     pub partitions: Vec<ReassignablePartitionResponse>,
 }
 
@@ -210,11 +198,8 @@ impl Struct for ReassignableTopicResponse {
 /// An element of `Partitions`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReassignablePartitionResponse {
-    /// `PartitionIndex`, of type `int32`.
     pub partition_index: i32,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `ErrorMessage`, of type `string`.
     pub error_message: Option<String>,
 }
 

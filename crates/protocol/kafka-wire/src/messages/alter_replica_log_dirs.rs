@@ -8,7 +8,6 @@ use super::prelude::*;
 /// The request of AlterReplicaLogDirs.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct AlterReplicaLogDirsRequest {
-    /// `Dirs`, of type `[]AlterReplicaLogDir`.
     pub dirs: Vec<AlterReplicaLogDir>,
 }
 
@@ -41,9 +40,7 @@ impl Request for AlterReplicaLogDirsRequest {
 /// An element of `Dirs`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct AlterReplicaLogDir {
-    /// `Path`, of type `string`.
     pub path: String,
-    /// `Topics`, of type `[]AlterReplicaLogDirTopic`.
     pub topics: Vec<AlterReplicaLogDirTopic>,
 }
 
@@ -67,9 +64,7 @@ impl Struct for AlterReplicaLogDir {
 /// An element of `Topics`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct AlterReplicaLogDirTopic {
-    /// `Name`, of type `string`.
     pub name: String,
-    /// `Partitions`, of type `[]int32`.
     pub partitions: Vec<i32>,
 }
 
@@ -93,9 +88,7 @@ impl Struct for AlterReplicaLogDirTopic {
 /// The response of AlterReplicaLogDirs.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct AlterReplicaLogDirsResponse {
-    /// `ThrottleTimeMs`, of type `int32`.
     pub throttle_time_ms: i32,
-    /// `Results`, of type `[]AlterReplicaLogDirTopicResult`.
     pub results: Vec<AlterReplicaLogDirTopicResult>,
 }
 
@@ -132,9 +125,7 @@ impl Response for AlterReplicaLogDirsResponse {
 /// An element of `Results`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct AlterReplicaLogDirTopicResult {
-    /// `TopicName`, of type `string`.
     pub topic_name: String,
-    /// `Partitions`, of type `[]AlterReplicaLogDirPartitionResult`.
     pub partitions: Vec<AlterReplicaLogDirPartitionResult>,
 }
 
@@ -158,9 +149,7 @@ impl Struct for AlterReplicaLogDirTopicResult {
 /// An element of `Partitions`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct AlterReplicaLogDirPartitionResult {
-    /// `PartitionIndex`, of type `int32`.
     pub partition_index: i32,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
 }
 

@@ -8,9 +8,7 @@ use super::prelude::*;
 /// The request of AlterShareGroupOffsets.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct AlterShareGroupOffsetsRequest {
-    /// `GroupId`, of type `string`.
     pub group_id: String,
-    /// `Topics`, of type `[]AlterShareGroupOffsetsRequestTopic`.
     pub topics: Vec<AlterShareGroupOffsetsRequestTopic>,
 }
 
@@ -45,9 +43,7 @@ impl Request for AlterShareGroupOffsetsRequest {
 /// An element of `Topics`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct AlterShareGroupOffsetsRequestTopic {
-    /// `TopicName`, of type `string`.
     pub topic_name: String,
-    /// `Partitions`, of type `[]AlterShareGroupOffsetsRequestPartition`.
     pub partitions: Vec<AlterShareGroupOffsetsRequestPartition>,
 }
 
@@ -71,9 +67,7 @@ impl Struct for AlterShareGroupOffsetsRequestTopic {
 /// An element of `Partitions`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct AlterShareGroupOffsetsRequestPartition {
-    /// `PartitionIndex`, of type `int32`.
     pub partition_index: i32,
-    /// `StartOffset`, of type `int64`.
     pub start_offset: i64,
 }
 
@@ -97,13 +91,9 @@ impl Struct for AlterShareGroupOffsetsRequestPartition {
 /// The response of AlterShareGroupOffsets.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct AlterShareGroupOffsetsResponse {
-    /// `ThrottleTimeMs`, of type `int32`.
     pub throttle_time_ms: i32,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `ErrorMessage`, of type `string`.
     pub error_message: Option<String>,
-    /// `Responses`, of type `[]AlterShareGroupOffsetsResponseTopic`.
     pub responses: Vec<AlterShareGroupOffsetsResponseTopic>,
 }
 
@@ -144,11 +134,8 @@ impl Response for AlterShareGroupOffsetsResponse {
 /// An element of `Responses`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct AlterShareGroupOffsetsResponseTopic {
-    /// `TopicName`, of type `string`.
     pub topic_name: String,
-    /// `TopicId`, of type `uuid`.
     pub topic_id: Uuid,
-    /// `Partitions`, of type `[]AlterShareGroupOffsetsResponsePartition`.
     pub partitions: Vec<AlterShareGroupOffsetsResponsePartition>,
 }
 
@@ -174,11 +161,8 @@ impl Struct for AlterShareGroupOffsetsResponseTopic {
 /// An element of `Partitions`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct AlterShareGroupOffsetsResponsePartition {
-    /// `PartitionIndex`, of type `int32`.
     pub partition_index: i32,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `ErrorMessage`, of type `string`.
     pub error_message: Option<String>,
 }
 

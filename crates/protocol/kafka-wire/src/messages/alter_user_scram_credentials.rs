@@ -8,9 +8,7 @@ use super::prelude::*;
 /// The request of AlterUserScramCredentials.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct AlterUserScramCredentialsRequest {
-    /// `Deletions`, of type `[]ScramCredentialDeletion`.
     pub deletions: Vec<ScramCredentialDeletion>,
-    /// `Upsertions`, of type `[]ScramCredentialUpsertion`.
     pub upsertions: Vec<ScramCredentialUpsertion>,
 }
 
@@ -45,9 +43,7 @@ impl Request for AlterUserScramCredentialsRequest {
 /// An element of `Deletions`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ScramCredentialDeletion {
-    /// `Name`, of type `string`.
     pub name: String,
-    /// `Mechanism`, of type `int8`.
     pub mechanism: i8,
 }
 
@@ -71,15 +67,10 @@ impl Struct for ScramCredentialDeletion {
 /// An element of `Upsertions`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ScramCredentialUpsertion {
-    /// `Name`, of type `string`.
     pub name: String,
-    /// `Mechanism`, of type `int8`.
     pub mechanism: i8,
-    /// `Iterations`, of type `int32`.
     pub iterations: i32,
-    /// `Salt`, of type `bytes`.
     pub salt: Bytes,
-    /// `SaltedPassword`, of type `bytes`.
     pub salted_password: Bytes,
 }
 
@@ -109,9 +100,7 @@ impl Struct for ScramCredentialUpsertion {
 /// The response of AlterUserScramCredentials.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct AlterUserScramCredentialsResponse {
-    /// `ThrottleTimeMs`, of type `int32`.
     pub throttle_time_ms: i32,
-    /// `Results`, of type `[]AlterUserScramCredentialsResult`.
     pub results: Vec<AlterUserScramCredentialsResult>,
 }
 
@@ -148,11 +137,8 @@ impl Response for AlterUserScramCredentialsResponse {
 /// An element of `Results`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AlterUserScramCredentialsResult {
-    /// `User`, of type `string`.
     pub user: String,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `ErrorMessage`, of type `string`.
     pub error_message: Option<String>,
 }
 

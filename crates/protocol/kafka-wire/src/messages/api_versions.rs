@@ -8,9 +8,9 @@ use super::prelude::*;
 /// The request of ApiVersions.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ApiVersionsRequest {
-    /// `ClientSoftwareName`, of type `string` (since v3).
+    /// Since v3.
     pub client_software_name: String,
-    /// `ClientSoftwareVersion`, of type `string` (since v3).
+    /// Since v3.
     pub client_software_version: String,
 }
 
@@ -51,19 +51,17 @@ impl Request for ApiVersionsRequest {
 /// The response of ApiVersions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ApiVersionsResponse {
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `ApiKeys`, of type `[]ApiVersion`.
     pub api_keys: Vec<ApiVersion>,
-    /// `ThrottleTimeMs`, of type `int32` (since v1).
+    /// Since v1.
     pub throttle_time_ms: i32,
-    /// `SupportedFeatures`, of type `[]SupportedFeatureKey` (since v3).
+    /// Since v3.
     pub supported_features: Vec<SupportedFeatureKey>,
-    /// `FinalizedFeaturesEpoch`, of type `int64` (since v3).
+    /// Since v3.
     pub finalized_features_epoch: i64,
-    /// `FinalizedFeatures`, of type `[]FinalizedFeatureKey` (since v3).
+    /// Since v3.
     pub finalized_features: Vec<FinalizedFeatureKey>,
-    /// `ZkMigrationReady`, of type `bool` (since v3).
+    /// Since v3.
     pub zk_migration_ready: bool,
 }
 
@@ -164,11 +162,8 @@ impl Response for ApiVersionsResponse {
 /// An element of `ApiKeys`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ApiVersion {
-    /// `ApiKey`, of type `int16`.
     pub api_key: i16,
-    /// `MinVersion`, of type `int16`.
     pub min_version: i16,
-    /// `MaxVersion`, of type `int16`.
     pub max_version: i16,
 }
 
@@ -194,11 +189,8 @@ impl Struct for ApiVersion {
 /// An element of `SupportedFeatures`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct SupportedFeatureKey {
-    /// `Name`, of type `string`.
     pub name: String,
-    /// `MinVersion`, of type `int16`.
     pub min_version: i16,
-    /// `MaxVersion`, of type `int16`.
     pub max_version: i16,
 }
 
@@ -224,11 +216,8 @@ impl Struct for SupportedFeatureKey {
 /// An element of `FinalizedFeatures`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct FinalizedFeatureKey {
-    /// `Name`, of type `string`.
     pub name: String,
-    /// `MaxVersionLevel`, of type `int16`.
     pub max_version_level: i16,
-    /// `MinVersionLevel`, of type `int16`.
     pub min_version_level: i16,
 }
 

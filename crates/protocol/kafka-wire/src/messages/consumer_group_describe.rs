@@ -8,9 +8,7 @@ use super::prelude::*;
 /// The request of ConsumerGroupDescribe.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ConsumerGroupDescribeRequest {
-    /// `GroupIds`, of type `[]string`.
     pub group_ids: Vec<String>,
-    /// `IncludeAuthorizedOperations`, of type `bool`.
     pub include_authorized_operations: bool,
 }
 
@@ -45,9 +43,7 @@ impl Request for ConsumerGroupDescribeRequest {
 /// The response of ConsumerGroupDescribe.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ConsumerGroupDescribeResponse {
-    /// `ThrottleTimeMs`, of type `int32`.
     pub throttle_time_ms: i32,
-    /// `Groups`, of type `[]DescribedGroup`.
     pub groups: Vec<DescribedGroup>,
 }
 
@@ -84,23 +80,14 @@ impl Response for ConsumerGroupDescribeResponse {
 /// An element of `Groups`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DescribedGroup {
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `ErrorMessage`, of type `string`.
     pub error_message: Option<String>,
-    /// `GroupId`, of type `string`.
     pub group_id: String,
-    /// `GroupState`, of type `string`.
     pub group_state: String,
-    /// `GroupEpoch`, of type `int32`.
     pub group_epoch: i32,
-    /// `AssignmentEpoch`, of type `int32`.
     pub assignment_epoch: i32,
-    /// `AssignorName`, of type `string`.
     pub assignor_name: String,
-    /// `Members`, of type `[]Member`.
     pub members: Vec<Member>,
-    /// `AuthorizedOperations`, of type `int32`.
     pub authorized_operations: i32,
 }
 
@@ -154,27 +141,17 @@ impl Struct for DescribedGroup {
 /// An element of `Members`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Member {
-    /// `MemberId`, of type `string`.
     pub member_id: String,
-    /// `InstanceId`, of type `string`.
     pub instance_id: Option<String>,
-    /// `RackId`, of type `string`.
     pub rack_id: Option<String>,
-    /// `MemberEpoch`, of type `int32`.
     pub member_epoch: i32,
-    /// `ClientId`, of type `string`.
     pub client_id: String,
-    /// `ClientHost`, of type `string`.
     pub client_host: String,
-    /// `SubscribedTopicNames`, of type `[]string`.
     pub subscribed_topic_names: Vec<String>,
-    /// `SubscribedTopicRegex`, of type `string`.
     pub subscribed_topic_regex: Option<String>,
-    /// `Assignment`, of type `Assignment`.
     pub assignment: Assignment,
-    /// `TargetAssignment`, of type `Assignment`.
     pub target_assignment: Assignment,
-    /// `MemberType`, of type `int8` (since v1).
+    /// Since v1.
     pub member_type: i8,
 }
 
@@ -240,11 +217,8 @@ impl Struct for Member {
 /// Part of [`ConsumerGroupDescribeResponse`].
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct TopicPartitions {
-    /// `TopicId`, of type `uuid`.
     pub topic_id: Uuid,
-    /// `TopicName`, of type `string`.
     pub topic_name: String,
-    /// `Partitions`, of type `[]int32`.
     pub partitions: Vec<i32>,
 }
 
@@ -270,7 +244,6 @@ impl Struct for TopicPartitions {
 /// Part of [`ConsumerGroupDescribeResponse`].
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Assignment {
-    /// `TopicPartitions`, of type `[]TopicPartitions`.
     pub topic_partitions: Vec<TopicPartitions>,
 }
 

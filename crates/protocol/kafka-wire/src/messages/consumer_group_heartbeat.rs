@@ -8,25 +8,16 @@ use super::prelude::*;
 /// The request of ConsumerGroupHeartbeat.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConsumerGroupHeartbeatRequest {
-    /// `GroupId`, of type `string`.
     pub group_id: String,
-    /// `MemberId`, of type `string`.
     pub member_id: String,
-    /// `MemberEpoch`, of type `int32`.
     pub member_epoch: i32,
-    /// `InstanceId`, of type `string`.
     pub instance_id: Option<String>,
-    /// `RackId`, of type `string`.
     pub rack_id: Option<String>,
-    /// `RebalanceTimeoutMs`, of type `int32`.
     pub rebalance_timeout_ms: i32,
-    /// `SubscribedTopicNames`, of type `[]string`.
     pub subscribed_topic_names: Option<Vec<String>>,
-    /// `SubscribedTopicRegex`, of type `string` (since v1).
+    /// Since v1.
     pub subscribed_topic_regex: Option<String>,
-    /// `ServerAssignor`, of type `string`.
     pub server_assignor: Option<String>,
-    /// `TopicPartitions`, of type `[]TopicPartitions`.
     pub topic_partitions: Option<Vec<RequestTopicPartitions>>,
 }
 
@@ -102,9 +93,7 @@ impl Request for ConsumerGroupHeartbeatRequest {
 /// An element of `TopicPartitions`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct RequestTopicPartitions {
-    /// `TopicId`, of type `uuid`.
     pub topic_id: Uuid,
-    /// `Partitions`, of type `[]int32`.
     pub partitions: Vec<i32>,
 }
 
@@ -128,19 +117,12 @@ impl Struct for RequestTopicPartitions {
 /// The response of ConsumerGroupHeartbeat.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ConsumerGroupHeartbeatResponse {
-    /// `ThrottleTimeMs`, of type `int32`.
     pub throttle_time_ms: i32,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `ErrorMessage`, of type `string`.
     pub error_message: Option<String>,
-    /// `MemberId`, of type `string`.
     pub member_id: Option<String>,
-    /// `MemberEpoch`, of type `int32`.
     pub member_epoch: i32,
-    /// `HeartbeatIntervalMs`, of type `int32`.
     pub heartbeat_interval_ms: i32,
-    /// `Assignment`, of type `Assignment`.
     pub assignment: Option<Assignment>,
 }
 
@@ -187,7 +169,6 @@ impl Response for ConsumerGroupHeartbeatResponse {
 /// The fields of `Assignment`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Assignment {
-    /// `TopicPartitions`, of type `[]TopicPartitions`.
     pub topic_partitions: Vec<ResponseTopicPartitions>,
 }
 
@@ -209,9 +190,7 @@ impl Struct for Assignment {
 /// Part of [`ConsumerGroupHeartbeatResponse`].
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ResponseTopicPartitions {
-    /// `TopicId`, of type `uuid`.
     pub topic_id: Uuid,
-    /// `Partitions`, of type `[]int32`.
     pub partitions: Vec<i32>,
 }
 

@@ -8,7 +8,6 @@ use super::prelude::*;
 /// The request of CreateAcls.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct CreateAclsRequest {
-    /// `Creations`, of type `[]AclCreation`.
     pub creations: Vec<AclCreation>,
 }
 
@@ -41,19 +40,12 @@ impl Request for CreateAclsRequest {
 /// An element of `Creations`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AclCreation {
-    /// `ResourceType`, of type `int8`.
     pub resource_type: i8,
-    /// `ResourceName`, of type `string`.
     pub resource_name: String,
-    /// `ResourcePatternType`, of type `int8`.
     pub resource_pattern_type: i8,
-    /// `Principal`, of type `string`.
     pub principal: String,
-    /// `Host`, of type `string`.
     pub host: String,
-    /// `Operation`, of type `int8`.
     pub operation: i8,
-    /// `PermissionType`, of type `int8`.
     pub permission_type: i8,
 }
 
@@ -101,9 +93,7 @@ impl Struct for AclCreation {
 /// The response of CreateAcls.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct CreateAclsResponse {
-    /// `ThrottleTimeMs`, of type `int32`.
     pub throttle_time_ms: i32,
-    /// `Results`, of type `[]AclCreationResult`.
     pub results: Vec<AclCreationResult>,
 }
 
@@ -140,9 +130,7 @@ impl Response for CreateAclsResponse {
 /// An element of `Results`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AclCreationResult {
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `ErrorMessage`, of type `string`.
     pub error_message: Option<String>,
 }
 

@@ -8,11 +8,8 @@ use super::prelude::*;
 /// The request of CreatePartitions.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct CreatePartitionsRequest {
-    /// `Topics`, of type `[]CreatePartitionsTopic`.
     pub topics: Vec<CreatePartitionsTopic>,
-    /// `TimeoutMs`, of type `int32`.
     pub timeout_ms: i32,
-    /// `ValidateOnly`, of type `bool`.
     pub validate_only: bool,
 }
 
@@ -49,11 +46,8 @@ impl Request for CreatePartitionsRequest {
 /// An element of `Topics`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CreatePartitionsTopic {
-    /// `Name`, of type `string`.
     pub name: String,
-    /// `Count`, of type `int32`.
     pub count: i32,
-    /// `Assignments`, of type `[]CreatePartitionsAssignment`.
     pub assignments: Option<Vec<CreatePartitionsAssignment>>,
 }
 
@@ -85,7 +79,6 @@ impl Struct for CreatePartitionsTopic {
 /// An element of `Assignments`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct CreatePartitionsAssignment {
-    /// `BrokerIds`, of type `[]int32`.
     pub broker_ids: Vec<i32>,
 }
 
@@ -107,9 +100,7 @@ impl Struct for CreatePartitionsAssignment {
 /// The response of CreatePartitions.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct CreatePartitionsResponse {
-    /// `ThrottleTimeMs`, of type `int32`.
     pub throttle_time_ms: i32,
-    /// `Results`, of type `[]CreatePartitionsTopicResult`.
     pub results: Vec<CreatePartitionsTopicResult>,
 }
 
@@ -146,11 +137,8 @@ impl Response for CreatePartitionsResponse {
 /// An element of `Results`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct CreatePartitionsTopicResult {
-    /// `Name`, of type `string`.
     pub name: String,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `ErrorMessage`, of type `string`.
     pub error_message: Option<String>,
 }
 

@@ -8,11 +8,8 @@ use super::prelude::*;
 /// The request of CreateTopics.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CreateTopicsRequest {
-    /// `Topics`, of type `[]CreatableTopic`.
     pub topics: Vec<CreatableTopic>,
-    /// `timeoutMs`, of type `int32`.
     pub timeout_ms: i32,
-    /// `validateOnly`, of type `bool`.
     pub validate_only: bool,
 }
 
@@ -55,15 +52,10 @@ impl Request for CreateTopicsRequest {
 /// An element of `Topics`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct CreatableTopic {
-    /// `Name`, of type `string`.
     pub name: String,
-    /// `NumPartitions`, of type `int32`.
     pub num_partitions: i32,
-    /// `ReplicationFactor`, of type `int16`.
     pub replication_factor: i16,
-    /// `Assignments`, of type `[]CreatableReplicaAssignment`.
     pub assignments: Vec<CreatableReplicaAssignment>,
-    /// `Configs`, of type `[]CreatableTopicConfig`.
     pub configs: Vec<CreatableTopicConfig>,
 }
 
@@ -93,9 +85,7 @@ impl Struct for CreatableTopic {
 /// An element of `Assignments`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct CreatableReplicaAssignment {
-    /// `PartitionIndex`, of type `int32`.
     pub partition_index: i32,
-    /// `BrokerIds`, of type `[]int32`.
     pub broker_ids: Vec<i32>,
 }
 
@@ -119,9 +109,7 @@ impl Struct for CreatableReplicaAssignment {
 /// An element of `Configs`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CreatableTopicConfig {
-    /// `Name`, of type `string`.
     pub name: String,
-    /// `Value`, of type `string`.
     pub value: Option<String>,
 }
 
@@ -151,9 +139,7 @@ impl Struct for CreatableTopicConfig {
 /// The response of CreateTopics.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct CreateTopicsResponse {
-    /// `ThrottleTimeMs`, of type `int32`.
     pub throttle_time_ms: i32,
-    /// `Topics`, of type `[]CreatableTopicResult`.
     pub topics: Vec<CreatableTopicResult>,
 }
 
@@ -190,21 +176,18 @@ impl Response for CreateTopicsResponse {
 /// An element of `Topics`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CreatableTopicResult {
-    /// `Name`, of type `string`.
     pub name: String,
-    /// `TopicId`, of type `uuid` (since v7).
+    /// Since v7.
     pub topic_id: Uuid,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `ErrorMessage`, of type `string`.
     pub error_message: Option<String>,
-    /// `TopicConfigErrorCode`, of type `int16` (since v5).
+    /// Since v5.
     pub topic_config_error_code: ErrorCode,
-    /// `NumPartitions`, of type `int32` (since v5).
+    /// Since v5.
     pub num_partitions: i32,
-    /// `ReplicationFactor`, of type `int16` (since v5).
+    /// Since v5.
     pub replication_factor: i16,
-    /// `Configs`, of type `[]CreatableTopicConfigs` (since v5).
+    /// Since v5.
     pub configs: Option<Vec<CreatableTopicConfigs>>,
 }
 
@@ -279,15 +262,10 @@ impl Struct for CreatableTopicResult {
 /// An element of `Configs`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CreatableTopicConfigs {
-    /// `Name`, of type `string`.
     pub name: String,
-    /// `Value`, of type `string`.
     pub value: Option<String>,
-    /// `ReadOnly`, of type `bool`.
     pub read_only: bool,
-    /// `ConfigSource`, of type `int8`.
     pub config_source: i8,
-    /// `IsSensitive`, of type `bool`.
     pub is_sensitive: bool,
 }
 

@@ -8,7 +8,6 @@ use super::prelude::*;
 /// The request of DeleteAcls.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DeleteAclsRequest {
-    /// `Filters`, of type `[]DeleteAclsFilter`.
     pub filters: Vec<DeleteAclsFilter>,
 }
 
@@ -41,19 +40,12 @@ impl Request for DeleteAclsRequest {
 /// An element of `Filters`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeleteAclsFilter {
-    /// `ResourceTypeFilter`, of type `int8`.
     pub resource_type_filter: i8,
-    /// `ResourceNameFilter`, of type `string`.
     pub resource_name_filter: Option<String>,
-    /// `PatternTypeFilter`, of type `int8`.
     pub pattern_type_filter: i8,
-    /// `PrincipalFilter`, of type `string`.
     pub principal_filter: Option<String>,
-    /// `HostFilter`, of type `string`.
     pub host_filter: Option<String>,
-    /// `Operation`, of type `int8`.
     pub operation: i8,
-    /// `PermissionType`, of type `int8`.
     pub permission_type: i8,
 }
 
@@ -101,9 +93,7 @@ impl Struct for DeleteAclsFilter {
 /// The response of DeleteAcls.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DeleteAclsResponse {
-    /// `ThrottleTimeMs`, of type `int32`.
     pub throttle_time_ms: i32,
-    /// `FilterResults`, of type `[]DeleteAclsFilterResult`.
     pub filter_results: Vec<DeleteAclsFilterResult>,
 }
 
@@ -140,11 +130,8 @@ impl Response for DeleteAclsResponse {
 /// An element of `FilterResults`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeleteAclsFilterResult {
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `ErrorMessage`, of type `string`.
     pub error_message: Option<String>,
-    /// `MatchingAcls`, of type `[]DeleteAclsMatchingAcl`.
     pub matching_acls: Vec<DeleteAclsMatchingAcl>,
 }
 
@@ -180,23 +167,14 @@ impl Struct for DeleteAclsFilterResult {
 /// An element of `MatchingAcls`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeleteAclsMatchingAcl {
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `ErrorMessage`, of type `string`.
     pub error_message: Option<String>,
-    /// `ResourceType`, of type `int8`.
     pub resource_type: i8,
-    /// `ResourceName`, of type `string`.
     pub resource_name: String,
-    /// `PatternType`, of type `int8`.
     pub pattern_type: i8,
-    /// `Principal`, of type `string`.
     pub principal: String,
-    /// `Host`, of type `string`.
     pub host: String,
-    /// `Operation`, of type `int8`.
     pub operation: i8,
-    /// `PermissionType`, of type `int8`.
     pub permission_type: i8,
 }
 

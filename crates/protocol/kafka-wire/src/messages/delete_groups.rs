@@ -8,7 +8,6 @@ use super::prelude::*;
 /// The request of DeleteGroups.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DeleteGroupsRequest {
-    /// `GroupsNames`, of type `[]string`.
     pub groups_names: Vec<String>,
 }
 
@@ -41,9 +40,7 @@ impl Request for DeleteGroupsRequest {
 /// The response of DeleteGroups.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DeleteGroupsResponse {
-    /// `ThrottleTimeMs`, of type `int32`.
     pub throttle_time_ms: i32,
-    /// `Results`, of type `[]DeletableGroupResult`.
     pub results: Vec<DeletableGroupResult>,
 }
 
@@ -80,9 +77,7 @@ impl Response for DeleteGroupsResponse {
 /// An element of `Results`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DeletableGroupResult {
-    /// `GroupId`, of type `string`.
     pub group_id: String,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
 }
 

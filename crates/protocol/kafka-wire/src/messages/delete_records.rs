@@ -8,9 +8,7 @@ use super::prelude::*;
 /// The request of DeleteRecords.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DeleteRecordsRequest {
-    /// `Topics`, of type `[]DeleteRecordsTopic`.
     pub topics: Vec<DeleteRecordsTopic>,
-    /// `TimeoutMs`, of type `int32`.
     pub timeout_ms: i32,
 }
 
@@ -45,9 +43,7 @@ impl Request for DeleteRecordsRequest {
 /// An element of `Topics`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DeleteRecordsTopic {
-    /// `Name`, of type `string`.
     pub name: String,
-    /// `Partitions`, of type `[]DeleteRecordsPartition`.
     pub partitions: Vec<DeleteRecordsPartition>,
 }
 
@@ -71,9 +67,7 @@ impl Struct for DeleteRecordsTopic {
 /// An element of `Partitions`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DeleteRecordsPartition {
-    /// `PartitionIndex`, of type `int32`.
     pub partition_index: i32,
-    /// `Offset`, of type `int64`.
     pub offset: i64,
 }
 
@@ -97,9 +91,7 @@ impl Struct for DeleteRecordsPartition {
 /// The response of DeleteRecords.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DeleteRecordsResponse {
-    /// `ThrottleTimeMs`, of type `int32`.
     pub throttle_time_ms: i32,
-    /// `Topics`, of type `[]DeleteRecordsTopicResult`.
     pub topics: Vec<DeleteRecordsTopicResult>,
 }
 
@@ -136,9 +128,7 @@ impl Response for DeleteRecordsResponse {
 /// An element of `Topics`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DeleteRecordsTopicResult {
-    /// `Name`, of type `string`.
     pub name: String,
-    /// `Partitions`, of type `[]DeleteRecordsPartitionResult`.
     pub partitions: Vec<DeleteRecordsPartitionResult>,
 }
 
@@ -162,11 +152,8 @@ impl Struct for DeleteRecordsTopicResult {
 /// An element of `Partitions`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DeleteRecordsPartitionResult {
-    /// `PartitionIndex`, of type `int32`.
     pub partition_index: i32,
-    /// `LowWatermark`, of type `int64`.
     pub low_watermark: i64,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
 }
 

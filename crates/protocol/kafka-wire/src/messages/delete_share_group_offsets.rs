@@ -8,9 +8,7 @@ use super::prelude::*;
 /// The request of DeleteShareGroupOffsets.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DeleteShareGroupOffsetsRequest {
-    /// `GroupId`, of type `string`.
     pub group_id: String,
-    /// `Topics`, of type `[]DeleteShareGroupOffsetsRequestTopic`.
     pub topics: Vec<DeleteShareGroupOffsetsRequestTopic>,
 }
 
@@ -45,7 +43,6 @@ impl Request for DeleteShareGroupOffsetsRequest {
 /// An element of `Topics`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DeleteShareGroupOffsetsRequestTopic {
-    /// `TopicName`, of type `string`.
     pub topic_name: String,
 }
 
@@ -67,13 +64,9 @@ impl Struct for DeleteShareGroupOffsetsRequestTopic {
 /// The response of DeleteShareGroupOffsets.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DeleteShareGroupOffsetsResponse {
-    /// `ThrottleTimeMs`, of type `int32`.
     pub throttle_time_ms: i32,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `ErrorMessage`, of type `string`.
     pub error_message: Option<String>,
-    /// `Responses`, of type `[]DeleteShareGroupOffsetsResponseTopic`.
     pub responses: Vec<DeleteShareGroupOffsetsResponseTopic>,
 }
 
@@ -114,13 +107,9 @@ impl Response for DeleteShareGroupOffsetsResponse {
 /// An element of `Responses`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DeleteShareGroupOffsetsResponseTopic {
-    /// `TopicName`, of type `string`.
     pub topic_name: String,
-    /// `TopicId`, of type `uuid`.
     pub topic_id: Uuid,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `ErrorMessage`, of type `string`.
     pub error_message: Option<String>,
 }
 

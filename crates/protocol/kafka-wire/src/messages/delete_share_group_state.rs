@@ -8,9 +8,7 @@ use super::prelude::*;
 /// The request of DeleteShareGroupState.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DeleteShareGroupStateRequest {
-    /// `GroupId`, of type `string`.
     pub group_id: String,
-    /// `Topics`, of type `[]DeleteStateData`.
     pub topics: Vec<DeleteStateData>,
 }
 
@@ -45,9 +43,7 @@ impl Request for DeleteShareGroupStateRequest {
 /// An element of `Topics`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DeleteStateData {
-    /// `TopicId`, of type `uuid`.
     pub topic_id: Uuid,
-    /// `Partitions`, of type `[]PartitionData`.
     pub partitions: Vec<PartitionData>,
 }
 
@@ -71,7 +67,6 @@ impl Struct for DeleteStateData {
 /// An element of `Partitions`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct PartitionData {
-    /// `Partition`, of type `int32`.
     pub partition: i32,
 }
 
@@ -93,7 +88,6 @@ impl Struct for PartitionData {
 /// The response of DeleteShareGroupState.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DeleteShareGroupStateResponse {
-    /// `Results`, of type `[]DeleteStateResult`.
     pub results: Vec<DeleteStateResult>,
 }
 
@@ -124,9 +118,7 @@ impl Response for DeleteShareGroupStateResponse {}
 /// An element of `Results`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DeleteStateResult {
-    /// `TopicId`, of type `uuid`.
     pub topic_id: Uuid,
-    /// `Partitions`, of type `[]PartitionResult`.
     pub partitions: Vec<PartitionResult>,
 }
 
@@ -150,11 +142,8 @@ impl Struct for DeleteStateResult {
 /// An element of `Partitions`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct PartitionResult {
-    /// `Partition`, of type `int32`.
     pub partition: i32,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `ErrorMessage`, of type `string`.
     pub error_message: Option<String>,
 }
 

@@ -8,11 +8,10 @@ use super::prelude::*;
 /// The request of DeleteTopics.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DeleteTopicsRequest {
-    /// `Topics`, of type `[]DeleteTopicState` (since v6).
+    /// Since v6.
     pub topics: Vec<DeleteTopicState>,
-    /// `TopicNames`, of type `[]string` (until v5).
+    /// Until v5.
     pub topic_names: Vec<String>,
-    /// `TimeoutMs`, of type `int32`.
     pub timeout_ms: i32,
 }
 
@@ -61,9 +60,7 @@ impl Request for DeleteTopicsRequest {
 /// An element of `Topics`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DeleteTopicState {
-    /// `Name`, of type `string`.
     pub name: Option<String>,
-    /// `TopicId`, of type `uuid`.
     pub topic_id: Uuid,
 }
 
@@ -87,9 +84,7 @@ impl Struct for DeleteTopicState {
 /// The response of DeleteTopics.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DeleteTopicsResponse {
-    /// `ThrottleTimeMs`, of type `int32`.
     pub throttle_time_ms: i32,
-    /// `Responses`, of type `[]DeletableTopicResult`.
     pub responses: Vec<DeletableTopicResult>,
 }
 
@@ -126,13 +121,12 @@ impl Response for DeleteTopicsResponse {
 /// An element of `Responses`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeletableTopicResult {
-    /// `Name`, of type `string` (null since v6).
+    /// Null since v6.
     pub name: Option<String>,
-    /// `TopicId`, of type `uuid` (since v6).
+    /// Since v6.
     pub topic_id: Uuid,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `ErrorMessage`, of type `string` (since v5).
+    /// Since v5.
     pub error_message: Option<String>,
 }
 

@@ -8,19 +8,12 @@ use super::prelude::*;
 /// The request of DescribeAcls.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DescribeAclsRequest {
-    /// `ResourceTypeFilter`, of type `int8`.
     pub resource_type_filter: i8,
-    /// `ResourceNameFilter`, of type `string`.
     pub resource_name_filter: Option<String>,
-    /// `PatternTypeFilter`, of type `int8`.
     pub pattern_type_filter: i8,
-    /// `PrincipalFilter`, of type `string`.
     pub principal_filter: Option<String>,
-    /// `HostFilter`, of type `string`.
     pub host_filter: Option<String>,
-    /// `Operation`, of type `int8`.
     pub operation: i8,
-    /// `PermissionType`, of type `int8`.
     pub permission_type: i8,
 }
 
@@ -79,13 +72,9 @@ impl Request for DescribeAclsRequest {
 /// The response of DescribeAcls.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DescribeAclsResponse {
-    /// `ThrottleTimeMs`, of type `int32`.
     pub throttle_time_ms: i32,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `ErrorMessage`, of type `string`.
     pub error_message: Option<String>,
-    /// `Resources`, of type `[]DescribeAclsResource`.
     pub resources: Vec<DescribeAclsResource>,
 }
 
@@ -137,13 +126,9 @@ impl Response for DescribeAclsResponse {
 /// An element of `Resources`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DescribeAclsResource {
-    /// `ResourceType`, of type `int8`.
     pub resource_type: i8,
-    /// `ResourceName`, of type `string`.
     pub resource_name: String,
-    /// `PatternType`, of type `int8`.
     pub pattern_type: i8,
-    /// `Acls`, of type `[]AclDescription`.
     pub acls: Vec<AclDescription>,
 }
 
@@ -182,13 +167,9 @@ impl Struct for DescribeAclsResource {
 /// An element of `Acls`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct AclDescription {
-    /// `Principal`, of type `string`.
     pub principal: String,
-    /// `Host`, of type `string`.
     pub host: String,
-    /// `Operation`, of type `int8`.
     pub operation: i8,
-    /// `PermissionType`, of type `int8`.
     pub permission_type: i8,
 }
 

@@ -8,9 +8,7 @@ use super::prelude::*;
 /// The request of DescribeClientQuotas.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DescribeClientQuotasRequest {
-    /// `Components`, of type `[]ComponentData`.
     pub components: Vec<ComponentData>,
-    /// `Strict`, of type `bool`.
     pub strict: bool,
 }
 
@@ -45,11 +43,8 @@ impl Request for DescribeClientQuotasRequest {
 /// An element of `Components`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ComponentData {
-    /// `EntityType`, of type `string`.
     pub entity_type: String,
-    /// `MatchType`, of type `int8`.
     pub match_type: i8,
-    /// `Match`, of type `string`.
     pub r#match: Option<String>,
 }
 
@@ -81,13 +76,9 @@ impl Struct for ComponentData {
 /// The response of DescribeClientQuotas.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DescribeClientQuotasResponse {
-    /// `ThrottleTimeMs`, of type `int32`.
     pub throttle_time_ms: i32,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `ErrorMessage`, of type `string`.
     pub error_message: Option<String>,
-    /// `Entries`, of type `[]EntryData`.
     pub entries: Option<Vec<EntryData>>,
 }
 
@@ -139,9 +130,7 @@ impl Response for DescribeClientQuotasResponse {
 /// An element of `Entries`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct EntryData {
-    /// `Entity`, of type `[]EntityData`.
     pub entity: Vec<EntityData>,
-    /// `Values`, of type `[]ValueData`.
     pub values: Vec<ValueData>,
 }
 
@@ -165,9 +154,7 @@ impl Struct for EntryData {
 /// An element of `Entity`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EntityData {
-    /// `EntityType`, of type `string`.
     pub entity_type: String,
-    /// `EntityName`, of type `string`.
     pub entity_name: Option<String>,
 }
 
@@ -197,9 +184,7 @@ impl Struct for EntityData {
 /// An element of `Values`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ValueData {
-    /// `Key`, of type `string`.
     pub key: String,
-    /// `Value`, of type `float64`.
     pub value: Float64,
 }
 

@@ -8,11 +8,10 @@ use super::prelude::*;
 /// The request of DescribeCluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DescribeClusterRequest {
-    /// `IncludeClusterAuthorizedOperations`, of type `bool`.
     pub include_cluster_authorized_operations: bool,
-    /// `EndpointType`, of type `int8` (since v1).
+    /// Since v1.
     pub endpoint_type: i8,
-    /// `IncludeFencedBrokers`, of type `bool` (since v2).
+    /// Since v2.
     pub include_fenced_brokers: bool,
 }
 
@@ -69,21 +68,14 @@ impl Request for DescribeClusterRequest {
 /// The response of DescribeCluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DescribeClusterResponse {
-    /// `ThrottleTimeMs`, of type `int32`.
     pub throttle_time_ms: i32,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `ErrorMessage`, of type `string`.
     pub error_message: Option<String>,
-    /// `EndpointType`, of type `int8` (since v1).
+    /// Since v1.
     pub endpoint_type: i8,
-    /// `ClusterId`, of type `string`.
     pub cluster_id: String,
-    /// `ControllerId`, of type `int32`.
     pub controller_id: i32,
-    /// `Brokers`, of type `[]DescribeClusterBroker`.
     pub brokers: Vec<DescribeClusterBroker>,
-    /// `ClusterAuthorizedOperations`, of type `int32`.
     pub cluster_authorized_operations: i32,
 }
 
@@ -155,15 +147,11 @@ impl Response for DescribeClusterResponse {
 /// An element of `Brokers`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DescribeClusterBroker {
-    /// `BrokerId`, of type `int32`.
     pub broker_id: i32,
-    /// `Host`, of type `string`.
     pub host: String,
-    /// `Port`, of type `int32`.
     pub port: i32,
-    /// `Rack`, of type `string`.
     pub rack: Option<String>,
-    /// `IsFenced`, of type `bool` (since v2).
+    /// Since v2.
     pub is_fenced: bool,
 }
 

@@ -8,11 +8,9 @@ use super::prelude::*;
 /// The request of DescribeConfigs.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DescribeConfigsRequest {
-    /// `Resources`, of type `[]DescribeConfigsResource`.
     pub resources: Vec<DescribeConfigsResource>,
-    /// `IncludeSynonyms`, of type `bool`.
     pub include_synonyms: bool,
-    /// `IncludeDocumentation`, of type `bool` (since v3).
+    /// Since v3.
     pub include_documentation: bool,
 }
 
@@ -57,11 +55,8 @@ impl Request for DescribeConfigsRequest {
 /// An element of `Resources`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DescribeConfigsResource {
-    /// `ResourceType`, of type `int8`.
     pub resource_type: i8,
-    /// `ResourceName`, of type `string`.
     pub resource_name: String,
-    /// `ConfigurationKeys`, of type `[]string`.
     pub configuration_keys: Option<Vec<String>>,
 }
 
@@ -97,9 +92,7 @@ impl Struct for DescribeConfigsResource {
 /// The response of DescribeConfigs.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DescribeConfigsResponse {
-    /// `ThrottleTimeMs`, of type `int32`.
     pub throttle_time_ms: i32,
-    /// `Results`, of type `[]DescribeConfigsResult`.
     pub results: Vec<DescribeConfigsResult>,
 }
 
@@ -136,15 +129,10 @@ impl Response for DescribeConfigsResponse {
 /// An element of `Results`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DescribeConfigsResult {
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `ErrorMessage`, of type `string`.
     pub error_message: Option<String>,
-    /// `ResourceType`, of type `int8`.
     pub resource_type: i8,
-    /// `ResourceName`, of type `string`.
     pub resource_name: String,
-    /// `Configs`, of type `[]DescribeConfigsResourceResult`.
     pub configs: Vec<DescribeConfigsResourceResult>,
 }
 
@@ -186,21 +174,15 @@ impl Struct for DescribeConfigsResult {
 /// An element of `Configs`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DescribeConfigsResourceResult {
-    /// `Name`, of type `string`.
     pub name: String,
-    /// `Value`, of type `string`.
     pub value: Option<String>,
-    /// `ReadOnly`, of type `bool`.
     pub read_only: bool,
-    /// `ConfigSource`, of type `int8`.
     pub config_source: i8,
-    /// `IsSensitive`, of type `bool`.
     pub is_sensitive: bool,
-    /// `Synonyms`, of type `[]DescribeConfigsSynonym`.
     pub synonyms: Vec<DescribeConfigsSynonym>,
-    /// `ConfigType`, of type `int8` (since v3).
+    /// Since v3.
     pub config_type: i8,
-    /// `Documentation`, of type `string` (since v3).
+    /// Since v3.
     pub documentation: Option<String>,
 }
 
@@ -257,11 +239,8 @@ impl Struct for DescribeConfigsResourceResult {
 /// An element of `Synonyms`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DescribeConfigsSynonym {
-    /// `Name`, of type `string`.
     pub name: String,
-    /// `Value`, of type `string`.
     pub value: Option<String>,
-    /// `Source`, of type `int8`.
     pub source: i8,
 }
 

@@ -8,9 +8,8 @@ use super::prelude::*;
 /// The request of DescribeGroups.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DescribeGroupsRequest {
-    /// `Groups`, of type `[]string`.
     pub groups: Vec<String>,
-    /// `IncludeAuthorizedOperations`, of type `bool` (since v3).
+    /// Since v3.
     pub include_authorized_operations: bool,
 }
 
@@ -53,9 +52,8 @@ impl Request for DescribeGroupsRequest {
 /// The response of DescribeGroups.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DescribeGroupsResponse {
-    /// `ThrottleTimeMs`, of type `int32` (since v1).
+    /// Since v1.
     pub throttle_time_ms: i32,
-    /// `Groups`, of type `[]DescribedGroup`.
     pub groups: Vec<DescribedGroup>,
 }
 
@@ -98,21 +96,15 @@ impl Response for DescribeGroupsResponse {
 /// An element of `Groups`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DescribedGroup {
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `ErrorMessage`, of type `string` (since v6).
+    /// Since v6.
     pub error_message: Option<String>,
-    /// `GroupId`, of type `string`.
     pub group_id: String,
-    /// `GroupState`, of type `string`.
     pub group_state: String,
-    /// `ProtocolType`, of type `string`.
     pub protocol_type: String,
-    /// `ProtocolData`, of type `string`.
     pub protocol_data: String,
-    /// `Members`, of type `[]DescribedGroupMember`.
     pub members: Vec<DescribedGroupMember>,
-    /// `AuthorizedOperations`, of type `int32` (since v3).
+    /// Since v3.
     pub authorized_operations: i32,
 }
 
@@ -177,17 +169,12 @@ impl Struct for DescribedGroup {
 /// An element of `Members`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DescribedGroupMember {
-    /// `MemberId`, of type `string`.
     pub member_id: String,
-    /// `GroupInstanceId`, of type `string` (since v4).
+    /// Since v4.
     pub group_instance_id: Option<String>,
-    /// `ClientId`, of type `string`.
     pub client_id: String,
-    /// `ClientHost`, of type `string`.
     pub client_host: String,
-    /// `MemberMetadata`, of type `bytes`.
     pub member_metadata: Bytes,
-    /// `MemberAssignment`, of type `bytes`.
     pub member_assignment: Bytes,
 }
 

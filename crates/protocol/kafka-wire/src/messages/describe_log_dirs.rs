@@ -8,7 +8,6 @@ use super::prelude::*;
 /// The request of DescribeLogDirs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DescribeLogDirsRequest {
-    /// `Topics`, of type `[]DescribableLogDirTopic`.
     pub topics: Option<Vec<DescribableLogDirTopic>>,
 }
 
@@ -47,9 +46,7 @@ impl Request for DescribeLogDirsRequest {
 /// An element of `Topics`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DescribableLogDirTopic {
-    /// `Topic`, of type `string`.
     pub topic: String,
-    /// `Partitions`, of type `[]int32`.
     pub partitions: Vec<i32>,
 }
 
@@ -73,11 +70,9 @@ impl Struct for DescribableLogDirTopic {
 /// The response of DescribeLogDirs.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DescribeLogDirsResponse {
-    /// `ThrottleTimeMs`, of type `int32`.
     pub throttle_time_ms: i32,
-    /// `ErrorCode`, of type `int16` (since v3).
+    /// Since v3.
     pub error_code: ErrorCode,
-    /// `Results`, of type `[]DescribeLogDirsResult`.
     pub results: Vec<DescribeLogDirsResult>,
 }
 
@@ -122,17 +117,14 @@ impl Response for DescribeLogDirsResponse {
 /// An element of `Results`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DescribeLogDirsResult {
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `LogDir`, of type `string`.
     pub log_dir: String,
-    /// `Topics`, of type `[]DescribeLogDirsTopic`.
     pub topics: Vec<DescribeLogDirsTopic>,
-    /// `TotalBytes`, of type `int64` (since v4).
+    /// Since v4.
     pub total_bytes: i64,
-    /// `UsableBytes`, of type `int64` (since v4).
+    /// Since v4.
     pub usable_bytes: i64,
-    /// `IsCordoned`, of type `bool` (since v5).
+    /// Since v5.
     pub is_cordoned: bool,
 }
 
@@ -187,9 +179,7 @@ impl Struct for DescribeLogDirsResult {
 /// An element of `Topics`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DescribeLogDirsTopic {
-    /// `Name`, of type `string`.
     pub name: String,
-    /// `Partitions`, of type `[]DescribeLogDirsPartition`.
     pub partitions: Vec<DescribeLogDirsPartition>,
 }
 
@@ -213,13 +203,9 @@ impl Struct for DescribeLogDirsTopic {
 /// An element of `Partitions`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DescribeLogDirsPartition {
-    /// `PartitionIndex`, of type `int32`.
     pub partition_index: i32,
-    /// `PartitionSize`, of type `int64`.
     pub partition_size: i64,
-    /// `OffsetLag`, of type `int64`.
     pub offset_lag: i64,
-    /// `IsFutureKey`, of type `bool`.
     pub is_future_key: bool,
 }
 

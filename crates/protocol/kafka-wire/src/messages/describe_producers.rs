@@ -8,7 +8,6 @@ use super::prelude::*;
 /// The request of DescribeProducers.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DescribeProducersRequest {
-    /// `Topics`, of type `[]TopicRequest`.
     pub topics: Vec<TopicRequest>,
 }
 
@@ -41,9 +40,7 @@ impl Request for DescribeProducersRequest {
 /// An element of `Topics`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct TopicRequest {
-    /// `Name`, of type `string`.
     pub name: String,
-    /// `PartitionIndexes`, of type `[]int32`.
     pub partition_indexes: Vec<i32>,
 }
 
@@ -67,9 +64,7 @@ impl Struct for TopicRequest {
 /// The response of DescribeProducers.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DescribeProducersResponse {
-    /// `ThrottleTimeMs`, of type `int32`.
     pub throttle_time_ms: i32,
-    /// `Topics`, of type `[]TopicResponse`.
     pub topics: Vec<TopicResponse>,
 }
 
@@ -106,9 +101,7 @@ impl Response for DescribeProducersResponse {
 /// An element of `Topics`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct TopicResponse {
-    /// `Name`, of type `string`.
     pub name: String,
-    /// `Partitions`, of type `[]PartitionResponse`.
     pub partitions: Vec<PartitionResponse>,
 }
 
@@ -132,13 +125,9 @@ impl Struct for TopicResponse {
 /// An element of `Partitions`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct PartitionResponse {
-    /// `PartitionIndex`, of type `int32`.
     pub partition_index: i32,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `ErrorMessage`, of type `string`.
     pub error_message: Option<String>,
-    /// `ActiveProducers`, of type `[]ProducerState`.
     pub active_producers: Vec<ProducerState>,
 }
 
@@ -166,17 +155,11 @@ impl Struct for PartitionResponse {
 /// An element of `ActiveProducers`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ProducerState {
-    /// `ProducerId`, of type `int64`.
     pub producer_id: i64,
-    /// `ProducerEpoch`, of type `int32`.
     pub producer_epoch: i32,
-    /// `LastSequence`, of type `int32`.
     pub last_sequence: i32,
-    /// `LastTimestamp`, of type `int64`.
     pub last_timestamp: i64,
-    /// `CoordinatorEpoch`, of type `int32`.
     pub coordinator_epoch: i32,
-    /// `CurrentTxnStartOffset`, of type `int64`.
     pub current_txn_start_offset: i64,
 }
 

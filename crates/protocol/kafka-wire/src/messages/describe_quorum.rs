@@ -8,7 +8,6 @@ use super::prelude::*;
 /// The request of DescribeQuorum.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DescribeQuorumRequest {
-    /// `Topics`, of type `[]TopicData`.
     pub topics: Vec<RequestTopicData>,
 }
 
@@ -41,9 +40,7 @@ impl Request for DescribeQuorumRequest {
 /// An element of `Topics`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct RequestTopicData {
-    /// `TopicName`, of type `string`.
     pub topic_name: String,
-    /// `Partitions`, of type `[]PartitionData`.
     pub partitions: Vec<RequestPartitionData>,
 }
 
@@ -67,7 +64,6 @@ impl Struct for RequestTopicData {
 /// An element of `Partitions`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct RequestPartitionData {
-    /// `PartitionIndex`, of type `int32`.
     pub partition_index: i32,
 }
 
@@ -89,13 +85,11 @@ impl Struct for RequestPartitionData {
 /// The response of DescribeQuorum.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DescribeQuorumResponse {
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `ErrorMessage`, of type `string` (since v2).
+    /// Since v2.
     pub error_message: Option<String>,
-    /// `Topics`, of type `[]TopicData`.
     pub topics: Vec<ResponseTopicData>,
-    /// `Nodes`, of type `[]Node` (since v2).
+    /// Since v2.
     pub nodes: Vec<Node>,
 }
 
@@ -155,9 +149,7 @@ impl Response for DescribeQuorumResponse {}
 /// An element of `Topics`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ResponseTopicData {
-    /// `TopicName`, of type `string`.
     pub topic_name: String,
-    /// `Partitions`, of type `[]PartitionData`.
     pub partitions: Vec<ResponsePartitionData>,
 }
 
@@ -181,21 +173,14 @@ impl Struct for ResponseTopicData {
 /// An element of `Partitions`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ResponsePartitionData {
-    /// `PartitionIndex`, of type `int32`.
     pub partition_index: i32,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `ErrorMessage`, of type `string` (since v2).
+    /// Since v2.
     pub error_message: Option<String>,
-    /// `LeaderId`, of type `int32`.
     pub leader_id: i32,
-    /// `LeaderEpoch`, of type `int32`.
     pub leader_epoch: i32,
-    /// `HighWatermark`, of type `int64`.
     pub high_watermark: i64,
-    /// `CurrentVoters`, of type `[]ReplicaState`.
     pub current_voters: Vec<ReplicaState>,
-    /// `Observers`, of type `[]ReplicaState`.
     pub observers: Vec<ReplicaState>,
 }
 
@@ -252,9 +237,7 @@ impl Struct for ResponsePartitionData {
 /// An element of `Nodes`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Node {
-    /// `NodeId`, of type `int32`.
     pub node_id: i32,
-    /// `Listeners`, of type `[]Listener`.
     pub listeners: Vec<Listener>,
 }
 
@@ -278,11 +261,8 @@ impl Struct for Node {
 /// An element of `Listeners`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Listener {
-    /// `Name`, of type `string`.
     pub name: String,
-    /// `Host`, of type `string`.
     pub host: String,
-    /// `Port`, of type `uint16`.
     pub port: u16,
 }
 
@@ -308,15 +288,13 @@ impl Struct for Listener {
 /// Part of [`DescribeQuorumResponse`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReplicaState {
-    /// `ReplicaId`, of type `int32`.
     pub replica_id: i32,
-    /// `ReplicaDirectoryId`, of type `uuid` (since v2).
+    /// Since v2.
     pub replica_directory_id: Uuid,
-    /// `LogEndOffset`, of type `int64`.
     pub log_end_offset: i64,
-    /// `LastFetchTimestamp`, of type `int64` (since v1).
+    /// Since v1.
     pub last_fetch_timestamp: i64,
-    /// `LastCaughtUpTimestamp`, of type `int64` (since v1).
+    /// Since v1.
     pub last_caught_up_timestamp: i64,
 }
 

@@ -8,7 +8,6 @@ use super::prelude::*;
 /// The request of DescribeShareGroupOffsets.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DescribeShareGroupOffsetsRequest {
-    /// `Groups`, of type `[]DescribeShareGroupOffsetsRequestGroup`.
     pub groups: Vec<DescribeShareGroupOffsetsRequestGroup>,
 }
 
@@ -41,9 +40,7 @@ impl Request for DescribeShareGroupOffsetsRequest {
 /// An element of `Groups`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DescribeShareGroupOffsetsRequestGroup {
-    /// `GroupId`, of type `string`.
     pub group_id: String,
-    /// `Topics`, of type `[]DescribeShareGroupOffsetsRequestTopic`.
     pub topics: Option<Vec<DescribeShareGroupOffsetsRequestTopic>>,
 }
 
@@ -73,9 +70,7 @@ impl Struct for DescribeShareGroupOffsetsRequestGroup {
 /// An element of `Topics`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DescribeShareGroupOffsetsRequestTopic {
-    /// `TopicName`, of type `string`.
     pub topic_name: String,
-    /// `Partitions`, of type `[]int32`.
     pub partitions: Vec<i32>,
 }
 
@@ -99,9 +94,7 @@ impl Struct for DescribeShareGroupOffsetsRequestTopic {
 /// The response of DescribeShareGroupOffsets.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DescribeShareGroupOffsetsResponse {
-    /// `ThrottleTimeMs`, of type `int32`.
     pub throttle_time_ms: i32,
-    /// `Groups`, of type `[]DescribeShareGroupOffsetsResponseGroup`.
     pub groups: Vec<DescribeShareGroupOffsetsResponseGroup>,
 }
 
@@ -138,13 +131,9 @@ impl Response for DescribeShareGroupOffsetsResponse {
 /// An element of `Groups`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DescribeShareGroupOffsetsResponseGroup {
-    /// `GroupId`, of type `string`.
     pub group_id: String,
-    /// `Topics`, of type `[]DescribeShareGroupOffsetsResponseTopic`.
     pub topics: Vec<DescribeShareGroupOffsetsResponseTopic>,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `ErrorMessage`, of type `string`.
     pub error_message: Option<String>,
 }
 
@@ -172,11 +161,8 @@ impl Struct for DescribeShareGroupOffsetsResponseGroup {
 /// An element of `Topics`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DescribeShareGroupOffsetsResponseTopic {
-    /// `TopicName`, of type `string`.
     pub topic_name: String,
-    /// `TopicId`, of type `uuid`.
     pub topic_id: Uuid,
-    /// `Partitions`, of type `[]DescribeShareGroupOffsetsResponsePartition`.
     pub partitions: Vec<DescribeShareGroupOffsetsResponsePartition>,
 }
 
@@ -202,17 +188,12 @@ impl Struct for DescribeShareGroupOffsetsResponseTopic {
 /// An element of `Partitions`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DescribeShareGroupOffsetsResponsePartition {
-    /// `PartitionIndex`, of type `int32`.
     pub partition_index: i32,
-    /// `StartOffset`, of type `int64`.
     pub start_offset: i64,
-    /// `LeaderEpoch`, of type `int32`.
     pub leader_epoch: i32,
-    /// `Lag`, of type `int64` (since v1).
+    /// Since v1.
     pub lag: i64,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `ErrorMessage`, of type `string`.
     pub error_message: Option<String>,
 }
 

@@ -8,11 +8,8 @@ use super::prelude::*;
 /// The request of DescribeTopicPartitions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DescribeTopicPartitionsRequest {
-    /// `Topics`, of type `[]TopicRequest`.
     pub topics: Vec<TopicRequest>,
-    /// `ResponsePartitionLimit`, of type `int32`.
     pub response_partition_limit: i32,
-    /// `Cursor`, of type `Cursor`.
     pub cursor: Option<RequestCursor>,
 }
 
@@ -55,7 +52,6 @@ impl Request for DescribeTopicPartitionsRequest {
 /// An element of `Topics`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct TopicRequest {
-    /// `Name`, of type `string`.
     pub name: String,
 }
 
@@ -77,9 +73,7 @@ impl Struct for TopicRequest {
 /// The fields of `Cursor`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct RequestCursor {
-    /// `TopicName`, of type `string`.
     pub topic_name: String,
-    /// `PartitionIndex`, of type `int32`.
     pub partition_index: i32,
 }
 
@@ -103,11 +97,8 @@ impl Struct for RequestCursor {
 /// The response of DescribeTopicPartitions.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DescribeTopicPartitionsResponse {
-    /// `ThrottleTimeMs`, of type `int32`.
     pub throttle_time_ms: i32,
-    /// `Topics`, of type `[]DescribeTopicPartitionsResponseTopic`.
     pub topics: Vec<DescribeTopicPartitionsResponseTopic>,
-    /// `NextCursor`, of type `Cursor`.
     pub next_cursor: Option<ResponseCursor>,
 }
 
@@ -146,17 +137,11 @@ impl Response for DescribeTopicPartitionsResponse {
 /// An element of `Topics`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DescribeTopicPartitionsResponseTopic {
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `Name`, of type `string`.
     pub name: Option<String>,
-    /// `TopicId`, of type `uuid`.
     pub topic_id: Uuid,
-    /// `IsInternal`, of type `bool`.
     pub is_internal: bool,
-    /// `Partitions`, of type `[]DescribeTopicPartitionsResponsePartition`.
     pub partitions: Vec<DescribeTopicPartitionsResponsePartition>,
-    /// `TopicAuthorizedOperations`, of type `int32`.
     pub topic_authorized_operations: i32,
 }
 
@@ -201,23 +186,14 @@ impl Struct for DescribeTopicPartitionsResponseTopic {
 /// An element of `Partitions`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DescribeTopicPartitionsResponsePartition {
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `PartitionIndex`, of type `int32`.
     pub partition_index: i32,
-    /// `LeaderId`, of type `int32`.
     pub leader_id: i32,
-    /// `LeaderEpoch`, of type `int32`.
     pub leader_epoch: i32,
-    /// `ReplicaNodes`, of type `[]int32`.
     pub replica_nodes: Vec<i32>,
-    /// `IsrNodes`, of type `[]int32`.
     pub isr_nodes: Vec<i32>,
-    /// `EligibleLeaderReplicas`, of type `[]int32`.
     pub eligible_leader_replicas: Option<Vec<i32>>,
-    /// `LastKnownElr`, of type `[]int32`.
     pub last_known_elr: Option<Vec<i32>>,
-    /// `OfflineReplicas`, of type `[]int32`.
     pub offline_replicas: Vec<i32>,
 }
 
@@ -271,9 +247,7 @@ impl Struct for DescribeTopicPartitionsResponsePartition {
 /// The fields of `NextCursor`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ResponseCursor {
-    /// `TopicName`, of type `string`.
     pub topic_name: String,
-    /// `PartitionIndex`, of type `int32`.
     pub partition_index: i32,
 }
 

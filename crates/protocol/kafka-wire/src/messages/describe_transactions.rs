@@ -8,7 +8,6 @@ use super::prelude::*;
 /// The request of DescribeTransactions.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DescribeTransactionsRequest {
-    /// `TransactionalIds`, of type `[]string`.
     pub transactional_ids: Vec<String>,
 }
 
@@ -41,9 +40,7 @@ impl Request for DescribeTransactionsRequest {
 /// The response of DescribeTransactions.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DescribeTransactionsResponse {
-    /// `ThrottleTimeMs`, of type `int32`.
     pub throttle_time_ms: i32,
-    /// `TransactionStates`, of type `[]TransactionState`.
     pub transaction_states: Vec<TransactionState>,
 }
 
@@ -80,21 +77,13 @@ impl Response for DescribeTransactionsResponse {
 /// An element of `TransactionStates`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct TransactionState {
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `TransactionalId`, of type `string`.
     pub transactional_id: String,
-    /// `TransactionState`, of type `string`.
     pub transaction_state: String,
-    /// `TransactionTimeoutMs`, of type `int32`.
     pub transaction_timeout_ms: i32,
-    /// `TransactionStartTimeMs`, of type `int64`.
     pub transaction_start_time_ms: i64,
-    /// `ProducerId`, of type `int64`.
     pub producer_id: i64,
-    /// `ProducerEpoch`, of type `int16`.
     pub producer_epoch: i16,
-    /// `Topics`, of type `[]TopicData`.
     pub topics: Vec<TopicData>,
 }
 
@@ -130,9 +119,7 @@ impl Struct for TransactionState {
 /// An element of `Topics`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct TopicData {
-    /// `Topic`, of type `string`.
     pub topic: String,
-    /// `Partitions`, of type `[]int32`.
     pub partitions: Vec<i32>,
 }
 

@@ -8,7 +8,6 @@ use super::prelude::*;
 /// The request of DescribeUserScramCredentials.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DescribeUserScramCredentialsRequest {
-    /// `Users`, of type `[]UserName`.
     pub users: Option<Vec<UserName>>,
 }
 
@@ -47,7 +46,6 @@ impl Request for DescribeUserScramCredentialsRequest {
 /// An element of `Users`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct UserName {
-    /// `Name`, of type `string`.
     pub name: String,
 }
 
@@ -69,13 +67,9 @@ impl Struct for UserName {
 /// The response of DescribeUserScramCredentials.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DescribeUserScramCredentialsResponse {
-    /// `ThrottleTimeMs`, of type `int32`.
     pub throttle_time_ms: i32,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `ErrorMessage`, of type `string`.
     pub error_message: Option<String>,
-    /// `Results`, of type `[]DescribeUserScramCredentialsResult`.
     pub results: Vec<DescribeUserScramCredentialsResult>,
 }
 
@@ -127,13 +121,9 @@ impl Response for DescribeUserScramCredentialsResponse {
 /// An element of `Results`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DescribeUserScramCredentialsResult {
-    /// `User`, of type `string`.
     pub user: String,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `ErrorMessage`, of type `string`.
     pub error_message: Option<String>,
-    /// `CredentialInfos`, of type `[]CredentialInfo`.
     pub credential_infos: Vec<CredentialInfo>,
 }
 
@@ -172,9 +162,7 @@ impl Struct for DescribeUserScramCredentialsResult {
 /// An element of `CredentialInfos`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct CredentialInfo {
-    /// `Mechanism`, of type `int8`.
     pub mechanism: i8,
-    /// `Iterations`, of type `int32`.
     pub iterations: i32,
 }
 

@@ -8,11 +8,9 @@ use super::prelude::*;
 /// The request of ElectLeaders.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ElectLeadersRequest {
-    /// `ElectionType`, of type `int8` (since v1).
+    /// Since v1.
     pub election_type: i8,
-    /// `TopicPartitions`, of type `[]TopicPartitions`.
     pub topic_partitions: Option<Vec<TopicPartitions>>,
-    /// `TimeoutMs`, of type `int32`.
     pub timeout_ms: i32,
 }
 
@@ -63,9 +61,7 @@ impl Request for ElectLeadersRequest {
 /// An element of `TopicPartitions`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct TopicPartitions {
-    /// `Topic`, of type `string`.
     pub topic: String,
-    /// `Partitions`, of type `[]int32`.
     pub partitions: Vec<i32>,
 }
 
@@ -89,11 +85,9 @@ impl Struct for TopicPartitions {
 /// The response of ElectLeaders.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ElectLeadersResponse {
-    /// `ThrottleTimeMs`, of type `int32`.
     pub throttle_time_ms: i32,
-    /// `ErrorCode`, of type `int16` (since v1).
+    /// Since v1.
     pub error_code: ErrorCode,
-    /// `ReplicaElectionResults`, of type `[]ReplicaElectionResult`.
     pub replica_election_results: Vec<ReplicaElectionResult>,
 }
 
@@ -140,9 +134,7 @@ impl Response for ElectLeadersResponse {
 /// An element of `ReplicaElectionResults`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ReplicaElectionResult {
-    /// `Topic`, of type `string`.
     pub topic: String,
-    /// `PartitionResult`, of type `[]PartitionResult`.
     pub partition_result: Vec<PartitionResult>,
 }
 
@@ -166,11 +158,8 @@ impl Struct for ReplicaElectionResult {
 /// An element of `PartitionResult`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PartitionResult {
-    /// `PartitionId`, of type `int32`.
     pub partition_id: i32,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `ErrorMessage`, of type `string`.
     pub error_message: Option<String>,
 }
 

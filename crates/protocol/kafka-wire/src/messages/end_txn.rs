@@ -8,13 +8,9 @@ use super::prelude::*;
 /// The request of EndTxn.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct EndTxnRequest {
-    /// `TransactionalId`, of type `string`.
     pub transactional_id: String,
-    /// `ProducerId`, of type `int64`.
     pub producer_id: i64,
-    /// `ProducerEpoch`, of type `int16`.
     pub producer_epoch: i16,
-    /// `Committed`, of type `bool`.
     pub committed: bool,
 }
 
@@ -53,13 +49,11 @@ impl Request for EndTxnRequest {
 /// The response of EndTxn.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EndTxnResponse {
-    /// `ThrottleTimeMs`, of type `int32`.
     pub throttle_time_ms: i32,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `ProducerId`, of type `int64` (since v5).
+    /// Since v5.
     pub producer_id: i64,
-    /// `ProducerEpoch`, of type `int16` (since v5).
+    /// Since v5.
     pub producer_epoch: i16,
 }
 

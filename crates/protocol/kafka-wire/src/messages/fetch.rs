@@ -8,29 +8,24 @@ use super::prelude::*;
 /// The request of Fetch.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FetchRequest {
-    /// `ClusterId`, of type `string` (since v12).
+    /// Since v12.
     pub cluster_id: Option<String>,
-    /// `ReplicaId`, of type `int32` (until v14).
+    /// Until v14.
     pub replica_id: i32,
-    /// `ReplicaState`, of type `ReplicaState` (since v15).
+    /// Since v15.
     pub replica_state: ReplicaState,
-    /// `MaxWaitMs`, of type `int32`.
     pub max_wait_ms: i32,
-    /// `MinBytes`, of type `int32`.
     pub min_bytes: i32,
-    /// `MaxBytes`, of type `int32`.
     pub max_bytes: i32,
-    /// `IsolationLevel`, of type `int8`.
     pub isolation_level: i8,
-    /// `SessionId`, of type `int32` (since v7).
+    /// Since v7.
     pub session_id: i32,
-    /// `SessionEpoch`, of type `int32` (since v7).
+    /// Since v7.
     pub session_epoch: i32,
-    /// `Topics`, of type `[]FetchTopic`.
     pub topics: Vec<FetchTopic>,
-    /// `ForgottenTopicsData`, of type `[]ForgottenTopic` (since v7).
+    /// Since v7.
     pub forgotten_topics_data: Vec<ForgottenTopic>,
-    /// `RackId`, of type `string` (since v11).
+    /// Since v11.
     pub rack_id: String,
 }
 
@@ -144,11 +139,8 @@ impl Request for FetchRequest {
 /// The fields of `ReplicaState`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReplicaState {
-    /// `ReplicaId`, of type `int32`.
     pub replica_id: i32,
-    /// `ReplicaEpoch`, of type `int64`.
     pub replica_epoch: i64,
-    /// `Proof`, of type `bytes`.
     pub proof: Bytes,
 }
 
@@ -186,11 +178,10 @@ impl Struct for ReplicaState {
 /// An element of `Topics`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct FetchTopic {
-    /// `Topic`, of type `string` (until v12).
+    /// Until v12.
     pub topic: String,
-    /// `TopicId`, of type `uuid` (since v13).
+    /// Since v13.
     pub topic_id: Uuid,
-    /// `Partitions`, of type `[]FetchPartition`.
     pub partitions: Vec<FetchPartition>,
 }
 
@@ -226,21 +217,18 @@ impl Struct for FetchTopic {
 /// An element of `Partitions`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FetchPartition {
-    /// `Partition`, of type `int32`.
     pub partition: i32,
-    /// `CurrentLeaderEpoch`, of type `int32` (since v9).
+    /// Since v9.
     pub current_leader_epoch: i32,
-    /// `FetchOffset`, of type `int64`.
     pub fetch_offset: i64,
-    /// `LastFetchedEpoch`, of type `int32` (since v12).
+    /// Since v12.
     pub last_fetched_epoch: i32,
-    /// `LogStartOffset`, of type `int64` (since v5).
+    /// Since v5.
     pub log_start_offset: i64,
-    /// `PartitionMaxBytes`, of type `int32`.
     pub partition_max_bytes: i32,
-    /// `ReplicaDirectoryId`, of type `uuid` (since v17).
+    /// Since v17.
     pub replica_directory_id: Uuid,
-    /// `HighWatermark`, of type `int64` (since v18).
+    /// Since v18.
     pub high_watermark: i64,
 }
 
@@ -329,11 +317,10 @@ impl Struct for FetchPartition {
 /// An element of `ForgottenTopicsData`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ForgottenTopic {
-    /// `Topic`, of type `string` (until v12).
+    /// Until v12.
     pub topic: String,
-    /// `TopicId`, of type `uuid` (since v13).
+    /// Since v13.
     pub topic_id: Uuid,
-    /// `Partitions`, of type `[]int32`.
     pub partitions: Vec<i32>,
 }
 
@@ -369,15 +356,13 @@ impl Struct for ForgottenTopic {
 /// The response of Fetch.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct FetchResponse {
-    /// `ThrottleTimeMs`, of type `int32`.
     pub throttle_time_ms: i32,
-    /// `ErrorCode`, of type `int16` (since v7).
+    /// Since v7.
     pub error_code: ErrorCode,
-    /// `SessionId`, of type `int32` (since v7).
+    /// Since v7.
     pub session_id: i32,
-    /// `Responses`, of type `[]FetchableTopicResponse`.
     pub responses: Vec<FetchableTopicResponse>,
-    /// `NodeEndpoints`, of type `[]NodeEndpoint` (since v16).
+    /// Since v16.
     pub node_endpoints: Vec<NodeEndpoint>,
 }
 
@@ -444,11 +429,10 @@ impl Response for FetchResponse {
 /// An element of `Responses`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct FetchableTopicResponse {
-    /// `Topic`, of type `string` (until v12).
+    /// Until v12.
     pub topic: String,
-    /// `TopicId`, of type `uuid` (since v13).
+    /// Since v13.
     pub topic_id: Uuid,
-    /// `Partitions`, of type `[]PartitionData`.
     pub partitions: Vec<PartitionData>,
 }
 
@@ -484,27 +468,21 @@ impl Struct for FetchableTopicResponse {
 /// An element of `Partitions`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PartitionData {
-    /// `PartitionIndex`, of type `int32`.
     pub partition_index: i32,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `HighWatermark`, of type `int64`.
     pub high_watermark: i64,
-    /// `LastStableOffset`, of type `int64`.
     pub last_stable_offset: i64,
-    /// `LogStartOffset`, of type `int64` (since v5).
+    /// Since v5.
     pub log_start_offset: i64,
-    /// `DivergingEpoch`, of type `EpochEndOffset` (since v12).
+    /// Since v12.
     pub diverging_epoch: EpochEndOffset,
-    /// `CurrentLeader`, of type `LeaderIdAndEpoch` (since v12).
+    /// Since v12.
     pub current_leader: LeaderIdAndEpoch,
-    /// `SnapshotId`, of type `SnapshotId` (since v12).
+    /// Since v12.
     pub snapshot_id: SnapshotId,
-    /// `AbortedTransactions`, of type `[]AbortedTransaction`.
     pub aborted_transactions: Option<Vec<AbortedTransaction>>,
-    /// `PreferredReadReplica`, of type `int32` (since v11).
+    /// Since v11.
     pub preferred_read_replica: i32,
-    /// `Records`, of type `records`.
     pub records: Records,
 }
 
@@ -606,9 +584,7 @@ impl Struct for PartitionData {
 /// The fields of `DivergingEpoch`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EpochEndOffset {
-    /// `Epoch`, of type `int32`.
     pub epoch: i32,
-    /// `EndOffset`, of type `int64`.
     pub end_offset: i64,
 }
 
@@ -638,9 +614,7 @@ impl Struct for EpochEndOffset {
 /// The fields of `CurrentLeader`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LeaderIdAndEpoch {
-    /// `LeaderId`, of type `int32`.
     pub leader_id: i32,
-    /// `LeaderEpoch`, of type `int32`.
     pub leader_epoch: i32,
 }
 
@@ -670,9 +644,7 @@ impl Struct for LeaderIdAndEpoch {
 /// The fields of `SnapshotId`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SnapshotId {
-    /// `EndOffset`, of type `int64`.
     pub end_offset: i64,
-    /// `Epoch`, of type `int32`.
     pub epoch: i32,
 }
 
@@ -702,9 +674,7 @@ impl Struct for SnapshotId {
 /// An element of `AbortedTransactions`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct AbortedTransaction {
-    /// `ProducerId`, of type `int64`.
     pub producer_id: i64,
-    /// `FirstOffset`, of type `int64`.
     pub first_offset: i64,
 }
 
@@ -728,13 +698,9 @@ impl Struct for AbortedTransaction {
 /// An element of `NodeEndpoints`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct NodeEndpoint {
-    /// `NodeId`, of type `int32`.
     pub node_id: i32,
-    /// `Host`, of type `string`.
     pub host: String,
-    /// `Port`, of type `int32`.
     pub port: i32,
-    /// `Rack`, of type `string`.
     pub rack: Option<String>,
 }
 

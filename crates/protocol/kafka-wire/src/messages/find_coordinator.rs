@@ -8,11 +8,11 @@ use super::prelude::*;
 /// The request of FindCoordinator.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct FindCoordinatorRequest {
-    /// `Key`, of type `string` (until v3).
+    /// Until v3.
     pub key: String,
-    /// `KeyType`, of type `int8` (since v1).
+    /// Since v1.
     pub key_type: i8,
-    /// `CoordinatorKeys`, of type `[]string` (since v4).
+    /// Since v4.
     pub coordinator_keys: Vec<String>,
 }
 
@@ -69,19 +69,19 @@ impl Request for FindCoordinatorRequest {
 /// The response of FindCoordinator.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FindCoordinatorResponse {
-    /// `ThrottleTimeMs`, of type `int32` (since v1).
+    /// Since v1.
     pub throttle_time_ms: i32,
-    /// `ErrorCode`, of type `int16` (until v3).
+    /// Until v3.
     pub error_code: ErrorCode,
-    /// `ErrorMessage`, of type `string` (v1 to v3).
+    /// V1 to v3.
     pub error_message: Option<String>,
-    /// `NodeId`, of type `int32` (until v3).
+    /// Until v3.
     pub node_id: i32,
-    /// `Host`, of type `string` (until v3).
+    /// Until v3.
     pub host: String,
-    /// `Port`, of type `int32` (until v3).
+    /// Until v3.
     pub port: i32,
-    /// `Coordinators`, of type `[]Coordinator` (since v4).
+    /// Since v4.
     pub coordinators: Vec<Coordinator>,
 }
 
@@ -172,17 +172,11 @@ impl Response for FindCoordinatorResponse {
 /// An element of `Coordinators`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Coordinator {
-    /// `Key`, of type `string`.
     pub key: String,
-    /// `NodeId`, of type `int32`.
     pub node_id: i32,
-    /// `Host`, of type `string`.
     pub host: String,
-    /// `Port`, of type `int32`.
     pub port: i32,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `ErrorMessage`, of type `string`.
     pub error_message: Option<String>,
 }
 

@@ -8,13 +8,10 @@ use super::prelude::*;
 /// The request of Heartbeat.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct HeartbeatRequest {
-    /// `GroupId`, of type `string`.
     pub group_id: String,
-    /// `GenerationId`, of type `int32`.
     pub generation_id: i32,
-    /// `MemberId`, of type `string`.
     pub member_id: String,
-    /// `GroupInstanceId`, of type `string` (since v3).
+    /// Since v3.
     pub group_instance_id: Option<String>,
 }
 
@@ -61,9 +58,8 @@ impl Request for HeartbeatRequest {
 /// The response of Heartbeat.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct HeartbeatResponse {
-    /// `ThrottleTimeMs`, of type `int32` (since v1).
+    /// Since v1.
     pub throttle_time_ms: i32,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
 }
 

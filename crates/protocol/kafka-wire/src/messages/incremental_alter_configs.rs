@@ -8,9 +8,7 @@ use super::prelude::*;
 /// The request of IncrementalAlterConfigs.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct IncrementalAlterConfigsRequest {
-    /// `Resources`, of type `[]AlterConfigsResource`.
     pub resources: Vec<AlterConfigsResource>,
-    /// `ValidateOnly`, of type `bool`.
     pub validate_only: bool,
 }
 
@@ -45,11 +43,8 @@ impl Request for IncrementalAlterConfigsRequest {
 /// An element of `Resources`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct AlterConfigsResource {
-    /// `ResourceType`, of type `int8`.
     pub resource_type: i8,
-    /// `ResourceName`, of type `string`.
     pub resource_name: String,
-    /// `Configs`, of type `[]AlterableConfig`.
     pub configs: Vec<AlterableConfig>,
 }
 
@@ -75,11 +70,8 @@ impl Struct for AlterConfigsResource {
 /// An element of `Configs`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AlterableConfig {
-    /// `Name`, of type `string`.
     pub name: String,
-    /// `ConfigOperation`, of type `int8`.
     pub config_operation: i8,
-    /// `Value`, of type `string`.
     pub value: Option<String>,
 }
 
@@ -111,9 +103,7 @@ impl Struct for AlterableConfig {
 /// The response of IncrementalAlterConfigs.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct IncrementalAlterConfigsResponse {
-    /// `ThrottleTimeMs`, of type `int32`.
     pub throttle_time_ms: i32,
-    /// `Responses`, of type `[]AlterConfigsResourceResponse`.
     pub responses: Vec<AlterConfigsResourceResponse>,
 }
 
@@ -150,13 +140,9 @@ impl Response for IncrementalAlterConfigsResponse {
 /// An element of `Responses`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AlterConfigsResourceResponse {
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `ErrorMessage`, of type `string`.
     pub error_message: Option<String>,
-    /// `ResourceType`, of type `int8`.
     pub resource_type: i8,
-    /// `ResourceName`, of type `string`.
     pub resource_name: String,
 }
 

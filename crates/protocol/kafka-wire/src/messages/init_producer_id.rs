@@ -8,13 +8,11 @@ use super::prelude::*;
 /// The request of InitProducerId.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct InitProducerIdRequest {
-    /// `TransactionalId`, of type `string`.
     pub transactional_id: Option<String>,
-    /// `TransactionTimeoutMs`, of type `int32`.
     pub transaction_timeout_ms: i32,
-    /// `ProducerId`, of type `int64` (since v3).
+    /// Since v3.
     pub producer_id: i64,
-    /// `ProducerEpoch`, of type `int16` (since v3).
+    /// Since v3.
     pub producer_epoch: i16,
 }
 
@@ -73,13 +71,9 @@ impl Request for InitProducerIdRequest {
 /// The response of InitProducerId.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct InitProducerIdResponse {
-    /// `ThrottleTimeMs`, of type `int32`.
     pub throttle_time_ms: i32,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `ProducerId`, of type `int64`.
     pub producer_id: i64,
-    /// `ProducerEpoch`, of type `int16`.
     pub producer_epoch: i16,
 }
 

@@ -8,13 +8,9 @@ use super::prelude::*;
 /// The request of InitializeShareGroupState.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct InitializeShareGroupStateRequest {
-    /// `GroupId`, of type `string`.
     pub group_id: String,
-    /// `Topics`, of type `[]InitializeStateData`.
     pub topics: Vec<InitializeStateData>,
-    /// `OwnerDigest`, of type `int64`.
     pub owner_digest: i64,
-    /// `IsAdministrator`, of type `bool`.
     pub is_administrator: bool,
 }
 
@@ -59,9 +55,7 @@ impl Request for InitializeShareGroupStateRequest {
 /// An element of `Topics`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct InitializeStateData {
-    /// `TopicId`, of type `uuid`.
     pub topic_id: Uuid,
-    /// `Partitions`, of type `[]PartitionData`.
     pub partitions: Vec<PartitionData>,
 }
 
@@ -85,11 +79,8 @@ impl Struct for InitializeStateData {
 /// An element of `Partitions`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct PartitionData {
-    /// `Partition`, of type `int32`.
     pub partition: i32,
-    /// `StateEpoch`, of type `int32`.
     pub state_epoch: i32,
-    /// `StartOffset`, of type `int64`.
     pub start_offset: i64,
 }
 
@@ -115,7 +106,6 @@ impl Struct for PartitionData {
 /// The response of InitializeShareGroupState.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct InitializeShareGroupStateResponse {
-    /// `Results`, of type `[]InitializeStateResult`.
     pub results: Vec<InitializeStateResult>,
 }
 
@@ -146,9 +136,7 @@ impl Response for InitializeShareGroupStateResponse {}
 /// An element of `Results`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct InitializeStateResult {
-    /// `TopicId`, of type `uuid`.
     pub topic_id: Uuid,
-    /// `Partitions`, of type `[]PartitionResult`.
     pub partitions: Vec<PartitionResult>,
 }
 
@@ -172,11 +160,8 @@ impl Struct for InitializeStateResult {
 /// An element of `Partitions`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct PartitionResult {
-    /// `Partition`, of type `int32`.
     pub partition: i32,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `ErrorMessage`, of type `string`.
     pub error_message: Option<String>,
 }
 

@@ -8,21 +8,16 @@ use super::prelude::*;
 /// The request of JoinGroup.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct JoinGroupRequest {
-    /// `GroupId`, of type `string`.
     pub group_id: String,
-    /// `SessionTimeoutMs`, of type `int32`.
     pub session_timeout_ms: i32,
-    /// `RebalanceTimeoutMs`, of type `int32` (since v1).
+    /// Since v1.
     pub rebalance_timeout_ms: i32,
-    /// `MemberId`, of type `string`.
     pub member_id: String,
-    /// `GroupInstanceId`, of type `string` (since v5).
+    /// Since v5.
     pub group_instance_id: Option<String>,
-    /// `ProtocolType`, of type `string`.
     pub protocol_type: String,
-    /// `Protocols`, of type `[]JoinGroupRequestProtocol`.
     pub protocols: Vec<JoinGroupRequestProtocol>,
-    /// `Reason`, of type `string` (since v8).
+    /// Since v8.
     pub reason: Option<String>,
 }
 
@@ -100,9 +95,7 @@ impl Request for JoinGroupRequest {
 /// An element of `Protocols`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct JoinGroupRequestProtocol {
-    /// `Name`, of type `string`.
     pub name: String,
-    /// `Metadata`, of type `bytes`.
     pub metadata: Bytes,
 }
 
@@ -126,23 +119,18 @@ impl Struct for JoinGroupRequestProtocol {
 /// The response of JoinGroup.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct JoinGroupResponse {
-    /// `ThrottleTimeMs`, of type `int32` (since v2).
+    /// Since v2.
     pub throttle_time_ms: i32,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `GenerationId`, of type `int32`.
     pub generation_id: i32,
-    /// `ProtocolType`, of type `string` (since v7).
+    /// Since v7.
     pub protocol_type: Option<String>,
-    /// `ProtocolName`, of type `string` (null since v7).
+    /// Null since v7.
     pub protocol_name: Option<String>,
-    /// `Leader`, of type `string`.
     pub leader: String,
-    /// `SkipAssignment`, of type `bool` (since v9).
+    /// Since v9.
     pub skip_assignment: bool,
-    /// `MemberId`, of type `string`.
     pub member_id: String,
-    /// `Members`, of type `[]JoinGroupResponseMember`.
     pub members: Vec<JoinGroupResponseMember>,
 }
 
@@ -230,11 +218,9 @@ impl Response for JoinGroupResponse {
 /// An element of `Members`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct JoinGroupResponseMember {
-    /// `MemberId`, of type `string`.
     pub member_id: String,
-    /// `GroupInstanceId`, of type `string` (since v5).
+    /// Since v5.
     pub group_instance_id: Option<String>,
-    /// `Metadata`, of type `bytes`.
     pub metadata: Bytes,
 }
 

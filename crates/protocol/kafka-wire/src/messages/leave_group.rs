@@ -8,11 +8,10 @@ use super::prelude::*;
 /// The request of LeaveGroup.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct LeaveGroupRequest {
-    /// `GroupId`, of type `string`.
     pub group_id: String,
-    /// `MemberId`, of type `string` (until v2).
+    /// Until v2.
     pub member_id: String,
-    /// `Members`, of type `[]MemberIdentity` (since v3).
+    /// Since v3.
     pub members: Vec<MemberIdentity>,
 }
 
@@ -63,11 +62,9 @@ impl Request for LeaveGroupRequest {
 /// An element of `Members`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct MemberIdentity {
-    /// `MemberId`, of type `string`.
     pub member_id: String,
-    /// `GroupInstanceId`, of type `string`.
     pub group_instance_id: Option<String>,
-    /// `Reason`, of type `string` (since v5).
+    /// Since v5.
     pub reason: Option<String>,
 }
 
@@ -99,11 +96,10 @@ impl Struct for MemberIdentity {
 /// The response of LeaveGroup.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct LeaveGroupResponse {
-    /// `ThrottleTimeMs`, of type `int32` (since v1).
+    /// Since v1.
     pub throttle_time_ms: i32,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `Members`, of type `[]MemberResponse` (since v3).
+    /// Since v3.
     pub members: Vec<MemberResponse>,
 }
 
@@ -154,11 +150,8 @@ impl Response for LeaveGroupResponse {
 /// An element of `Members`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemberResponse {
-    /// `MemberId`, of type `string`.
     pub member_id: String,
-    /// `GroupInstanceId`, of type `string`.
     pub group_instance_id: Option<String>,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
 }
 

@@ -8,7 +8,7 @@ use super::prelude::*;
 /// The request of ListConfigResources.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ListConfigResourcesRequest {
-    /// `ResourceTypes`, of type `[]int8` (since v1).
+    /// Since v1.
     pub resource_types: Vec<i8>,
 }
 
@@ -49,11 +49,8 @@ impl Request for ListConfigResourcesRequest {
 /// The response of ListConfigResources.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ListConfigResourcesResponse {
-    /// `ThrottleTimeMs`, of type `int32`.
     pub throttle_time_ms: i32,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `ConfigResources`, of type `[]ConfigResource`.
     pub config_resources: Vec<ConfigResource>,
 }
 
@@ -92,9 +89,8 @@ impl Response for ListConfigResourcesResponse {
 /// An element of `ConfigResources`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConfigResource {
-    /// `ResourceName`, of type `string`.
     pub resource_name: String,
-    /// `ResourceType`, of type `int8` (since v1).
+    /// Since v1.
     pub resource_type: i8,
 }
 

@@ -8,9 +8,9 @@ use super::prelude::*;
 /// The request of ListGroups.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ListGroupsRequest {
-    /// `StatesFilter`, of type `[]string` (since v4).
+    /// Since v4.
     pub states_filter: Vec<String>,
-    /// `TypesFilter`, of type `[]string` (since v5).
+    /// Since v5.
     pub types_filter: Vec<String>,
 }
 
@@ -59,11 +59,9 @@ impl Request for ListGroupsRequest {
 /// The response of ListGroups.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ListGroupsResponse {
-    /// `ThrottleTimeMs`, of type `int32` (since v1).
+    /// Since v1.
     pub throttle_time_ms: i32,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `Groups`, of type `[]ListedGroup`.
     pub groups: Vec<ListedGroup>,
 }
 
@@ -108,13 +106,11 @@ impl Response for ListGroupsResponse {
 /// An element of `Groups`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ListedGroup {
-    /// `GroupId`, of type `string`.
     pub group_id: String,
-    /// `ProtocolType`, of type `string`.
     pub protocol_type: String,
-    /// `GroupState`, of type `string` (since v4).
+    /// Since v4.
     pub group_state: String,
-    /// `GroupType`, of type `string` (since v5).
+    /// Since v5.
     pub group_type: String,
 }
 

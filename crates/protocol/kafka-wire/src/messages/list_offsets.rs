@@ -8,13 +8,11 @@ use super::prelude::*;
 /// The request of ListOffsets.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ListOffsetsRequest {
-    /// `ReplicaId`, of type `int32`.
     pub replica_id: i32,
-    /// `IsolationLevel`, of type `int8` (since v2).
+    /// Since v2.
     pub isolation_level: i8,
-    /// `Topics`, of type `[]ListOffsetsTopic`.
     pub topics: Vec<ListOffsetsTopic>,
-    /// `TimeoutMs`, of type `int32` (since v10).
+    /// Since v10.
     pub timeout_ms: i32,
 }
 
@@ -65,9 +63,7 @@ impl Request for ListOffsetsRequest {
 /// An element of `Topics`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ListOffsetsTopic {
-    /// `Name`, of type `string`.
     pub name: String,
-    /// `Partitions`, of type `[]ListOffsetsPartition`.
     pub partitions: Vec<ListOffsetsPartition>,
 }
 
@@ -91,11 +87,9 @@ impl Struct for ListOffsetsTopic {
 /// An element of `Partitions`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ListOffsetsPartition {
-    /// `PartitionIndex`, of type `int32`.
     pub partition_index: i32,
-    /// `CurrentLeaderEpoch`, of type `int32` (since v4).
+    /// Since v4.
     pub current_leader_epoch: i32,
-    /// `Timestamp`, of type `int64`.
     pub timestamp: i64,
 }
 
@@ -133,9 +127,8 @@ impl Struct for ListOffsetsPartition {
 /// The response of ListOffsets.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ListOffsetsResponse {
-    /// `ThrottleTimeMs`, of type `int32` (since v2).
+    /// Since v2.
     pub throttle_time_ms: i32,
-    /// `Topics`, of type `[]ListOffsetsTopicResponse`.
     pub topics: Vec<ListOffsetsTopicResponse>,
 }
 
@@ -178,9 +171,7 @@ impl Response for ListOffsetsResponse {
 /// An element of `Topics`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ListOffsetsTopicResponse {
-    /// `Name`, of type `string`.
     pub name: String,
-    /// `Partitions`, of type `[]ListOffsetsPartitionResponse`.
     pub partitions: Vec<ListOffsetsPartitionResponse>,
 }
 
@@ -204,15 +195,11 @@ impl Struct for ListOffsetsTopicResponse {
 /// An element of `Partitions`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ListOffsetsPartitionResponse {
-    /// `PartitionIndex`, of type `int32`.
     pub partition_index: i32,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `Timestamp`, of type `int64`.
     pub timestamp: i64,
-    /// `Offset`, of type `int64`.
     pub offset: i64,
-    /// `LeaderEpoch`, of type `int32` (since v4).
+    /// Since v4.
     pub leader_epoch: i32,
 }
 

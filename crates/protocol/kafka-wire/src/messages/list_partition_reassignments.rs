@@ -8,9 +8,7 @@ use super::prelude::*;
 /// The request of ListPartitionReassignments.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ListPartitionReassignmentsRequest {
-    /// `TimeoutMs`, of type `int32`.
     pub timeout_ms: i32,
-    /// `Topics`, of type `[]ListPartitionReassignmentsTopics`.
     pub topics: Option<Vec<ListPartitionReassignmentsTopics>>,
 }
 
@@ -51,9 +49,7 @@ impl Request for ListPartitionReassignmentsRequest {
 /// An element of `Topics`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ListPartitionReassignmentsTopics {
-    /// `Name`, of type `string`.
     pub name: String,
-    /// `PartitionIndexes`, of type `[]int32`.
     pub partition_indexes: Vec<i32>,
 }
 
@@ -77,13 +73,9 @@ impl Struct for ListPartitionReassignmentsTopics {
 /// The response of ListPartitionReassignments.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ListPartitionReassignmentsResponse {
-    /// `ThrottleTimeMs`, of type `int32`.
     pub throttle_time_ms: i32,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `ErrorMessage`, of type `string`.
     pub error_message: Option<String>,
-    /// `Topics`, of type `[]OngoingTopicReassignment`.
     pub topics: Vec<OngoingTopicReassignment>,
 }
 
@@ -135,9 +127,7 @@ impl Response for ListPartitionReassignmentsResponse {
 /// An element of `Topics`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct OngoingTopicReassignment {
-    /// `Name`, of type `string`.
     pub name: String,
-    /// `Partitions`, of type `[]OngoingPartitionReassignment`.
     pub partitions: Vec<OngoingPartitionReassignment>,
 }
 
@@ -161,13 +151,9 @@ impl Struct for OngoingTopicReassignment {
 /// An element of `Partitions`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct OngoingPartitionReassignment {
-    /// `PartitionIndex`, of type `int32`.
     pub partition_index: i32,
-    /// `Replicas`, of type `[]int32`.
     pub replicas: Vec<i32>,
-    /// `AddingReplicas`, of type `[]int32`.
     pub adding_replicas: Vec<i32>,
-    /// `RemovingReplicas`, of type `[]int32`.
     pub removing_replicas: Vec<i32>,
 }
 

@@ -8,13 +8,11 @@ use super::prelude::*;
 /// The request of ListTransactions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ListTransactionsRequest {
-    /// `StateFilters`, of type `[]string`.
     pub state_filters: Vec<String>,
-    /// `ProducerIdFilters`, of type `[]int64`.
     pub producer_id_filters: Vec<i64>,
-    /// `DurationFilter`, of type `int64` (since v1).
+    /// Since v1.
     pub duration_filter: i64,
-    /// `TransactionalIdPattern`, of type `string` (since v2).
+    /// Since v2.
     pub transactional_id_pattern: Option<String>,
 }
 
@@ -78,13 +76,9 @@ impl Request for ListTransactionsRequest {
 /// The response of ListTransactions.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ListTransactionsResponse {
-    /// `ThrottleTimeMs`, of type `int32`.
     pub throttle_time_ms: i32,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `UnknownStateFilters`, of type `[]string`.
     pub unknown_state_filters: Vec<String>,
-    /// `TransactionStates`, of type `[]TransactionState`.
     pub transaction_states: Vec<TransactionState>,
 }
 
@@ -125,11 +119,8 @@ impl Response for ListTransactionsResponse {
 /// An element of `TransactionStates`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct TransactionState {
-    /// `TransactionalId`, of type `string`.
     pub transactional_id: String,
-    /// `ProducerId`, of type `int64`.
     pub producer_id: i64,
-    /// `TransactionState`, of type `string`.
     pub transaction_state: String,
 }
 

@@ -8,13 +8,13 @@ use super::prelude::*;
 /// The request of Metadata.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MetadataRequest {
-    /// `Topics`, of type `[]MetadataRequestTopic` (null since v1).
+    /// Null since v1.
     pub topics: Option<Vec<MetadataRequestTopic>>,
-    /// `AllowAutoTopicCreation`, of type `bool` (since v4).
+    /// Since v4.
     pub allow_auto_topic_creation: bool,
-    /// `IncludeClusterAuthorizedOperations`, of type `bool` (v8 to v10).
+    /// V8 to v10.
     pub include_cluster_authorized_operations: bool,
-    /// `IncludeTopicAuthorizedOperations`, of type `bool` (since v8).
+    /// Since v8.
     pub include_topic_authorized_operations: bool,
 }
 
@@ -91,9 +91,9 @@ impl Request for MetadataRequest {
 /// An element of `Topics`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MetadataRequestTopic {
-    /// `TopicId`, of type `uuid` (since v10).
+    /// Since v10.
     pub topic_id: Uuid,
-    /// `Name`, of type `string` (null since v10).
+    /// Null since v10.
     pub name: Option<String>,
 }
 
@@ -133,19 +133,17 @@ impl Struct for MetadataRequestTopic {
 /// The response of Metadata.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MetadataResponse {
-    /// `ThrottleTimeMs`, of type `int32` (since v3).
+    /// Since v3.
     pub throttle_time_ms: i32,
-    /// `Brokers`, of type `[]MetadataResponseBroker`.
     pub brokers: Vec<MetadataResponseBroker>,
-    /// `ClusterId`, of type `string` (since v2).
+    /// Since v2.
     pub cluster_id: Option<String>,
-    /// `ControllerId`, of type `int32` (since v1).
+    /// Since v1.
     pub controller_id: i32,
-    /// `Topics`, of type `[]MetadataResponseTopic`.
     pub topics: Vec<MetadataResponseTopic>,
-    /// `ClusterAuthorizedOperations`, of type `int32` (v8 to v10).
+    /// V8 to v10.
     pub cluster_authorized_operations: i32,
-    /// `ErrorCode`, of type `int16` (since v13).
+    /// Since v13.
     pub error_code: ErrorCode,
 }
 
@@ -231,13 +229,10 @@ impl Response for MetadataResponse {
 /// An element of `Brokers`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct MetadataResponseBroker {
-    /// `NodeId`, of type `int32`.
     pub node_id: i32,
-    /// `Host`, of type `string`.
     pub host: String,
-    /// `Port`, of type `int32`.
     pub port: i32,
-    /// `Rack`, of type `string` (since v1).
+    /// Since v1.
     pub rack: Option<String>,
 }
 
@@ -271,17 +266,15 @@ impl Struct for MetadataResponseBroker {
 /// An element of `Topics`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MetadataResponseTopic {
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `Name`, of type `string` (null since v12).
+    /// Null since v12.
     pub name: Option<String>,
-    /// `TopicId`, of type `uuid` (since v10).
+    /// Since v10.
     pub topic_id: Uuid,
-    /// `IsInternal`, of type `bool` (since v1).
+    /// Since v1.
     pub is_internal: bool,
-    /// `Partitions`, of type `[]MetadataResponsePartition`.
     pub partitions: Vec<MetadataResponsePartition>,
-    /// `TopicAuthorizedOperations`, of type `int32` (since v8).
+    /// Since v8.
     pub topic_authorized_operations: i32,
 }
 
@@ -346,19 +339,14 @@ impl Struct for MetadataResponseTopic {
 /// An element of `Partitions`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MetadataResponsePartition {
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `PartitionIndex`, of type `int32`.
     pub partition_index: i32,
-    /// `LeaderId`, of type `int32`.
     pub leader_id: i32,
-    /// `LeaderEpoch`, of type `int32` (since v7).
+    /// Since v7.
     pub leader_epoch: i32,
-    /// `ReplicaNodes`, of type `[]int32`.
     pub replica_nodes: Vec<i32>,
-    /// `IsrNodes`, of type `[]int32`.
     pub isr_nodes: Vec<i32>,
-    /// `OfflineReplicas`, of type `[]int32` (since v5).
+    /// Since v5.
     pub offline_replicas: Vec<i32>,
 }
 

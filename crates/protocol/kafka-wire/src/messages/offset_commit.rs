@@ -8,17 +8,13 @@ use super::prelude::*;
 /// The request of OffsetCommit.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OffsetCommitRequest {
-    /// `GroupId`, of type `string`.
     pub group_id: String,
-    /// `GenerationIdOrMemberEpoch`, of type `int32`.
     pub generation_id_or_member_epoch: i32,
-    /// `MemberId`, of type `string`.
     pub member_id: String,
-    /// `GroupInstanceId`, of type `string` (since v7).
+    /// Since v7.
     pub group_instance_id: Option<String>,
-    /// `RetentionTimeMs`, of type `int64` (until v4).
+    /// Until v4.
     pub retention_time_ms: i64,
-    /// `Topics`, of type `[]OffsetCommitRequestTopic`.
     pub topics: Vec<OffsetCommitRequestTopic>,
 }
 
@@ -86,11 +82,10 @@ impl Request for OffsetCommitRequest {
 /// An element of `Topics`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct OffsetCommitRequestTopic {
-    /// `Name`, of type `string` (until v9).
+    /// Until v9.
     pub name: String,
-    /// `TopicId`, of type `uuid` (since v10).
+    /// Since v10.
     pub topic_id: Uuid,
-    /// `Partitions`, of type `[]OffsetCommitRequestPartition`.
     pub partitions: Vec<OffsetCommitRequestPartition>,
 }
 
@@ -126,13 +121,10 @@ impl Struct for OffsetCommitRequestTopic {
 /// An element of `Partitions`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OffsetCommitRequestPartition {
-    /// `PartitionIndex`, of type `int32`.
     pub partition_index: i32,
-    /// `CommittedOffset`, of type `int64`.
     pub committed_offset: i64,
-    /// `CommittedLeaderEpoch`, of type `int32` (since v6).
+    /// Since v6.
     pub committed_leader_epoch: i32,
-    /// `CommittedMetadata`, of type `string`.
     pub committed_metadata: Option<String>,
 }
 
@@ -177,9 +169,8 @@ impl Struct for OffsetCommitRequestPartition {
 /// The response of OffsetCommit.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct OffsetCommitResponse {
-    /// `ThrottleTimeMs`, of type `int32` (since v3).
+    /// Since v3.
     pub throttle_time_ms: i32,
-    /// `Topics`, of type `[]OffsetCommitResponseTopic`.
     pub topics: Vec<OffsetCommitResponseTopic>,
 }
 
@@ -222,11 +213,10 @@ impl Response for OffsetCommitResponse {
 /// An element of `Topics`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct OffsetCommitResponseTopic {
-    /// `Name`, of type `string` (until v9).
+    /// Until v9.
     pub name: String,
-    /// `TopicId`, of type `uuid` (since v10).
+    /// Since v10.
     pub topic_id: Uuid,
-    /// `Partitions`, of type `[]OffsetCommitResponsePartition`.
     pub partitions: Vec<OffsetCommitResponsePartition>,
 }
 
@@ -262,9 +252,7 @@ impl Struct for OffsetCommitResponseTopic {
 /// An element of `Partitions`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct OffsetCommitResponsePartition {
-    /// `PartitionIndex`, of type `int32`.
     pub partition_index: i32,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
 }
 

@@ -8,9 +8,7 @@ use super::prelude::*;
 /// The request of OffsetDelete.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct OffsetDeleteRequest {
-    /// `GroupId`, of type `string`.
     pub group_id: String,
-    /// `Topics`, of type `[]OffsetDeleteRequestTopic`.
     pub topics: Vec<OffsetDeleteRequestTopic>,
 }
 
@@ -45,9 +43,7 @@ impl Request for OffsetDeleteRequest {
 /// An element of `Topics`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct OffsetDeleteRequestTopic {
-    /// `Name`, of type `string`.
     pub name: String,
-    /// `Partitions`, of type `[]OffsetDeleteRequestPartition`.
     pub partitions: Vec<OffsetDeleteRequestPartition>,
 }
 
@@ -71,7 +67,6 @@ impl Struct for OffsetDeleteRequestTopic {
 /// An element of `Partitions`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct OffsetDeleteRequestPartition {
-    /// `PartitionIndex`, of type `int32`.
     pub partition_index: i32,
 }
 
@@ -93,11 +88,8 @@ impl Struct for OffsetDeleteRequestPartition {
 /// The response of OffsetDelete.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct OffsetDeleteResponse {
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `ThrottleTimeMs`, of type `int32`.
     pub throttle_time_ms: i32,
-    /// `Topics`, of type `[]OffsetDeleteResponseTopic`.
     pub topics: Vec<OffsetDeleteResponseTopic>,
 }
 
@@ -136,9 +128,7 @@ impl Response for OffsetDeleteResponse {
 /// An element of `Topics`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct OffsetDeleteResponseTopic {
-    /// `Name`, of type `string`.
     pub name: String,
-    /// `Partitions`, of type `[]OffsetDeleteResponsePartition`.
     pub partitions: Vec<OffsetDeleteResponsePartition>,
 }
 
@@ -162,9 +152,7 @@ impl Struct for OffsetDeleteResponseTopic {
 /// An element of `Partitions`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct OffsetDeleteResponsePartition {
-    /// `PartitionIndex`, of type `int32`.
     pub partition_index: i32,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
 }
 

@@ -8,13 +8,13 @@ use super::prelude::*;
 /// The request of OffsetFetch.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OffsetFetchRequest {
-    /// `GroupId`, of type `string` (until v7).
+    /// Until v7.
     pub group_id: String,
-    /// `Topics`, of type `[]OffsetFetchRequestTopic` (until v7; null since v2).
+    /// Until v7; null since v2.
     pub topics: Option<Vec<OffsetFetchRequestTopic>>,
-    /// `Groups`, of type `[]OffsetFetchRequestGroup` (since v8).
+    /// Since v8.
     pub groups: Vec<OffsetFetchRequestGroup>,
-    /// `RequireStable`, of type `bool` (since v7).
+    /// Since v7.
     pub require_stable: bool,
 }
 
@@ -89,9 +89,7 @@ impl Request for OffsetFetchRequest {
 /// An element of `Topics`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct OffsetFetchRequestTopic {
-    /// `Name`, of type `string`.
     pub name: String,
-    /// `PartitionIndexes`, of type `[]int32`.
     pub partition_indexes: Vec<i32>,
 }
 
@@ -115,13 +113,11 @@ impl Struct for OffsetFetchRequestTopic {
 /// An element of `Groups`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OffsetFetchRequestGroup {
-    /// `GroupId`, of type `string`.
     pub group_id: String,
-    /// `MemberId`, of type `string` (since v9).
+    /// Since v9.
     pub member_id: Option<String>,
-    /// `MemberEpoch`, of type `int32` (since v9).
+    /// Since v9.
     pub member_epoch: i32,
-    /// `Topics`, of type `[]OffsetFetchRequestTopics`.
     pub topics: Option<Vec<OffsetFetchRequestTopics>>,
 }
 
@@ -166,11 +162,10 @@ impl Struct for OffsetFetchRequestGroup {
 /// An element of `Topics`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct OffsetFetchRequestTopics {
-    /// `Name`, of type `string` (until v9).
+    /// Until v9.
     pub name: String,
-    /// `TopicId`, of type `uuid` (since v10).
+    /// Since v10.
     pub topic_id: Uuid,
-    /// `PartitionIndexes`, of type `[]int32`.
     pub partition_indexes: Vec<i32>,
 }
 
@@ -206,13 +201,13 @@ impl Struct for OffsetFetchRequestTopics {
 /// The response of OffsetFetch.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct OffsetFetchResponse {
-    /// `ThrottleTimeMs`, of type `int32` (since v3).
+    /// Since v3.
     pub throttle_time_ms: i32,
-    /// `Topics`, of type `[]OffsetFetchResponseTopic` (until v7).
+    /// Until v7.
     pub topics: Vec<OffsetFetchResponseTopic>,
-    /// `ErrorCode`, of type `int16` (v2 to v7).
+    /// V2 to v7.
     pub error_code: ErrorCode,
-    /// `Groups`, of type `[]OffsetFetchResponseGroup` (since v8).
+    /// Since v8.
     pub groups: Vec<OffsetFetchResponseGroup>,
 }
 
@@ -275,9 +270,7 @@ impl Response for OffsetFetchResponse {
 /// An element of `Topics`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct OffsetFetchResponseTopic {
-    /// `Name`, of type `string`.
     pub name: String,
-    /// `Partitions`, of type `[]OffsetFetchResponsePartition`.
     pub partitions: Vec<OffsetFetchResponsePartition>,
 }
 
@@ -301,15 +294,11 @@ impl Struct for OffsetFetchResponseTopic {
 /// An element of `Partitions`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OffsetFetchResponsePartition {
-    /// `PartitionIndex`, of type `int32`.
     pub partition_index: i32,
-    /// `CommittedOffset`, of type `int64`.
     pub committed_offset: i64,
-    /// `CommittedLeaderEpoch`, of type `int32` (since v5).
+    /// Since v5.
     pub committed_leader_epoch: i32,
-    /// `Metadata`, of type `string`.
     pub metadata: Option<String>,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
 }
 
@@ -357,11 +346,8 @@ impl Struct for OffsetFetchResponsePartition {
 /// An element of `Groups`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct OffsetFetchResponseGroup {
-    /// `GroupId`, of type `string`.
     pub group_id: String,
-    /// `Topics`, of type `[]OffsetFetchResponseTopics`.
     pub topics: Vec<OffsetFetchResponseTopics>,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
 }
 
@@ -387,11 +373,10 @@ impl Struct for OffsetFetchResponseGroup {
 /// An element of `Topics`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct OffsetFetchResponseTopics {
-    /// `Name`, of type `string` (until v9).
+    /// Until v9.
     pub name: String,
-    /// `TopicId`, of type `uuid` (since v10).
+    /// Since v10.
     pub topic_id: Uuid,
-    /// `Partitions`, of type `[]OffsetFetchResponsePartitions`.
     pub partitions: Vec<OffsetFetchResponsePartitions>,
 }
 
@@ -427,15 +412,10 @@ impl Struct for OffsetFetchResponseTopics {
 /// An element of `Partitions`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OffsetFetchResponsePartitions {
-    /// `PartitionIndex`, of type `int32`.
     pub partition_index: i32,
-    /// `CommittedOffset`, of type `int64`.
     pub committed_offset: i64,
-    /// `CommittedLeaderEpoch`, of type `int32`.
     pub committed_leader_epoch: i32,
-    /// `Metadata`, of type `string`.
     pub metadata: Option<String>,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
 }
 

@@ -8,9 +8,8 @@ use super::prelude::*;
 /// The request of OffsetForLeaderEpoch.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OffsetForLeaderEpochRequest {
-    /// `ReplicaId`, of type `int32` (since v3).
+    /// Since v3.
     pub replica_id: i32,
-    /// `Topics`, of type `[]OffsetForLeaderTopic`.
     pub topics: Vec<OffsetForLeaderTopic>,
 }
 
@@ -57,9 +56,7 @@ impl Request for OffsetForLeaderEpochRequest {
 /// An element of `Topics`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct OffsetForLeaderTopic {
-    /// `Topic`, of type `string`.
     pub topic: String,
-    /// `Partitions`, of type `[]OffsetForLeaderPartition`.
     pub partitions: Vec<OffsetForLeaderPartition>,
 }
 
@@ -83,11 +80,8 @@ impl Struct for OffsetForLeaderTopic {
 /// An element of `Partitions`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OffsetForLeaderPartition {
-    /// `Partition`, of type `int32`.
     pub partition: i32,
-    /// `CurrentLeaderEpoch`, of type `int32`.
     pub current_leader_epoch: i32,
-    /// `LeaderEpoch`, of type `int32`.
     pub leader_epoch: i32,
 }
 
@@ -119,9 +113,7 @@ impl Struct for OffsetForLeaderPartition {
 /// The response of OffsetForLeaderEpoch.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct OffsetForLeaderEpochResponse {
-    /// `ThrottleTimeMs`, of type `int32`.
     pub throttle_time_ms: i32,
-    /// `Topics`, of type `[]OffsetForLeaderTopicResult`.
     pub topics: Vec<OffsetForLeaderTopicResult>,
 }
 
@@ -158,9 +150,7 @@ impl Response for OffsetForLeaderEpochResponse {
 /// An element of `Topics`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct OffsetForLeaderTopicResult {
-    /// `Topic`, of type `string`.
     pub topic: String,
-    /// `Partitions`, of type `[]EpochEndOffset`.
     pub partitions: Vec<EpochEndOffset>,
 }
 
@@ -184,13 +174,9 @@ impl Struct for OffsetForLeaderTopicResult {
 /// An element of `Partitions`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EpochEndOffset {
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `Partition`, of type `int32`.
     pub partition: i32,
-    /// `LeaderEpoch`, of type `int32`.
     pub leader_epoch: i32,
-    /// `EndOffset`, of type `int64`.
     pub end_offset: i64,
 }
 

@@ -8,13 +8,9 @@ use super::prelude::*;
 /// The request of Produce.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ProduceRequest {
-    /// `TransactionalId`, of type `string`.
     pub transactional_id: Option<String>,
-    /// `Acks`, of type `int16`.
     pub acks: i16,
-    /// `TimeoutMs`, of type `int32`.
     pub timeout_ms: i32,
-    /// `TopicData`, of type `[]TopicProduceData`.
     pub topic_data: Vec<TopicProduceData>,
 }
 
@@ -53,11 +49,10 @@ impl Request for ProduceRequest {
 /// An element of `TopicData`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct TopicProduceData {
-    /// `Name`, of type `string` (until v12).
+    /// Until v12.
     pub name: String,
-    /// `TopicId`, of type `uuid` (since v13).
+    /// Since v13.
     pub topic_id: Uuid,
-    /// `PartitionData`, of type `[]PartitionProduceData`.
     pub partition_data: Vec<PartitionProduceData>,
 }
 
@@ -93,9 +88,7 @@ impl Struct for TopicProduceData {
 /// An element of `PartitionData`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct PartitionProduceData {
-    /// `Index`, of type `int32`.
     pub index: i32,
-    /// `Records`, of type `records`.
     pub records: Records,
 }
 
@@ -119,11 +112,9 @@ impl Struct for PartitionProduceData {
 /// The response of Produce.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ProduceResponse {
-    /// `Responses`, of type `[]TopicProduceResponse`.
     pub responses: Vec<TopicProduceResponse>,
-    /// `ThrottleTimeMs`, of type `int32`.
     pub throttle_time_ms: i32,
-    /// `NodeEndpoints`, of type `[]NodeEndpoint` (since v10).
+    /// Since v10.
     pub node_endpoints: Vec<NodeEndpoint>,
 }
 
@@ -180,11 +171,10 @@ impl Response for ProduceResponse {
 /// An element of `Responses`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct TopicProduceResponse {
-    /// `Name`, of type `string` (until v12).
+    /// Until v12.
     pub name: String,
-    /// `TopicId`, of type `uuid` (since v13).
+    /// Since v13.
     pub topic_id: Uuid,
-    /// `PartitionResponses`, of type `[]PartitionProduceResponse`.
     pub partition_responses: Vec<PartitionProduceResponse>,
 }
 
@@ -220,23 +210,19 @@ impl Struct for TopicProduceResponse {
 /// An element of `PartitionResponses`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PartitionProduceResponse {
-    /// `Index`, of type `int32`.
     pub index: i32,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `BaseOffset`, of type `int64`.
     pub base_offset: i64,
-    /// `LogAppendTimeMs`, of type `int64`.
     pub log_append_time_ms: i64,
-    /// `LogStartOffset`, of type `int64` (since v5).
+    /// Since v5.
     pub log_start_offset: i64,
-    /// `RecordErrors`, of type `[]BatchIndexAndErrorMessage` (since v8).
+    /// Since v8.
     pub record_errors: Vec<BatchIndexAndErrorMessage>,
-    /// `ErrorMessage`, of type `string` (since v8).
+    /// Since v8.
     pub error_message: Option<String>,
-    /// `CurrentLeader`, of type `LeaderIdAndEpoch` (since v10).
+    /// Since v10.
     pub current_leader: LeaderIdAndEpoch,
-    /// `NothingAppended`, of type `bool` (since v9).
+    /// Since v9.
     pub nothing_appended: bool,
 }
 
@@ -324,9 +310,7 @@ impl Struct for PartitionProduceResponse {
 /// An element of `RecordErrors`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct BatchIndexAndErrorMessage {
-    /// `BatchIndex`, of type `int32`.
     pub batch_index: i32,
-    /// `BatchIndexErrorMessage`, of type `string`.
     pub batch_index_error_message: Option<String>,
 }
 
@@ -350,9 +334,7 @@ impl Struct for BatchIndexAndErrorMessage {
 /// The fields of `CurrentLeader`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LeaderIdAndEpoch {
-    /// `LeaderId`, of type `int32`.
     pub leader_id: i32,
-    /// `LeaderEpoch`, of type `int32`.
     pub leader_epoch: i32,
 }
 
@@ -382,13 +364,9 @@ impl Struct for LeaderIdAndEpoch {
 /// An element of `NodeEndpoints`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct NodeEndpoint {
-    /// `NodeId`, of type `int32`.
     pub node_id: i32,
-    /// `Host`, of type `string`.
     pub host: String,
-    /// `Port`, of type `int32`.
     pub port: i32,
-    /// `Rack`, of type `string`.
     pub rack: Option<String>,
 }
 

@@ -8,9 +8,7 @@ use super::prelude::*;
 /// The request of ReadShareGroupState.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ReadShareGroupStateRequest {
-    /// `GroupId`, of type `string`.
     pub group_id: String,
-    /// `Topics`, of type `[]ReadStateData`.
     pub topics: Vec<ReadStateData>,
 }
 
@@ -45,9 +43,7 @@ impl Request for ReadShareGroupStateRequest {
 /// An element of `Topics`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ReadStateData {
-    /// `TopicId`, of type `uuid`.
     pub topic_id: Uuid,
-    /// `Partitions`, of type `[]PartitionData`.
     pub partitions: Vec<PartitionData>,
 }
 
@@ -71,9 +67,7 @@ impl Struct for ReadStateData {
 /// An element of `Partitions`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct PartitionData {
-    /// `Partition`, of type `int32`.
     pub partition: i32,
-    /// `LeaderEpoch`, of type `int32`.
     pub leader_epoch: i32,
 }
 
@@ -97,7 +91,6 @@ impl Struct for PartitionData {
 /// The response of ReadShareGroupState.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ReadShareGroupStateResponse {
-    /// `Results`, of type `[]ReadStateResult`.
     pub results: Vec<ReadStateResult>,
 }
 
@@ -128,9 +121,7 @@ impl Response for ReadShareGroupStateResponse {}
 /// An element of `Results`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ReadStateResult {
-    /// `TopicId`, of type `uuid`.
     pub topic_id: Uuid,
-    /// `Partitions`, of type `[]PartitionResult`.
     pub partitions: Vec<PartitionResult>,
 }
 
@@ -154,19 +145,12 @@ impl Struct for ReadStateResult {
 /// An element of `Partitions`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct PartitionResult {
-    /// `Partition`, of type `int32`.
     pub partition: i32,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `ErrorMessage`, of type `string`.
     pub error_message: Option<String>,
-    /// `StateEpoch`, of type `int32`.
     pub state_epoch: i32,
-    /// `StartOffset`, of type `int64`.
     pub start_offset: i64,
-    /// `StateBatches`, of type `[]StateBatch`.
     pub state_batches: Vec<StateBatch>,
-    /// `LeaderData`, of type `bytes`.
     pub leader_data: Bytes,
 }
 
@@ -206,13 +190,9 @@ impl Struct for PartitionResult {
 /// An element of `StateBatches`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct StateBatch {
-    /// `FirstOffset`, of type `int64`.
     pub first_offset: i64,
-    /// `LastOffset`, of type `int64`.
     pub last_offset: i64,
-    /// `DeliveryState`, of type `int8`.
     pub delivery_state: i8,
-    /// `DeliveryCount`, of type `int16`.
     pub delivery_count: i16,
 }
 

@@ -8,9 +8,7 @@ use super::prelude::*;
 /// The request of ReadShareGroupStateSummary.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ReadShareGroupStateSummaryRequest {
-    /// `GroupId`, of type `string`.
     pub group_id: String,
-    /// `Topics`, of type `[]ReadStateSummaryData`.
     pub topics: Vec<ReadStateSummaryData>,
 }
 
@@ -45,9 +43,7 @@ impl Request for ReadShareGroupStateSummaryRequest {
 /// An element of `Topics`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ReadStateSummaryData {
-    /// `TopicId`, of type `uuid`.
     pub topic_id: Uuid,
-    /// `Partitions`, of type `[]PartitionData`.
     pub partitions: Vec<PartitionData>,
 }
 
@@ -71,9 +67,7 @@ impl Struct for ReadStateSummaryData {
 /// An element of `Partitions`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct PartitionData {
-    /// `Partition`, of type `int32`.
     pub partition: i32,
-    /// `LeaderEpoch`, of type `int32`.
     pub leader_epoch: i32,
 }
 
@@ -97,7 +91,6 @@ impl Struct for PartitionData {
 /// The response of ReadShareGroupStateSummary.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ReadShareGroupStateSummaryResponse {
-    /// `Results`, of type `[]ReadStateSummaryResult`.
     pub results: Vec<ReadStateSummaryResult>,
 }
 
@@ -128,9 +121,7 @@ impl Response for ReadShareGroupStateSummaryResponse {}
 /// An element of `Results`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ReadStateSummaryResult {
-    /// `TopicId`, of type `uuid`.
     pub topic_id: Uuid,
-    /// `Partitions`, of type `[]PartitionResult`.
     pub partitions: Vec<PartitionResult>,
 }
 
@@ -154,19 +145,13 @@ impl Struct for ReadStateSummaryResult {
 /// An element of `Partitions`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PartitionResult {
-    /// `Partition`, of type `int32`.
     pub partition: i32,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `ErrorMessage`, of type `string`.
     pub error_message: Option<String>,
-    /// `StateEpoch`, of type `int32`.
     pub state_epoch: i32,
-    /// `LeaderEpoch`, of type `int32`.
     pub leader_epoch: i32,
-    /// `StartOffset`, of type `int64`.
     pub start_offset: i64,
-    /// `DeliveryCompleteCount`, of type `int32` (since v1).
+    /// Since v1.
     pub delivery_complete_count: i32,
 }
 

@@ -8,7 +8,6 @@ use super::prelude::*;
 /// The request of SaslAuthenticate.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct SaslAuthenticateRequest {
-    /// `AuthBytes`, of type `bytes`.
     pub auth_bytes: Bytes,
 }
 
@@ -41,13 +40,10 @@ impl Request for SaslAuthenticateRequest {
 /// The response of SaslAuthenticate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SaslAuthenticateResponse {
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `ErrorMessage`, of type `string`.
     pub error_message: Option<String>,
-    /// `AuthBytes`, of type `bytes`.
     pub auth_bytes: Bytes,
-    /// `SessionLifetimeMs`, of type `int64` (since v1).
+    /// Since v1.
     pub session_lifetime_ms: i64,
 }
 

@@ -8,7 +8,6 @@ use super::prelude::*;
 /// The request of SaslHandshake.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct SaslHandshakeRequest {
-    /// `Mechanism`, of type `string`.
     pub mechanism: String,
 }
 
@@ -41,9 +40,7 @@ impl Request for SaslHandshakeRequest {
 /// The response of SaslHandshake.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct SaslHandshakeResponse {
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `Mechanisms`, of type `[]string`.
     pub mechanisms: Vec<String>,
 }
 

@@ -8,15 +8,11 @@ use super::prelude::*;
 /// The request of ShareAcknowledge.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ShareAcknowledgeRequest {
-    /// `GroupId`, of type `string`.
     pub group_id: Option<String>,
-    /// `MemberId`, of type `string`.
     pub member_id: Option<String>,
-    /// `ShareSessionEpoch`, of type `int32`.
     pub share_session_epoch: i32,
-    /// `IsRenewAck`, of type `bool` (since v2).
+    /// Since v2.
     pub is_renew_ack: bool,
-    /// `Topics`, of type `[]AcknowledgeTopic`.
     pub topics: Vec<AcknowledgeTopic>,
 }
 
@@ -77,9 +73,7 @@ impl Request for ShareAcknowledgeRequest {
 /// An element of `Topics`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct AcknowledgeTopic {
-    /// `TopicId`, of type `uuid`.
     pub topic_id: Uuid,
-    /// `Partitions`, of type `[]AcknowledgePartition`.
     pub partitions: Vec<AcknowledgePartition>,
 }
 
@@ -103,9 +97,7 @@ impl Struct for AcknowledgeTopic {
 /// An element of `Partitions`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct AcknowledgePartition {
-    /// `PartitionIndex`, of type `int32`.
     pub partition_index: i32,
-    /// `AcknowledgementBatches`, of type `[]AcknowledgementBatch`.
     pub acknowledgement_batches: Vec<AcknowledgementBatch>,
 }
 
@@ -129,11 +121,8 @@ impl Struct for AcknowledgePartition {
 /// An element of `AcknowledgementBatches`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct AcknowledgementBatch {
-    /// `FirstOffset`, of type `int64`.
     pub first_offset: i64,
-    /// `LastOffset`, of type `int64`.
     pub last_offset: i64,
-    /// `AcknowledgeTypes`, of type `[]int8`.
     pub acknowledge_types: Vec<i8>,
 }
 
@@ -159,17 +148,12 @@ impl Struct for AcknowledgementBatch {
 /// The response of ShareAcknowledge.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ShareAcknowledgeResponse {
-    /// `ThrottleTimeMs`, of type `int32`.
     pub throttle_time_ms: i32,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `ErrorMessage`, of type `string`.
     pub error_message: Option<String>,
-    /// `AcquisitionLockTimeoutMs`, of type `int32` (since v2).
+    /// Since v2.
     pub acquisition_lock_timeout_ms: i32,
-    /// `Responses`, of type `[]ShareAcknowledgeTopicResponse`.
     pub responses: Vec<ShareAcknowledgeTopicResponse>,
-    /// `NodeEndpoints`, of type `[]NodeEndpoint`.
     pub node_endpoints: Vec<NodeEndpoint>,
 }
 
@@ -220,9 +204,7 @@ impl Response for ShareAcknowledgeResponse {
 /// An element of `Responses`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ShareAcknowledgeTopicResponse {
-    /// `TopicId`, of type `uuid`.
     pub topic_id: Uuid,
-    /// `Partitions`, of type `[]PartitionData`.
     pub partitions: Vec<PartitionData>,
 }
 
@@ -246,13 +228,9 @@ impl Struct for ShareAcknowledgeTopicResponse {
 /// An element of `Partitions`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct PartitionData {
-    /// `PartitionIndex`, of type `int32`.
     pub partition_index: i32,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `ErrorMessage`, of type `string`.
     pub error_message: Option<String>,
-    /// `CurrentLeader`, of type `LeaderIdAndEpoch`.
     pub current_leader: LeaderIdAndEpoch,
 }
 
@@ -280,9 +258,7 @@ impl Struct for PartitionData {
 /// The fields of `CurrentLeader`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct LeaderIdAndEpoch {
-    /// `LeaderId`, of type `int32`.
     pub leader_id: i32,
-    /// `LeaderEpoch`, of type `int32`.
     pub leader_epoch: i32,
 }
 
@@ -306,13 +282,9 @@ impl Struct for LeaderIdAndEpoch {
 /// An element of `NodeEndpoints`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct NodeEndpoint {
-    /// `NodeId`, of type `int32`.
     pub node_id: i32,
-    /// `Host`, of type `string`.
     pub host: String,
-    /// `Port`, of type `int32`.
     pub port: i32,
-    /// `Rack`, of type `string`.
     pub rack: Option<String>,
 }
 

@@ -8,29 +8,19 @@ use super::prelude::*;
 /// The request of ShareFetch.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ShareFetchRequest {
-    /// `GroupId`, of type `string`.
     pub group_id: Option<String>,
-    /// `MemberId`, of type `string`.
     pub member_id: Option<String>,
-    /// `ShareSessionEpoch`, of type `int32`.
     pub share_session_epoch: i32,
-    /// `MaxWaitMs`, of type `int32`.
     pub max_wait_ms: i32,
-    /// `MinBytes`, of type `int32`.
     pub min_bytes: i32,
-    /// `MaxBytes`, of type `int32`.
     pub max_bytes: i32,
-    /// `MaxRecords`, of type `int32`.
     pub max_records: i32,
-    /// `BatchSize`, of type `int32`.
     pub batch_size: i32,
-    /// `ShareAcquireMode`, of type `int8` (since v2).
+    /// Since v2.
     pub share_acquire_mode: i8,
-    /// `IsRenewAck`, of type `bool` (since v2).
+    /// Since v2.
     pub is_renew_ack: bool,
-    /// `Topics`, of type `[]FetchTopic`.
     pub topics: Vec<FetchTopic>,
-    /// `ForgottenTopicsData`, of type `[]ForgottenTopic`.
     pub forgotten_topics_data: Vec<ForgottenTopic>,
 }
 
@@ -112,9 +102,7 @@ impl Request for ShareFetchRequest {
 /// An element of `Topics`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct FetchTopic {
-    /// `TopicId`, of type `uuid`.
     pub topic_id: Uuid,
-    /// `Partitions`, of type `[]FetchPartition`.
     pub partitions: Vec<FetchPartition>,
 }
 
@@ -138,9 +126,7 @@ impl Struct for FetchTopic {
 /// An element of `Partitions`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct FetchPartition {
-    /// `PartitionIndex`, of type `int32`.
     pub partition_index: i32,
-    /// `AcknowledgementBatches`, of type `[]AcknowledgementBatch`.
     pub acknowledgement_batches: Vec<AcknowledgementBatch>,
 }
 
@@ -164,11 +150,8 @@ impl Struct for FetchPartition {
 /// An element of `AcknowledgementBatches`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct AcknowledgementBatch {
-    /// `FirstOffset`, of type `int64`.
     pub first_offset: i64,
-    /// `LastOffset`, of type `int64`.
     pub last_offset: i64,
-    /// `AcknowledgeTypes`, of type `[]int8`.
     pub acknowledge_types: Vec<i8>,
 }
 
@@ -194,9 +177,7 @@ impl Struct for AcknowledgementBatch {
 /// An element of `ForgottenTopicsData`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ForgottenTopic {
-    /// `TopicId`, of type `uuid`.
     pub topic_id: Uuid,
-    /// `Partitions`, of type `[]int32`.
     pub partitions: Vec<i32>,
 }
 
@@ -220,17 +201,11 @@ impl Struct for ForgottenTopic {
 /// The response of ShareFetch.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ShareFetchResponse {
-    /// `ThrottleTimeMs`, of type `int32`.
     pub throttle_time_ms: i32,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `ErrorMessage`, of type `string`.
     pub error_message: Option<String>,
-    /// `AcquisitionLockTimeoutMs`, of type `int32`.
     pub acquisition_lock_timeout_ms: i32,
-    /// `Responses`, of type `[]ShareFetchableTopicResponse`.
     pub responses: Vec<ShareFetchableTopicResponse>,
-    /// `NodeEndpoints`, of type `[]NodeEndpoint`.
     pub node_endpoints: Vec<NodeEndpoint>,
 }
 
@@ -275,9 +250,7 @@ impl Response for ShareFetchResponse {
 /// An element of `Responses`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ShareFetchableTopicResponse {
-    /// `TopicId`, of type `uuid`.
     pub topic_id: Uuid,
-    /// `Partitions`, of type `[]PartitionData`.
     pub partitions: Vec<PartitionData>,
 }
 
@@ -301,21 +274,13 @@ impl Struct for ShareFetchableTopicResponse {
 /// An element of `Partitions`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct PartitionData {
-    /// `PartitionIndex`, of type `int32`.
     pub partition_index: i32,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `ErrorMessage`, of type `string`.
     pub error_message: Option<String>,
-    /// `AcknowledgeErrorCode`, of type `int16`.
     pub acknowledge_error_code: ErrorCode,
-    /// `AcknowledgeErrorMessage`, of type `string`.
     pub acknowledge_error_message: Option<String>,
-    /// `CurrentLeader`, of type `LeaderIdAndEpoch`.
     pub current_leader: LeaderIdAndEpoch,
-    /// `Records`, of type `records`.
     pub records: Records,
-    /// `AcquiredRecords`, of type `[]AcquiredRecords`.
     pub acquired_records: Vec<AcquiredRecords>,
 }
 
@@ -351,9 +316,7 @@ impl Struct for PartitionData {
 /// The fields of `CurrentLeader`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct LeaderIdAndEpoch {
-    /// `LeaderId`, of type `int32`.
     pub leader_id: i32,
-    /// `LeaderEpoch`, of type `int32`.
     pub leader_epoch: i32,
 }
 
@@ -377,11 +340,8 @@ impl Struct for LeaderIdAndEpoch {
 /// An element of `AcquiredRecords`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct AcquiredRecords {
-    /// `FirstOffset`, of type `int64`.
     pub first_offset: i64,
-    /// `LastOffset`, of type `int64`.
     pub last_offset: i64,
-    /// `DeliveryCount`, of type `int16`.
     pub delivery_count: i16,
 }
 
@@ -407,13 +367,9 @@ impl Struct for AcquiredRecords {
 /// An element of `NodeEndpoints`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct NodeEndpoint {
-    /// `NodeId`, of type `int32`.
     pub node_id: i32,
-    /// `Host`, of type `string`.
     pub host: String,
-    /// `Port`, of type `int32`.
     pub port: i32,
-    /// `Rack`, of type `string`.
     pub rack: Option<String>,
 }
 

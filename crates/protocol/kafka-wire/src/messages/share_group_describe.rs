@@ -8,9 +8,7 @@ use super::prelude::*;
 /// The request of ShareGroupDescribe.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ShareGroupDescribeRequest {
-    /// `GroupIds`, of type `[]string`.
     pub group_ids: Vec<String>,
-    /// `IncludeAuthorizedOperations`, of type `bool`.
     pub include_authorized_operations: bool,
 }
 
@@ -45,9 +43,7 @@ impl Request for ShareGroupDescribeRequest {
 /// The response of ShareGroupDescribe.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ShareGroupDescribeResponse {
-    /// `ThrottleTimeMs`, of type `int32`.
     pub throttle_time_ms: i32,
-    /// `Groups`, of type `[]DescribedGroup`.
     pub groups: Vec<DescribedGroup>,
 }
 
@@ -84,23 +80,14 @@ impl Response for ShareGroupDescribeResponse {
 /// An element of `Groups`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DescribedGroup {
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `ErrorMessage`, of type `string`.
     pub error_message: Option<String>,
-    /// `GroupId`, of type `string`.
     pub group_id: String,
-    /// `GroupState`, of type `string`.
     pub group_state: String,
-    /// `GroupEpoch`, of type `int32`.
     pub group_epoch: i32,
-    /// `AssignmentEpoch`, of type `int32`.
     pub assignment_epoch: i32,
-    /// `AssignorName`, of type `string`.
     pub assignor_name: String,
-    /// `Members`, of type `[]Member`.
     pub members: Vec<Member>,
-    /// `AuthorizedOperations`, of type `int32`.
     pub authorized_operations: i32,
 }
 
@@ -154,19 +141,12 @@ impl Struct for DescribedGroup {
 /// An element of `Members`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Member {
-    /// `MemberId`, of type `string`.
     pub member_id: String,
-    /// `RackId`, of type `string`.
     pub rack_id: Option<String>,
-    /// `MemberEpoch`, of type `int32`.
     pub member_epoch: i32,
-    /// `ClientId`, of type `string`.
     pub client_id: String,
-    /// `ClientHost`, of type `string`.
     pub client_host: String,
-    /// `SubscribedTopicNames`, of type `[]string`.
     pub subscribed_topic_names: Vec<String>,
-    /// `Assignment`, of type `Assignment`.
     pub assignment: Assignment,
 }
 
@@ -200,11 +180,8 @@ impl Struct for Member {
 /// Part of [`ShareGroupDescribeResponse`].
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct TopicPartitions {
-    /// `TopicId`, of type `uuid`.
     pub topic_id: Uuid,
-    /// `TopicName`, of type `string`.
     pub topic_name: String,
-    /// `Partitions`, of type `[]int32`.
     pub partitions: Vec<i32>,
 }
 
@@ -230,7 +207,6 @@ impl Struct for TopicPartitions {
 /// Part of [`ShareGroupDescribeResponse`].
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Assignment {
-    /// `TopicPartitions`, of type `[]TopicPartitions`.
     pub topic_partitions: Vec<TopicPartitions>,
 }
 

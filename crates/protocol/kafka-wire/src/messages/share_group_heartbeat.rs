@@ -8,15 +8,10 @@ use super::prelude::*;
 /// The request of ShareGroupHeartbeat.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ShareGroupHeartbeatRequest {
-    /// `GroupId`, of type `string`.
     pub group_id: String,
-    /// `MemberId`, of type `string`.
     pub member_id: String,
-    /// `MemberEpoch`, of type `int32`.
     pub member_epoch: i32,
-    /// `RackId`, of type `string`.
     pub rack_id: Option<String>,
-    /// `SubscribedTopicNames`, of type `[]string`.
     pub subscribed_topic_names: Option<Vec<String>>,
 }
 
@@ -57,19 +52,12 @@ impl Request for ShareGroupHeartbeatRequest {
 /// The response of ShareGroupHeartbeat.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ShareGroupHeartbeatResponse {
-    /// `ThrottleTimeMs`, of type `int32`.
     pub throttle_time_ms: i32,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `ErrorMessage`, of type `string`.
     pub error_message: Option<String>,
-    /// `MemberId`, of type `string`.
     pub member_id: Option<String>,
-    /// `MemberEpoch`, of type `int32`.
     pub member_epoch: i32,
-    /// `HeartbeatIntervalMs`, of type `int32`.
     pub heartbeat_interval_ms: i32,
-    /// `Assignment`, of type `Assignment`.
     pub assignment: Option<Assignment>,
 }
 
@@ -116,7 +104,6 @@ impl Response for ShareGroupHeartbeatResponse {
 /// The fields of `Assignment`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Assignment {
-    /// `TopicPartitions`, of type `[]TopicPartitions`.
     pub topic_partitions: Vec<TopicPartitions>,
 }
 
@@ -138,9 +125,7 @@ impl Struct for Assignment {
 /// Part of [`ShareGroupHeartbeatResponse`].
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct TopicPartitions {
-    /// `TopicId`, of type `uuid`.
     pub topic_id: Uuid,
-    /// `Partitions`, of type `[]int32`.
     pub partitions: Vec<i32>,
 }
 

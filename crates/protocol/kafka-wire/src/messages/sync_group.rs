@@ -8,19 +8,15 @@ use super::prelude::*;
 /// The request of SyncGroup.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct SyncGroupRequest {
-    /// `GroupId`, of type `string`.
     pub group_id: String,
-    /// `GenerationId`, of type `int32`.
     pub generation_id: i32,
-    /// `MemberId`, of type `string`.
     pub member_id: String,
-    /// `GroupInstanceId`, of type `string` (since v3).
+    /// Since v3.
     pub group_instance_id: Option<String>,
-    /// `ProtocolType`, of type `string` (since v5).
+    /// Since v5.
     pub protocol_type: Option<String>,
-    /// `ProtocolName`, of type `string` (since v5).
+    /// Since v5.
     pub protocol_name: Option<String>,
-    /// `Assignments`, of type `[]SyncGroupRequestAssignment`.
     pub assignments: Vec<SyncGroupRequestAssignment>,
 }
 
@@ -77,9 +73,7 @@ impl Request for SyncGroupRequest {
 /// An element of `Assignments`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct SyncGroupRequestAssignment {
-    /// `MemberId`, of type `string`.
     pub member_id: String,
-    /// `Assignment`, of type `bytes`.
     pub assignment: Bytes,
 }
 
@@ -103,15 +97,13 @@ impl Struct for SyncGroupRequestAssignment {
 /// The response of SyncGroup.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct SyncGroupResponse {
-    /// `ThrottleTimeMs`, of type `int32` (since v1).
+    /// Since v1.
     pub throttle_time_ms: i32,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `ProtocolType`, of type `string` (since v5).
+    /// Since v5.
     pub protocol_type: Option<String>,
-    /// `ProtocolName`, of type `string` (since v5).
+    /// Since v5.
     pub protocol_name: Option<String>,
-    /// `Assignment`, of type `bytes`.
     pub assignment: Bytes,
 }
 

@@ -8,21 +8,16 @@ use super::prelude::*;
 /// The request of TxnOffsetCommit.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TxnOffsetCommitRequest {
-    /// `TransactionalId`, of type `string`.
     pub transactional_id: String,
-    /// `GroupId`, of type `string`.
     pub group_id: String,
-    /// `ProducerId`, of type `int64`.
     pub producer_id: i64,
-    /// `ProducerEpoch`, of type `int16`.
     pub producer_epoch: i16,
-    /// `GenerationId`, of type `int32` (since v3).
+    /// Since v3.
     pub generation_id: i32,
-    /// `MemberId`, of type `string` (since v3).
+    /// Since v3.
     pub member_id: String,
-    /// `GroupInstanceId`, of type `string` (since v3).
+    /// Since v3.
     pub group_instance_id: Option<String>,
-    /// `Topics`, of type `[]TxnOffsetCommitRequestTopic`.
     pub topics: Vec<TxnOffsetCommitRequestTopic>,
 }
 
@@ -94,9 +89,7 @@ impl Request for TxnOffsetCommitRequest {
 /// An element of `Topics`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct TxnOffsetCommitRequestTopic {
-    /// `Name`, of type `string`.
     pub name: String,
-    /// `Partitions`, of type `[]TxnOffsetCommitRequestPartition`.
     pub partitions: Vec<TxnOffsetCommitRequestPartition>,
 }
 
@@ -120,13 +113,10 @@ impl Struct for TxnOffsetCommitRequestTopic {
 /// An element of `Partitions`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TxnOffsetCommitRequestPartition {
-    /// `PartitionIndex`, of type `int32`.
     pub partition_index: i32,
-    /// `CommittedOffset`, of type `int64`.
     pub committed_offset: i64,
-    /// `CommittedLeaderEpoch`, of type `int32` (since v2).
+    /// Since v2.
     pub committed_leader_epoch: i32,
-    /// `CommittedMetadata`, of type `string`.
     pub committed_metadata: Option<String>,
 }
 
@@ -171,9 +161,7 @@ impl Struct for TxnOffsetCommitRequestPartition {
 /// The response of TxnOffsetCommit.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct TxnOffsetCommitResponse {
-    /// `ThrottleTimeMs`, of type `int32`.
     pub throttle_time_ms: i32,
-    /// `Topics`, of type `[]TxnOffsetCommitResponseTopic`.
     pub topics: Vec<TxnOffsetCommitResponseTopic>,
 }
 
@@ -210,9 +198,7 @@ impl Response for TxnOffsetCommitResponse {
 /// An element of `Topics`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct TxnOffsetCommitResponseTopic {
-    /// `Name`, of type `string`.
     pub name: String,
-    /// `Partitions`, of type `[]TxnOffsetCommitResponsePartition`.
     pub partitions: Vec<TxnOffsetCommitResponsePartition>,
 }
 
@@ -236,9 +222,7 @@ impl Struct for TxnOffsetCommitResponseTopic {
 /// An element of `Partitions`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct TxnOffsetCommitResponsePartition {
-    /// `PartitionIndex`, of type `int32`.
     pub partition_index: i32,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
 }
 

@@ -8,7 +8,6 @@ use super::prelude::*;
 /// The request of UnregisterBroker.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct UnregisterBrokerRequest {
-    /// `BrokerId`, of type `int32`.
     pub broker_id: i32,
 }
 
@@ -41,11 +40,8 @@ impl Request for UnregisterBrokerRequest {
 /// The response of UnregisterBroker.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UnregisterBrokerResponse {
-    /// `ThrottleTimeMs`, of type `int32`.
     pub throttle_time_ms: i32,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `ErrorMessage`, of type `string`.
     pub error_message: Option<String>,
 }
 

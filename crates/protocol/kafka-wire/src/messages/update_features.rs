@@ -8,11 +8,9 @@ use super::prelude::*;
 /// The request of UpdateFeatures.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UpdateFeaturesRequest {
-    /// `timeoutMs`, of type `int32`.
     pub timeout_ms: i32,
-    /// `FeatureUpdates`, of type `[]FeatureUpdateKey`.
     pub feature_updates: Vec<FeatureUpdateKey>,
-    /// `ValidateOnly`, of type `bool` (since v1).
+    /// Since v1.
     pub validate_only: bool,
 }
 
@@ -63,13 +61,11 @@ impl Request for UpdateFeaturesRequest {
 /// An element of `FeatureUpdates`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FeatureUpdateKey {
-    /// `Feature`, of type `string`.
     pub feature: String,
-    /// `MaxVersionLevel`, of type `int16`.
     pub max_version_level: i16,
-    /// `AllowDowngrade`, of type `bool` (until v0).
+    /// Until v0.
     pub allow_downgrade: bool,
-    /// `UpgradeType`, of type `int8` (since v1).
+    /// Since v1.
     pub upgrade_type: i8,
 }
 
@@ -117,13 +113,10 @@ impl Struct for FeatureUpdateKey {
 /// The response of UpdateFeatures.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UpdateFeaturesResponse {
-    /// `ThrottleTimeMs`, of type `int32`.
     pub throttle_time_ms: i32,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `ErrorMessage`, of type `string`.
     pub error_message: Option<String>,
-    /// `Results`, of type `[]UpdatableFeatureResult` (until v1).
+    /// Until v1.
     pub results: Vec<UpdatableFeatureResult>,
 }
 
@@ -181,11 +174,8 @@ impl Response for UpdateFeaturesResponse {
 /// An element of `Results`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UpdatableFeatureResult {
-    /// `Feature`, of type `string`.
     pub feature: String,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `ErrorMessage`, of type `string`.
     pub error_message: Option<String>,
 }
 

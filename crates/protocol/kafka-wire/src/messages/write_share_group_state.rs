@@ -8,9 +8,7 @@ use super::prelude::*;
 /// The request of WriteShareGroupState.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct WriteShareGroupStateRequest {
-    /// `GroupId`, of type `string`.
     pub group_id: String,
-    /// `Topics`, of type `[]WriteStateData`.
     pub topics: Vec<WriteStateData>,
 }
 
@@ -45,9 +43,7 @@ impl Request for WriteShareGroupStateRequest {
 /// An element of `Topics`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct WriteStateData {
-    /// `TopicId`, of type `uuid`.
     pub topic_id: Uuid,
-    /// `Partitions`, of type `[]PartitionData`.
     pub partitions: Vec<PartitionData>,
 }
 
@@ -71,19 +67,13 @@ impl Struct for WriteStateData {
 /// An element of `Partitions`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PartitionData {
-    /// `Partition`, of type `int32`.
     pub partition: i32,
-    /// `StateEpoch`, of type `int32`.
     pub state_epoch: i32,
-    /// `LeaderEpoch`, of type `int32`.
     pub leader_epoch: i32,
-    /// `StartOffset`, of type `int64`.
     pub start_offset: i64,
-    /// `DeliveryCompleteCount`, of type `int32` (since v1).
+    /// Since v1.
     pub delivery_complete_count: i32,
-    /// `StateBatches`, of type `[]StateBatch`.
     pub state_batches: Vec<StateBatch>,
-    /// `LeaderData`, of type `bytes`.
     pub leader_data: Bytes,
 }
 
@@ -143,13 +133,9 @@ impl Struct for PartitionData {
 /// An element of `StateBatches`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct StateBatch {
-    /// `FirstOffset`, of type `int64`.
     pub first_offset: i64,
-    /// `LastOffset`, of type `int64`.
     pub last_offset: i64,
-    /// `DeliveryState`, of type `int8`.
     pub delivery_state: i8,
-    /// `DeliveryCount`, of type `int16`.
     pub delivery_count: i16,
 }
 
@@ -177,7 +163,6 @@ impl Struct for StateBatch {
 /// The response of WriteShareGroupState.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct WriteShareGroupStateResponse {
-    /// `Results`, of type `[]WriteStateResult`.
     pub results: Vec<WriteStateResult>,
 }
 
@@ -208,9 +193,7 @@ impl Response for WriteShareGroupStateResponse {}
 /// An element of `Results`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct WriteStateResult {
-    /// `TopicId`, of type `uuid`.
     pub topic_id: Uuid,
-    /// `Partitions`, of type `[]PartitionResult`.
     pub partitions: Vec<PartitionResult>,
 }
 
@@ -234,11 +217,8 @@ impl Struct for WriteStateResult {
 /// An element of `Partitions`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct PartitionResult {
-    /// `Partition`, of type `int32`.
     pub partition: i32,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
-    /// `ErrorMessage`, of type `string`.
     pub error_message: Option<String>,
 }
 

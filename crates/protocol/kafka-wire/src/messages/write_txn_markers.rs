@@ -8,9 +8,7 @@ use super::prelude::*;
 /// The request of WriteTxnMarkers.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct WriteTxnMarkersRequest {
-    /// `Markers`, of type `[]WritableTxnMarker`.
     pub markers: Vec<WritableTxnMarker>,
-    /// `Proof`, of type `bytes`.
     pub proof: Bytes,
 }
 
@@ -51,17 +49,12 @@ impl Request for WriteTxnMarkersRequest {
 /// An element of `Markers`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct WritableTxnMarker {
-    /// `ProducerId`, of type `int64`.
     pub producer_id: i64,
-    /// `ProducerEpoch`, of type `int16`.
     pub producer_epoch: i16,
-    /// `TransactionResult`, of type `bool`.
     pub transaction_result: bool,
-    /// `Topics`, of type `[]WritableTxnMarkerTopic`.
     pub topics: Vec<WritableTxnMarkerTopic>,
-    /// `CoordinatorEpoch`, of type `int32`.
     pub coordinator_epoch: i32,
-    /// `TransactionVersion`, of type `int8` (since v2).
+    /// Since v2.
     pub transaction_version: i8,
 }
 
@@ -99,11 +92,8 @@ impl Struct for WritableTxnMarker {
 /// An element of `Topics`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct WritableTxnMarkerTopic {
-    /// `Name`, of type `string`.
     pub name: String,
-    /// `PartitionIndexes`, of type `[]int32`.
     pub partition_indexes: Vec<i32>,
-    /// `TopicId`, of type `uuid`.
     pub topic_id: Uuid,
 }
 
@@ -135,7 +125,6 @@ impl Struct for WritableTxnMarkerTopic {
 /// The response of WriteTxnMarkers.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct WriteTxnMarkersResponse {
-    /// `Markers`, of type `[]WritableTxnMarkerResult`.
     pub markers: Vec<WritableTxnMarkerResult>,
 }
 
@@ -166,9 +155,7 @@ impl Response for WriteTxnMarkersResponse {}
 /// An element of `Markers`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct WritableTxnMarkerResult {
-    /// `ProducerId`, of type `int64`.
     pub producer_id: i64,
-    /// `Topics`, of type `[]WritableTxnMarkerTopicResult`.
     pub topics: Vec<WritableTxnMarkerTopicResult>,
 }
 
@@ -192,9 +179,7 @@ impl Struct for WritableTxnMarkerResult {
 /// An element of `Topics`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct WritableTxnMarkerTopicResult {
-    /// `Name`, of type `string`.
     pub name: String,
-    /// `Partitions`, of type `[]WritableTxnMarkerPartitionResult`.
     pub partitions: Vec<WritableTxnMarkerPartitionResult>,
 }
 
@@ -218,9 +203,7 @@ impl Struct for WritableTxnMarkerTopicResult {
 /// An element of `Partitions`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct WritableTxnMarkerPartitionResult {
-    /// `PartitionIndex`, of type `int32`.
     pub partition_index: i32,
-    /// `ErrorCode`, of type `int16`.
     pub error_code: ErrorCode,
 }
 

@@ -8,11 +8,8 @@ use super::prelude::*;
 /// The key of ShareSnapshot.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ShareSnapshotKey {
-    /// `GroupId`, of type `string`.
     pub group_id: String,
-    /// `TopicId`, of type `uuid`.
     pub topic_id: Uuid,
-    /// `Partition`, of type `int32`.
     pub partition: i32,
 }
 
@@ -42,26 +39,35 @@ impl CoordinatorRecordKey for ShareSnapshotKey {
 }
 
 /// The value of ShareSnapshot.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ShareSnapshotValue {
-    /// `SnapshotEpoch`, of type `int32`.
     pub snapshot_epoch: i32,
-    /// `StateEpoch`, of type `int32`.
     pub state_epoch: i32,
-    /// `LeaderEpoch`, of type `int32`.
     pub leader_epoch: i32,
-    /// `StartOffset`, of type `int64`.
     pub start_offset: i64,
-    /// `CreateTimestamp`, of type `int64`.
+    pub delivery_complete_count: i32,
     pub create_timestamp: i64,
-    /// `WriteTimestamp`, of type `int64`.
     pub write_timestamp: i64,
-    /// `StateBatches`, of type `[]StateBatch`.
     pub state_batches: Vec<StateBatch>,
-    /// `OwnerDigest`, of type `int64`.
     pub owner_digest: i64,
-    /// `LeaderData`, of type `bytes`.
     pub leader_data: Bytes,
+}
+
+impl Default for ShareSnapshotValue {
+    fn default() -> Self {
+        Self {
+            snapshot_epoch: 0,
+            state_epoch: 0,
+            leader_epoch: 0,
+            start_offset: 0,
+            delivery_complete_count: -1,
+            create_timestamp: 0,
+            write_timestamp: 0,
+            state_batches: Default::default(),
+            owner_digest: 0,
+            leader_data: Default::default(),
+        }
+    }
 }
 
 impl Struct for ShareSnapshotValue {
@@ -76,6 +82,7 @@ impl Struct for ShareSnapshotValue {
         this.state_batches = decoder.read("StateBatches")?;
         decoder.tags(|tag, decoder| {
             match tag {
+                0 => this.delivery_complete_count = decoder.read("DeliveryCompleteCount")?,
                 1000 => this.owner_digest = decoder.read("OwnerDigest")?,
                 1001 => this.leader_data = decoder.read("LeaderData")?,
                 _ => return Ok(false),
@@ -94,6 +101,13 @@ impl Struct for ShareSnapshotValue {
         encoder.write("WriteTimestamp", &self.write_timestamp)?;
         encoder.write("StateBatches", &self.state_batches)?;
         let mut tags = encoder.begin_tags();
+        encoder.tag(
+            &mut tags,
+            0,
+            "DeliveryCompleteCount",
+            &self.delivery_complete_count,
+            self.delivery_complete_count == -1,
+        )?;
         encoder.tag(&mut tags, 1000, "OwnerDigest", &self.owner_digest, self.owner_digest == 0)?;
         encoder.tag(&mut tags, 1001, "LeaderData", &self.leader_data, self.leader_data.is_empty())?;
         encoder.end_tags(tags);
@@ -110,13 +124,9 @@ impl CoordinatorRecordValue for ShareSnapshotValue {
 /// An element of `StateBatches`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct StateBatch {
-    /// `FirstOffset`, of type `int64`.
     pub first_offset: i64,
-    /// `LastOffset`, of type `int64`.
     pub last_offset: i64,
-    /// `DeliveryState`, of type `int8`.
     pub delivery_state: i8,
-    /// `DeliveryCount`, of type `int16`.
     pub delivery_count: i16,
 }
 

@@ -8,7 +8,6 @@ use super::prelude::*;
 /// The key of TransactionLog.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct TransactionLogKey {
-    /// `TransactionalId`, of type `string`.
     pub transactional_id: String,
 }
 
@@ -36,33 +35,26 @@ impl CoordinatorRecordKey for TransactionLogKey {
 /// The value of TransactionLog.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TransactionLogValue {
-    /// `ProducerId`, of type `int64`.
     pub producer_id: i64,
-    /// `PreviousProducerId`, of type `int64` (since v1).
+    /// Since v1.
     pub previous_producer_id: i64,
-    /// `NextProducerId`, of type `int64` (since v1).
+    /// Since v1.
     pub next_producer_id: i64,
-    /// `ProducerEpoch`, of type `int16`.
     pub producer_epoch: i16,
-    /// `NextProducerEpoch`, of type `int16` (since v1).
+    /// Since v1.
     pub next_producer_epoch: i16,
-    /// `TransactionTimeoutMs`, of type `int32`.
     pub transaction_timeout_ms: i32,
-    /// `TransactionStatus`, of type `int8`.
     pub transaction_status: i8,
-    /// `TransactionPartitions`, of type `[]PartitionsSchema`.
     pub transaction_partitions: Option<Vec<PartitionsSchema>>,
-    /// `TransactionLastUpdateTimestampMs`, of type `int64`.
     pub transaction_last_update_timestamp_ms: i64,
-    /// `TransactionStartTimestampMs`, of type `int64`.
     pub transaction_start_timestamp_ms: i64,
-    /// `ClientTransactionVersion`, of type `int16` (since v1).
+    /// Since v1.
     pub client_transaction_version: i16,
-    /// `Owner`, of type `string` (since v1).
+    /// Since v1.
     pub owner: String,
-    /// `EvictedUntilMs`, of type `int64` (since v1).
+    /// Since v1.
     pub evicted_until_ms: i64,
-    /// `PostponedMarkers`, of type `[]PostponedMarkersSchema` (since v1).
+    /// Since v1.
     pub postponed_markers: Vec<PostponedMarkersSchema>,
 }
 
@@ -190,11 +182,9 @@ impl CoordinatorRecordValue for TransactionLogValue {
 /// An element of `TransactionPartitions`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct PartitionsSchema {
-    /// `Topic`, of type `string`.
     pub topic: String,
-    /// `PartitionIds`, of type `[]int32`.
     pub partition_ids: Vec<i32>,
-    /// `TopicId`, of type `uuid` (since v1).
+    /// Since v1.
     pub topic_id: Uuid,
 }
 
@@ -230,19 +220,12 @@ impl Struct for PartitionsSchema {
 /// An element of `PostponedMarkers`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct PostponedMarkersSchema {
-    /// `Topic`, of type `string`.
     pub topic: String,
-    /// `TopicId`, of type `uuid`.
     pub topic_id: Uuid,
-    /// `PartitionIds`, of type `[]int32`.
     pub partition_ids: Vec<i32>,
-    /// `ProducerId`, of type `int64`.
     pub producer_id: i64,
-    /// `ProducerEpoch`, of type `int16`.
     pub producer_epoch: i16,
-    /// `Committed`, of type `bool`.
     pub committed: bool,
-    /// `TransactionVersion`, of type `int16`.
     pub transaction_version: i16,
 }
 

@@ -9,7 +9,7 @@ use object_storage::ObjectStorage;
 use settings::TopicConfig;
 
 use super::{RestoreOptions, marks, plan::RestorePlan};
-use crate::{BackupError, create::GroupOffset, cut::Controllers, manifest::Manifest};
+use crate::{BackupError, controllers::Controllers, cut::GroupOffset, manifest::Manifest};
 
 /// Adds a conflict if the plan has dead letters, and this cluster has another topic with the name
 /// of one that a share group of the backup reads.

@@ -15,8 +15,8 @@ use metadata_client::api;
 use metadata_core::Record;
 use object_storage::ObjectStorage;
 
-use super::{RestoreOptions, history::BackupPart, permissions::UNKNOWN_ACLS, plan::RestorePlan};
-use crate::{BackupError, cut::Controllers, manifest::Manifest};
+use super::{RestoreOptions, options::BackupPart, permissions::UNKNOWN_ACLS, plan::RestorePlan};
+use crate::{BackupError, controllers::Controllers, manifest::Manifest};
 
 /// The alternative if the ACLs of the backup cannot be read.
 const ADVICE: &str = "add --no-acls to restore the topics without their Deny ACLs";
@@ -24,7 +24,6 @@ const ADVICE: &str = "add --no-acls to restore the topics without their Deny ACL
 /// The permissions that decide which ACLs a restored topic needs.
 #[derive(Debug, Default)]
 struct KnownPermissions {
-    /// The ACLs of the backup.
     backup: Vec<AclBinding>,
     /// The ACLs of this cluster.
     current: Vec<AclBinding>,

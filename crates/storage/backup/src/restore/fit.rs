@@ -14,11 +14,7 @@ use super::{
     RestoreOptions,
     plan::{PlannedTopic, RestorePlan},
 };
-use crate::{
-    BackupError,
-    cut::{Controllers, is_internal_topic},
-    manifest::Manifest,
-};
+use crate::{BackupError, controllers::Controllers, cut::is_internal_topic, manifest::Manifest};
 
 const MIN_INSYNC: &str = "min.insync.replicas";
 

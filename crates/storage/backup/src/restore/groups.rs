@@ -15,8 +15,8 @@ use tokio::time::{Instant, sleep};
 use super::{RestoreOptions, RestoredBackup, plan::RestorePlan};
 use crate::{
     BackupError,
-    create::GroupOffset,
-    cut::Controllers,
+    controllers::Controllers,
+    cut::GroupOffset,
     import::{BACK_OFF, LEADER_TIMEOUT, is_temporary},
     manifest::Manifest,
 };

@@ -2,50 +2,15 @@
 //!
 //! If such a cluster lacks a key, a permission or a setting, it was probably deleted on purpose.
 
-use std::{collections::BTreeSet, str::FromStr};
+use std::collections::BTreeSet;
 
 use http_api::TopicInfo;
 use metadata_client::api;
 use metadata_core::Record;
 use object_storage::ObjectStorage;
 
-use super::{RestoreOptions, marks, plan::PlannedTopic};
-use crate::{
-    BackupError,
-    cut::{Controllers, is_internal_topic},
-    manifest::Manifest,
-};
-
-/// A part of a backup that a cluster receives only once.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum BackupPart {
-    /// The key-value store.
-    Keys,
-    /// Users, roles and ACLs.
-    Permissions,
-    /// Quotas, and the settings of brokers and groups.
-    Settings,
-}
-
-impl BackupPart {
-    const ALL: [Self; 3] = [Self::Keys, Self::Permissions, Self::Settings];
-
-    pub(super) fn name(self) -> &'static str {
-        match self {
-            Self::Keys => "keys",
-            Self::Permissions => "permissions",
-            Self::Settings => "settings",
-        }
-    }
-}
-
-impl FromStr for BackupPart {
-    type Err = &'static str;
-
-    fn from_str(text: &str) -> Result<Self, Self::Err> {
-        Self::ALL.into_iter().find(|part| part.name() == text).ok_or("expected keys, permissions or settings")
-    }
-}
+use super::{RestoreOptions, marks, options::BackupPart, plan::PlannedTopic};
+use crate::{BackupError, controllers::Controllers, cut::is_internal_topic, manifest::Manifest};
 
 /// The parts that a restore skips.
 #[derive(Debug, Default)]

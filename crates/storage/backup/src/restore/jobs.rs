@@ -17,8 +17,8 @@ use uuid::Uuid;
 use super::{marks::TopicOwners, plan::RestorePlan, reader::BatchReader};
 use crate::{
     BackupError,
+    controllers::Controllers,
     copy::name_of,
-    cut::Controllers,
     import::ImportBatches,
     manifest::{Manifest, PartitionBackup},
 };

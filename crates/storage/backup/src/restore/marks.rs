@@ -20,14 +20,13 @@ use serde_json::value::to_raw_value;
 use settings::topic_config::is_read_only;
 use uuid::Uuid;
 
-use super::{history::BackupPart, plan::PlannedTopic};
-use crate::{BackupError, cut::Controllers, manifest::Manifest};
+use super::{options::BackupPart, plan::PlannedTopic};
+use crate::{BackupError, controllers::Controllers, manifest::Manifest};
 
 /// The origin of a topic that is being restored.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct RestoreMark {
-    /// The id of the backup.
     pub(super) backup: String,
     /// The name of the topic in the backup.
     pub(super) original_name: String,
@@ -42,7 +41,6 @@ pub(super) struct RestoreMark {
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct TopicOrigin {
-    /// The id of the backup.
     pub(super) backup: String,
     /// The id of the topic in the backup.
     pub(super) original_id: Uuid,
@@ -135,7 +133,6 @@ pub(super) async fn complete(controllers: &Controllers, topics: &[PlannedTopic])
     Ok(())
 }
 
-/// Removes the mark of a topic.
 pub(super) async fn remove(controllers: &Controllers, topic: &PlannedTopic) -> Result<(), BackupError> {
     controllers.metadata.call(&api::kv::delete(&format!("{RESTORE_KEYS}{}", topic.name), None)).await?;
     Ok(())

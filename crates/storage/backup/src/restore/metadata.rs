@@ -12,12 +12,8 @@ use object_storage::ObjectStorage;
 use serde::de::DeserializeOwned;
 use settings::broker_config;
 
-use super::{
-    RestoreOptions, RestoredBackup, fit,
-    history::{BackupPart, RestoreHistory},
-    permissions,
-};
-use crate::{BackupError, cut::Controllers, manifest::Manifest};
+use super::{RestoreOptions, RestoredBackup, fit, history::RestoreHistory, options::BackupPart, permissions};
+use crate::{BackupError, controllers::Controllers, manifest::Manifest};
 
 /// Restores the metadata. Fails if the topics would be unsafe without a refused change.
 pub(super) async fn restore(

@@ -31,7 +31,7 @@ use common::topic_name::JOBS_TOPIC;
 use object_storage::ObjectStorage;
 use settings::topic_config::is_read_only;
 
-pub use self::options::RestoreOptions;
+pub use self::options::{BackupPart, RestoreOptions};
 use self::{jobs::DelayTopics, plan::RestorePlan};
 use crate::{BackupError, BackupTask, cut::Source, import::wait_until_writable, keys, manifest::Manifest};
 

@@ -1,8 +1,7 @@
 //! Selects what a restore includes, and how it changes the topics.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, str::FromStr};
 
-use super::history::BackupPart;
 use crate::MetadataKey;
 
 /// Options for a restore.
@@ -33,4 +32,35 @@ pub struct RestoreOptions {
     pub key: Option<MetadataKey>,
     /// The current time, in Unix milliseconds.
     pub now_ms: u64,
+}
+
+/// A part of a backup that a cluster receives only once.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum BackupPart {
+    /// The key-value store.
+    Keys,
+    /// Users, roles and ACLs.
+    Permissions,
+    /// Quotas, and the settings of brokers and groups.
+    Settings,
+}
+
+impl BackupPart {
+    pub(super) const ALL: [Self; 3] = [Self::Keys, Self::Permissions, Self::Settings];
+
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Self::Keys => "keys",
+            Self::Permissions => "permissions",
+            Self::Settings => "settings",
+        }
+    }
+}
+
+impl FromStr for BackupPart {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        Self::ALL.into_iter().find(|part| part.name() == text).ok_or("expected keys, permissions or settings")
+    }
 }

@@ -12,8 +12,8 @@ use http_api::{acls::AlterAclsRequest, users::SetCredentialRequest};
 use metadata_client::{CallError, api};
 use metadata_core::Record;
 
-use super::history::{BackupPart, RestoreHistory};
-use crate::{BackupError, cut::Controllers};
+use super::{history::RestoreHistory, options::BackupPart};
+use crate::{BackupError, controllers::Controllers};
 
 /// The number of ACLs that are created with one request.
 const ACLS_PER_REQUEST: usize = 500;

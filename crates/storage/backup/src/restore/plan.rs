@@ -24,7 +24,6 @@ use crate::{
 /// A preview of what a restore will do.
 #[derive(Debug, Default)]
 pub struct RestorePlan {
-    /// The topics to restore.
     pub topics: Vec<PlannedTopic>,
     /// The DENY ACLs to add, if the topics are restored without the other ACLs.
     pub denials: Vec<AclBinding>,
@@ -42,9 +41,7 @@ pub struct PlannedTopic {
     pub original_name: String,
     /// The new name.
     pub name: String,
-    /// The number of replicas.
     pub replication_factor: usize,
-    /// The settings.
     pub configs: BTreeMap<String, String>,
     /// The size of the records.
     pub bytes: u64,

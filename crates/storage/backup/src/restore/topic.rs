@@ -15,8 +15,8 @@ use settings::{Configs, topic_config::READ_ONLY};
 use super::{jobs::DelayTopics, marks, plan::PlannedTopic, reader::BatchReader};
 use crate::{
     BackupError,
+    controllers::Controllers,
     copy::name_of,
-    cut::Controllers,
     import::ImportTarget,
     manifest::{Manifest, ObjectRef, PartitionBackup},
 };

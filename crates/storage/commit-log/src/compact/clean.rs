@@ -44,9 +44,7 @@ pub(crate) enum CleanError {
 pub(crate) enum CleanedBatch {
     /// The batch does not change.
     Unchanged,
-    /// The batch is replaced.
     Replaced(Vec<u8>),
-    /// The batch is removed.
     Removed,
 }
 

@@ -17,10 +17,8 @@ const CHUNK_LEN: usize = 1_024;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct AbortedTransaction {
-    /// The producer.
     #[serde(rename = "producerId")]
     pub producer: ProducerId,
-    /// The first offset.
     #[serde(rename = "firstOffset")]
     pub first: Offset,
     /// Offset of the marker.

@@ -46,9 +46,7 @@ pub enum ProducerError {
     /// INVALID_PRODUCER_EPOCH (47): another instance of the producer has a higher epoch.
     #[error("producer {id} has epoch {epoch}, but was fenced by epoch {current}")]
     Fenced {
-        /// The producer.
         id: ProducerId,
-        /// Epoch of the batch.
         epoch: i16,
         /// The highest epoch of this producer.
         current: i16,
@@ -56,7 +54,6 @@ pub enum ProducerError {
     /// OUT_OF_ORDER_SEQUENCE_NUMBER (45): a batch is missing before this one.
     #[error("producer {id} sent sequence number {sequence}, but its last one was {last}")]
     OutOfOrder {
-        /// The producer.
         id: ProducerId,
         /// Sequence number of the first record.
         sequence: i32,
@@ -65,14 +62,10 @@ pub enum ProducerError {
     },
     /// INVALID_TXN_STATE (48): the batch is not part of its producer's open transaction.
     #[error("producer {id} sent a non-transactional batch during a transaction")]
-    OutsideTransaction {
-        /// The producer.
-        id: ProducerId,
-    },
+    OutsideTransaction { id: ProducerId },
     /// TRANSACTION_COORDINATOR_FENCED (52): the coordinator that sent the marker has been replaced.
     #[error("the marker has coordinator epoch {epoch}, but the current epoch is {current}")]
     CoordinatorFenced {
-        /// Epoch of the marker.
         epoch: i32,
         /// The highest epoch so far.
         current: i32,
@@ -81,17 +74,12 @@ pub enum ProducerError {
     /// verified. Get a [`TransactionGuard`](crate::TransactionGuard), verify the transaction with
     /// its coordinator, and append the batch again.
     #[error("the transaction of producer {id} was not verified for this partition; retry")]
-    Unverified {
-        /// The producer.
-        id: ProducerId,
-    },
+    Unverified { id: ProducerId },
     /// CONCURRENT_TRANSACTIONS (51), or NOT_ENOUGH_REPLICAS (19) for older clients: the marker of
     /// the last transaction has not arrived yet.
     #[error("producer {id} sent epoch {epoch}, but its transaction with epoch {open} is still ending; retry")]
     TransactionEnding {
-        /// The producer.
         id: ProducerId,
-        /// Epoch of the batch.
         epoch: i16,
         /// Epoch of the open transaction.
         open: i16,
@@ -102,7 +90,6 @@ pub enum ProducerError {
         "producer {id} sent sequence number {sequence}, but must first resend sequence number {expected}"
     )]
     EarlierBatchRefused {
-        /// The producer.
         id: ProducerId,
         /// Sequence number of the first record.
         sequence: i32,
@@ -112,12 +99,7 @@ pub enum ProducerError {
     /// INVALID_PRODUCER_EPOCH (47): the marker is late. The producer has already begun its next
     /// transaction.
     #[error("the marker for epoch {epoch} of producer {id} belongs to an earlier transaction")]
-    LateMarker {
-        /// The producer.
-        id: ProducerId,
-        /// Epoch of the marker.
-        epoch: i16,
-    },
+    LateMarker { id: ProducerId, epoch: i16 },
 }
 
 /// The version of the transaction protocol.
@@ -132,9 +114,7 @@ pub enum TransactionVersion {
 /// An open transaction. Operators use this information to find hanging transactions (KIP-664).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct OpenTransaction {
-    /// The producer.
     pub producer: ProducerId,
-    /// The producer's epoch.
     pub epoch: i16,
     /// The first offset in this partition.
     pub first: Offset,
@@ -146,9 +126,7 @@ pub struct OpenTransaction {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ProducerState {
-    /// The producer.
     pub producer_id: ProducerId,
-    /// The producer epoch.
     pub epoch: i16,
     /// Epoch of the coordinator that ended the producer's last transaction; -1 if there is none.
     pub coordinator_epoch: i32,
@@ -170,7 +148,6 @@ pub struct ProducerBatch {
     pub last_sequence: i32,
     /// Offset of the first record.
     pub base_offset: Offset,
-    /// Offset of the last record.
     pub last_offset: Offset,
     /// Maximum timestamp in ms.
     pub timestamp_ms: i64,
@@ -188,16 +165,18 @@ pub(crate) struct LastProducerBatch {
 /// Whether a batch of a producer must be appended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Admission {
-    /// Append the batch.
     Append,
     /// The batch is already in the log.
-    Duplicate { base_offset: Offset, last_offset: Offset, timestamp_ms: i64 },
+    Duplicate {
+        base_offset: Offset,
+        last_offset: Offset,
+        timestamp_ms: i64,
+    },
 }
 
 /// Whether a transaction marker must be appended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum MarkerAdmission {
-    /// Append the marker.
     Append,
     /// The marker is already in the log.
     Duplicate,
@@ -318,7 +297,6 @@ impl Producers {
         }
     }
 
-    /// Whether a producer has an open transaction.
     pub(crate) fn is_in_transaction(&self, id: ProducerId) -> bool {
         self.entries.get(&id).is_some_and(|entry| entry.open.is_some())
     }
@@ -514,7 +492,6 @@ impl Producers {
         self.entries.iter().filter_map(|(id, entry)| entry.open_transaction(*id))
     }
 
-    /// Returns the open transaction of a producer.
     pub(crate) fn open_transaction(&self, id: ProducerId) -> Option<OpenTransaction> {
         self.entries.get(&id)?.open_transaction(id)
     }

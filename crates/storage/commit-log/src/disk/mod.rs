@@ -109,7 +109,6 @@ pub trait DiskFile: Debug + Send + Sync {
 /// A file in a directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FileEntry {
-    /// The name.
     pub name: String,
     /// The length in bytes.
     pub size: u64,

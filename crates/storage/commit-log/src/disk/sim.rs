@@ -110,7 +110,6 @@ impl Random {
         Self(SplitMix64::new(seed))
     }
 
-    /// Returns a random number.
     pub fn next_u64(&mut self) -> u64 {
         self.0.next_u64()
     }
@@ -123,7 +122,6 @@ impl Random {
 }
 
 impl SimDisk {
-    /// Creates an empty disk.
     pub fn new() -> Self {
         Self::default()
     }

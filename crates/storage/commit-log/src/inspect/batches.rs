@@ -39,7 +39,6 @@ pub struct BatchReport {
     pub segment: Offset,
     /// Position in the `.log` file.
     pub position: u64,
-    /// The header.
     pub header: BatchHeader,
     /// All bytes of the batch. Use [`Batch::split_first`] to read the records.
     pub bytes: Vec<u8>,
@@ -55,9 +54,7 @@ pub struct DamagedBytes {
     pub segment: Offset,
     /// Position in the `.log` file.
     pub position: u64,
-    /// Number of bytes.
     pub len: u64,
-    /// The problem.
     pub reason: String,
 }
 

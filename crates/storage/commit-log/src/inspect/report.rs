@@ -11,7 +11,6 @@ use crate::{AbortedTransaction, ProducerState};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Inspection {
-    /// The directory.
     pub dir: PathBuf,
     /// The file `checkpoint`.
     pub checkpoint: CheckpointReport,
@@ -29,9 +28,7 @@ pub struct Inspection {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct CheckpointReport {
-    /// The state of the log.
     pub state: CheckpointState,
-    /// Log start offset.
     pub log_start: Offset,
     /// The offset where recovery starts. All batches and indexes below it were durable.
     pub recovery_point: Offset,
@@ -46,7 +43,6 @@ pub enum CheckpointState {
     /// The log has no checkpoint.
     #[default]
     Missing,
-    /// The checkpoint is damaged.
     Damaged,
     /// The log is in use, or was not cleanly shut down.
     Open,
@@ -68,9 +64,7 @@ pub struct SegmentReport {
     pub log_bytes: u64,
     /// Size of the `.frames` file.
     pub index_bytes: u64,
-    /// The state of the index.
     pub index: IndexState,
-    /// Number of batches in the index.
     pub indexed_batches: u32,
     /// Total size of the indexed batches.
     pub indexed_bytes: u32,
@@ -99,11 +93,8 @@ pub enum IndexState {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct OtherFile {
-    /// The name.
     pub name: String,
-    /// The size in bytes.
     pub bytes: u64,
-    /// The purpose of the file.
     pub purpose: &'static str,
 }
 
@@ -145,7 +136,6 @@ pub struct DerivedStateReport {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct EpochStart {
-    /// The leader epoch.
     pub epoch: LeaderEpoch,
     /// The offset of its first record.
     pub start_offset: Offset,
@@ -155,7 +145,6 @@ pub struct EpochStart {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Verification {
-    /// The directory.
     pub dir: PathBuf,
     /// No durable data is damaged.
     pub sound: bool,
@@ -191,16 +180,13 @@ pub struct CheckedSegment {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Finding {
-    /// The type of the finding.
     pub kind: FindingKind,
     /// Whether durable data is damaged.
     pub damage: bool,
-    /// The name of the file.
     pub file: String,
     /// The affected offsets, if they are known. The end is excluded.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub offsets: Option<Range<Offset>>,
-    /// A description.
     pub detail: String,
 }
 

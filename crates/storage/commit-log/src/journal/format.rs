@@ -1,4 +1,4 @@
-//! The format of journal files. `docs/data-files.md` describes it byte by byte.
+//! The format of journal files. `docs/develop/data-files.md` describes it byte by byte.
 //!
 //! The name of a file contains a random salt, which changes when the file is reused. Each group
 //! begins and ends with it. So neither old content nor a client's record can look like a group.
@@ -80,7 +80,6 @@ pub(super) struct GroupNumber {
 /// Describes consecutive batches of one segment.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Entry {
-    /// The log.
     pub log: LogId,
     /// The log's incarnation, which increases with each truncation.
     pub incarnation: i64,

@@ -21,7 +21,6 @@ use crate::{
 /// Connects a log with the journal of its data directory.
 #[derive(Debug, Clone)]
 pub struct JournalLink {
-    /// The journal.
     pub journal: Arc<Journal>,
     /// The id of the log. It must be durable before the first append.
     pub log: LogId,

@@ -161,7 +161,6 @@ impl Journal {
         }
     }
 
-    /// Returns the data directory.
     pub fn data_dir(&self) -> &Path {
         self.dir.parent().unwrap_or(&self.dir)
     }

@@ -37,7 +37,6 @@ pub struct WrittenGroup<'a> {
 }
 
 impl Group {
-    /// Creates an empty group.
     pub fn new(journal: Arc<Journal>) -> Self {
         Self { journal, jobs: Vec::new(), entries: Vec::new(), batches: Vec::new(), encoded: Vec::new() }
     }

@@ -102,7 +102,6 @@ pub enum RejectedBatch {
 /// The reason why batches from the leader do not fit this log. None of them was appended.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum ReplicaError {
-    /// A batch is damaged.
     #[error(transparent)]
     Corrupt(#[from] BatchError),
     /// A batch begins before the end of the log, or before the end of the previous batch.
@@ -118,7 +117,6 @@ pub enum ReplicaError {
     EpochWentBack {
         /// Base offset of the batch.
         base: Offset,
-        /// Epoch of the batch.
         epoch: LeaderEpoch,
         /// Highest epoch before it.
         latest: LeaderEpoch,

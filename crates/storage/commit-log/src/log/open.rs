@@ -600,7 +600,6 @@ impl LogRecovery {
         Ok(())
     }
 
-    /// Truncates a torn tail.
     fn truncate_tail(&mut self, segment: &Segment, log_bytes: u64) -> Result<(), LogError> {
         self.report.cut_bytes += log_bytes - u64::from(segment.size);
         let path = segment.log_path();
@@ -630,9 +629,11 @@ impl LogRecovery {
         next: Option<Offset>,
         reason: String,
     ) -> Result<Segment, LogError> {
-        let saved = salvage::copy_valid(&self.files, good, indexed, log_bytes, &self.replay.after_damage)?;
         let end = indexed.end.max(self.checkpoint.recovery_point).max(self.replay.durable_end());
-        let end = next.unwrap_or(end).max(saved.segment.end);
+        let end = next.unwrap_or(end);
+        let saved =
+            salvage::copy_valid(&self.files, good, indexed, log_bytes, &self.replay.after_damage, end)?;
+        let end = end.max(saved.segment.end);
         let mut ranges = saved.missing;
         // Offsets at the end of the segment may be absent because of either compaction or damage.
         // Report them as missing to be safe.

@@ -291,11 +291,9 @@ pub enum TimestampSpec {
 /// The result of a search by timestamp.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TimestampMatch {
-    /// The offset of the record.
     pub offset: Offset,
     /// The timestamp of the record in ms.
     pub timestamp_ms: i64,
-    /// The leader epoch of the record.
     pub leader_epoch: LeaderEpoch,
 }
 

@@ -215,7 +215,6 @@ impl Log {
         Ok(self.recovery.prepared.take().map(|prepared| self.checkpoint_job(*prepared)))
     }
 
-    /// Completes a checkpoint.
     pub fn complete_checkpoint(&mut self, done: CheckpointResult) -> Result<(), LogError> {
         let stored = done.result?;
         if Weak::ptr_eq(&self.recovery.running, &Arc::downgrade(&done.ticket)) {

@@ -30,7 +30,6 @@ pub enum FillError {
     /// The range does not begin at the start of a missing range, or extends beyond it.
     #[error("offsets {} to {} are not the start of a missing range", .0.start, .0.end)]
     NotMissing(Range<Offset>),
-    /// A batch is damaged.
     #[error(transparent)]
     Corrupt(#[from] BatchError),
     /// A batch is outside the range, or overlaps the batch before it.
@@ -40,7 +39,6 @@ pub enum FillError {
         base: Offset,
         /// Offset after the batch.
         end: Offset,
-        /// The range to fill.
         range: Range<Offset>,
     },
     /// A log operation failed.
@@ -183,7 +181,7 @@ impl Log {
             }
         }
         let Some(segment) = self.segments.get(index) else { return Ok(Vec::new()) };
-        let damages = segment.check_between(&self.files, range.start, range.end.min(segment.end), |_| {})?;
+        let damages = segment.check_between(&self.files, range.start, range.end.min(segment.end))?;
         Ok(damages.into_iter().map(|damage| damage.range).collect())
     }
 

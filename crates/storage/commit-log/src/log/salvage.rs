@@ -2,16 +2,22 @@
 //!
 //! They are copied to new files. The damaged `.log` file is kept as `.damaged` for analysis. The
 //! index contains the position of each batch, so a damaged batch does not affect the others.
+//! The newest batches may not be in the index yet. They come from the journal, or are found by the
+//! lengths in their headers.
 
-use std::{collections::BTreeMap, io::IoSlice, ops::Range};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io::{self, IoSlice},
+    ops::Range,
+};
 
 use common::Offset;
-use record_batch::Batch;
+use record_batch::{Batch, BatchHeader, HEADER_BYTES};
 
 use super::{ranges::push_range, replay::BatchCopy, swap_file::SwapFile};
 use crate::{
     derived::BatchSummary,
-    disk::read_exact_at,
+    disk::{DiskFile, read_exact_at},
     error::{DiskError, IndexError, LogError},
     open_files::OpenFiles,
     segment::{Segment, SegmentWriter, file_name},
@@ -32,16 +38,19 @@ pub(super) struct SalvagedSegment {
 
 /// Copies the valid batches to new files. `valid` is the part of the segment before the damage,
 /// `indexed` the segment according to its index. `copies` are later batches from the journal.
+/// Offsets below `durable_end` are known to have been durable.
 pub(super) fn copy_valid(
     files: &OpenFiles,
     valid: &Segment,
     indexed: &Segment,
     log_bytes: u64,
     copies: &[BatchCopy],
+    durable_end: Offset,
 ) -> Result<SalvagedSegment, LogError> {
     let mut writer = SegmentWriter::create(files, valid.dir().into(), valid.base)?;
     let (mut missing, mut applied) = (Vec::new(), Vec::new());
     let mut from = valid.base;
+    let mut last_position = valid.size;
     let copies = copies.iter().flat_map(|copy| Batch::all(&copy.batches).map_while(Result::ok));
     let copies: BTreeMap<_, _> = copies.map(|batch| (batch.header().next_offset(), batch)).collect();
     for index in 0..indexed.frame_count().max(valid.frame_count()) {
@@ -71,9 +80,26 @@ pub(super) fn copy_valid(
             Err(IndexError::Damaged(_)) => break,
         }
         from = end;
+        last_position = last_position.max(frame.position);
     }
-    for (end, batch) in copies {
-        if batch.header().base_offset >= from {
+    let path = valid.log_path();
+    let file = valid.open_log(files)?;
+    let unframed = find_unframed(&*file, u64::from(last_position)..log_bytes)
+        .map_err(DiskError::during("read", &path))?;
+    let ends: BTreeSet<_> =
+        unframed.keys().filter(|end| **end <= durable_end).chain(copies.keys()).copied().collect();
+    for end in ends {
+        let bytes = match (copies.get(&end), unframed.get(&end)) {
+            (Some(copy), _) => copy.bytes().to_vec(),
+            (None, Some(&(position, size))) => {
+                read_exact_at(&*file, position, size).map_err(DiskError::during("read", &path))?
+            }
+            (None, None) => continue,
+        };
+        if let Ok((batch, _)) = Batch::split_first(&bytes)
+            && batch.header().base_offset >= from
+            && batch.check_crc().is_ok()
+        {
             push_range(&mut missing, from..batch.header().base_offset);
             writer.push(&batch)?;
             applied.extend(BatchSummary::of(&batch).ok());
@@ -81,6 +107,34 @@ pub(super) fn copy_valid(
         }
     }
     Ok(SalvagedSegment { segment: writer.finish()?, missing, applied })
+}
+
+/// Follows the lengths of the batches at `positions`. Returns their positions and sizes by their
+/// end offsets.
+///
+/// The CRC covers neither the base offset nor the epoch, so a batch counts only if the previous
+/// header confirms both. The first batch of an epoch is always in the index or the journal.
+fn find_unframed(
+    file: &dyn DiskFile,
+    mut positions: Range<u64>,
+) -> io::Result<BTreeMap<Offset, (u64, usize)>> {
+    let mut found = BTreeMap::new();
+    let mut expected = None;
+    while positions.start + HEADER_BYTES as u64 <= positions.end {
+        let Ok(header) = BatchHeader::parse(&read_exact_at(file, positions.start, HEADER_BYTES)?) else {
+            break;
+        };
+        let next_position = positions.start + header.size_bytes() as u64;
+        if next_position > positions.end || header.check_offsets().is_err() {
+            break;
+        }
+        if expected == Some((header.base_offset, header.leader_epoch)) {
+            found.insert(header.next_offset(), (positions.start, header.size_bytes()));
+        }
+        expected = Some((header.next_offset(), header.leader_epoch));
+        positions.start = next_position;
+    }
+    Ok(found)
 }
 
 /// Replaces the damaged segment with the copy.

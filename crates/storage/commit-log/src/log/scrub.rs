@@ -4,7 +4,6 @@
 use std::sync::Arc;
 
 use common::Offset;
-use record_batch::{Batch, compute_max_timestamp};
 
 use super::{Log, read::with_index};
 use crate::{
@@ -12,9 +11,6 @@ use crate::{
     open_files::OpenFiles,
     segment::Segment,
 };
-
-/// Maximum size of a batch after decompression, when its timestamps are read.
-const DECOMPRESSED_BYTES_MAX: usize = 64 << 20;
 
 /// Checks a part of the log, without access to the log.
 #[derive(Debug)]
@@ -51,15 +47,6 @@ impl Log {
     }
 }
 
-/// Finds batches whose header understates the maximum record timestamp. Returns their base offsets
-/// and actual maximum timestamps.
-fn understated_timestamps(bytes: &[u8]) -> impl Iterator<Item = (Offset, i64)> {
-    let understated = Batch::all(bytes).flatten().filter(|batch| batch.header().understates_max_timestamp());
-    understated.filter_map(|batch| {
-        Some((batch.header().base_offset, compute_max_timestamp(&batch, DECOMPRESSED_BYTES_MAX).ok()?))
-    })
-}
-
 impl ScrubJob {
     /// Reads and validates the batches.
     ///
@@ -76,16 +63,7 @@ impl ScrubJob {
         match located {
             Ok(Some(located)) => {
                 let next = located.end();
-                let mut understated = Vec::new();
-                let damages = segment.check_between(&files, from, next, |bytes| {
-                    understated.extend(understated_timestamps(bytes));
-                })?;
-                // Earlier releases built the index from batch headers alone.
-                let is_outdated = understated.iter().any(|(offset, time_ms)| {
-                    let frame = segment.find_offset(&files, *offset).and_then(|at| segment.frame(&files, at));
-                    frame.is_ok_and(|frame| frame.max_timestamp_ms < *time_ms)
-                });
-                let damaged_index = damaged_index.or_else(|| is_outdated.then_some(segment.base));
+                let damages = segment.check_between(&files, from, next)?;
                 Ok(ScrubResult { next, bytes: located.size(), damages, damaged_index })
             }
             // The rest of the segment contains no batches.

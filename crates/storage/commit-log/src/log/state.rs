@@ -132,7 +132,6 @@ impl JobContext {
 }
 
 impl Log {
-    /// Returns the directory of the log.
     pub fn dir(&self) -> &Path {
         &self.dir
     }
@@ -167,7 +166,6 @@ impl Log {
         self.truncating_to.map_or(acknowledged, |end| end.min(acknowledged))
     }
 
-    /// Returns the settings.
     pub fn options(&self) -> &LogOptions {
         &self.options
     }
@@ -257,7 +255,6 @@ impl Log {
         self.derived.transactions.all_aborted().part(range)
     }
 
-    /// Returns the open transactions.
     pub fn open_transactions(&self) -> Vec<OpenTransaction> {
         self.derived.producers.open_transactions().collect()
     }

@@ -17,7 +17,6 @@ use crate::{
     segment::file_name,
 };
 
-/// Name of the file.
 pub(crate) const SWAP_NAME: &str = "swap";
 
 const MAGIC: &[u8; 8] = b"dmqswp\0\x01";

@@ -19,15 +19,12 @@ use crate::{
 /// The end of a transaction in one partition (WriteTxnMarkers).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TransactionMarker {
-    /// The producer.
     pub producer: ProducerId,
     /// Epoch of the marker. In version 2, it is the epoch of the next transaction.
     pub producer_epoch: i16,
     /// Whether the transaction is committed or aborted.
     pub result: TransactionResult,
-    /// Epoch of the coordinator.
     pub coordinator_epoch: i32,
-    /// The version of the transaction protocol.
     pub version: TransactionVersion,
 }
 
@@ -178,7 +175,6 @@ impl Log {
         state.filter(|open| open.first == first)
     }
 
-    /// Whether a producer has an open transaction.
     pub fn is_in_transaction(&self, producer: ProducerId) -> bool {
         self.derived.producers.is_in_transaction(producer)
     }

@@ -22,7 +22,6 @@ use crate::{
     open_files::OpenFiles,
 };
 
-/// Name of the file.
 pub(super) const UNAPPLIED_NAME: &str = "unapplied";
 
 const MAGIC: &[u8; 8] = b"dmqlst\0\x01";

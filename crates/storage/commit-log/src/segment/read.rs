@@ -126,15 +126,14 @@ impl Segment {
         Damage { segment: self.base, range: from..end, reason }
     }
 
-    /// Validates the batches between two offsets. Passes valid batches to `on_valid`.
+    /// Validates the batches between two offsets.
     pub(crate) fn check_between(
         &self,
         files: &OpenFiles,
         from: Offset,
         until: Offset,
-        on_valid: impl FnMut(&[u8]),
     ) -> Result<Vec<Damage>, LogError> {
-        self.check_range(files, from, until, on_valid)
+        self.check_range(files, from, until, |_| {})
     }
 
     /// Validates all batches. Passes valid batches to `on_valid`. Continues after damage, to find
@@ -188,7 +187,6 @@ impl Segment {
         Ok(damages)
     }
 
-    /// Whether all frames are valid.
     pub(crate) fn has_valid_index(&self, files: &OpenFiles) -> bool {
         self.frames(files, 0, self.frame_count()).is_ok()
     }

@@ -16,7 +16,6 @@ use crate::{disk::DiskFile, error::DiskError, open_files::OpenFiles};
 /// consumers at the end of the log find their position without I/O.
 const TAIL_FRAMES_MAX: usize = 128;
 
-/// Returns the name of a segment file.
 pub(crate) fn file_name(base: Offset, suffix: &str) -> String {
     format!("{:020}.{suffix}", base.0)
 }

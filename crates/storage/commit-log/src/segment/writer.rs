@@ -49,7 +49,6 @@ impl SegmentWriter {
         Ok(Self { segment, log, log_path, frames, frames_path, buffer: Vec::new() })
     }
 
-    /// Appends a batch.
     pub(crate) fn push(&mut self, batch: &Batch<'_>) -> Result<(), DiskError> {
         let Some(head) = batch.bytes().first_chunk::<HEADER_BYTES>() else { return Ok(()) };
         self.buffer.extend_from_slice(batch.bytes());

@@ -14,7 +14,6 @@ const CHUNK_BYTES: u64 = 1 << 20;
 /// The reason why a batch cannot be added to the object.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ObjectError {
-    /// The batch is damaged.
     #[error(transparent)]
     Batch(#[from] BatchError),
     /// The batch begins before the end of the previous one.
@@ -22,7 +21,6 @@ pub enum ObjectError {
     NotNext {
         /// The offset of the first record in the batch.
         base: Offset,
-        /// The end of the object.
         end: Offset,
     },
 }
@@ -117,7 +115,6 @@ impl LogObjectBuilder {
         }
     }
 
-    /// Returns the footer.
     pub fn finish(mut self) -> LogObjectFooter {
         let open = self.open.into_iter().map(|(producer, first_offset)| ObjectTransaction {
             producer_id: producer.0,

@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 /// The format version that this build writes.
 const FORMAT: u16 = 1;
 
-/// The size of a [`Trailer`].
 pub const TRAILER_BYTES: usize = 16;
 
 const MAGIC: [u8; 8] = *b"DMQLOG1\n";
@@ -19,11 +18,9 @@ const FOOTER_BYTES_MAX: u32 = 64 << 20;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct LogObjectFooter {
-    /// The format version.
     pub format: u16,
     /// The size of all batches.
     pub data_bytes: u64,
-    /// The offset of the first record.
     pub first_offset: Offset,
     /// The offset after the last record.
     pub end_offset: Offset,
@@ -41,7 +38,6 @@ pub struct LogObjectFooter {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ObjectEpoch {
-    /// The leader epoch.
     pub leader_epoch: LeaderEpoch,
     /// The first offset written in this epoch.
     pub first_offset: Offset,
@@ -51,7 +47,6 @@ pub struct ObjectEpoch {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ObjectTransaction {
-    /// The producer.
     pub producer_id: i64,
     /// The offset of the transaction's first record in this partition.
     pub first_offset: Offset,
@@ -61,7 +56,6 @@ pub struct ObjectTransaction {
 }
 
 impl ObjectTransaction {
-    /// The producer.
     pub fn producer(&self) -> ProducerId {
         ProducerId(self.producer_id)
     }
@@ -84,7 +78,6 @@ pub struct IndexEntry {
 /// The last bytes of a log object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Trailer {
-    /// The size of the footer.
     pub footer_bytes: u32,
     /// The CRC-32C of the footer.
     pub crc32c: u32,
@@ -93,7 +86,6 @@ pub struct Trailer {
 /// A log object is damaged, or has a newer format.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum FooterError {
-    /// The object does not end with a trailer.
     #[error("the object does not end with the trailer of a log object")]
     NoTrailer,
     /// The footer is longer than the object or the limit.
@@ -104,7 +96,6 @@ pub enum FooterError {
     Length {
         /// The size of the footer according to the trailer.
         footer_bytes: u32,
-        /// The size of the object.
         object_bytes: u64,
     },
     /// The checksum of the footer is wrong.
@@ -119,12 +110,10 @@ pub enum FooterError {
     /// The footer does not describe the batches.
     #[error("{0}")]
     Mismatch(String),
-    /// A batch is damaged.
     #[error("batch at position {position}: {source}")]
     Batch {
         /// The position of the batch in the object.
         position: u64,
-        /// The damage.
         source: BatchError,
     },
 }

@@ -7,8 +7,8 @@
 //!              magic bytes `DMQLOG1\n`
 //! ```
 //!
-//! All later releases can read existing log objects. `docs/data-files.md` describes them. This
-//! module only encodes and decodes them.
+//! All later releases can read existing log objects. `docs/develop/data-files.md` describes them.
+//! This module only encodes and decodes them.
 
 mod builder;
 mod footer;

@@ -1,5 +1,5 @@
-//! Checks `docs/data-files.md`: `scripts/read-partition.py` implements only what that page
-//! describes, and must read the same records as the log.
+//! Checks `docs/develop/data-files.md`: `scripts/examples/read-partition.py` implements only what
+//! that page describes, and must read the same records as the log.
 
 use std::{fmt::Write as _, path::Path, process::Command, sync::Arc};
 
@@ -69,7 +69,7 @@ fn write(log: &mut Log) {
 }
 
 fn run_script(dir: &Path) -> Value {
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scripts/read-partition.py");
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../scripts/examples/read-partition.py");
     let output = Command::new("python3").arg(script).arg(dir).output().expect("this test needs python3");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     serde_json::from_slice(&output.stdout).unwrap()

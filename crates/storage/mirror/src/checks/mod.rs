@@ -32,7 +32,6 @@ const CONCURRENT_REQUESTS: usize = 16;
 pub struct Check {
     /// The subject, such as `lag`, `source`, `topic orders` or `group billing`.
     pub subject: String,
-    /// Whether the condition is met.
     pub is_met: bool,
     /// Whether the operator should act, although the condition is met.
     pub is_warning: bool,

@@ -7,6 +7,7 @@ use axum::http::StatusCode;
 use common::BrokerId;
 use futures_util::future::{join, join_all};
 use http_api::{Readiness, paths};
+use metadata_client::survey;
 use tokio::{sync::Mutex, time::Instant};
 
 use super::counters::BrokerCounters;
@@ -119,15 +120,9 @@ async fn read_broker(
         let counters = if has_metrics { read_counters(upstream, login, url).await } else { Err(None) };
         (counters, started.elapsed())
     };
-    let (readiness, (counters, duration)) = join(read_readiness(upstream, login, url), counters).await;
+    let (readiness, (counters, duration)) =
+        join(survey::readiness(&upstream.as_user(login), url, READ_TIMEOUT), counters).await;
     BrokerResponse { id, readiness, counters, duration }
-}
-
-async fn read_readiness(upstream: &Upstream, login: &Login, url: &str) -> Result<Readiness, String> {
-    let path = format!("{}?verbose=true", paths::READYZ);
-    // A broker that is not ready responds with status 503, but still returns its checks.
-    let response = upstream.fetch(login, url, &path, None, READ_TIMEOUT).await;
-    response.map_err(|error| error.to_string())?.json().map_err(|error| error.to_string())
 }
 
 async fn read_counters(
@@ -149,10 +144,8 @@ mod tests {
     use std::sync::atomic::{AtomicUsize, Ordering};
 
     use axum::{Router, extract::Request};
-    use runtime::{
-        Tasks,
-        http::{HttpLimits, KnownHosts},
-    };
+    use http_server::{HttpLimits, KnownHosts};
+    use runtime::Tasks;
 
     use super::*;
 
@@ -186,10 +179,10 @@ mod tests {
                 ""
             }
         };
-        let listener = runtime::http::bind("127.0.0.1", 0).await.unwrap();
+        let listener = runtime::listen::bind("127.0.0.1", 0).await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
         let router = Router::new().fallback(respond);
-        runtime::http::serve(&tasks, listener, router, HttpLimits::default(), KnownHosts::default());
+        http_server::serve(&tasks, listener, router, HttpLimits::default(), KnownHosts::default());
 
         let (upstream, shared) = (Upstream::new(Vec::new(), None), SharedReading::default());
         let read = async |user: &str, age_max: Duration| {

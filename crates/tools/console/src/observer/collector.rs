@@ -6,6 +6,7 @@ use axum::http::{HeaderValue, StatusCode};
 use common::{BrokerId, BrokerStatus, ClusterId};
 use explain::{ClusterObservation, ObservedNode};
 use http_api::{BrokerInfo, ClusterImage, ErrorCode, Readiness, TopicInfo, paths};
+use metadata_client::survey::{NodeView, newest};
 use runtime::clock;
 use tokio::time::Instant;
 
@@ -15,7 +16,7 @@ use super::{
     findings::{Findings, FindingsBasis},
     groups::ListedGroups,
     overview::{BrokerRow, GroupsSummary, NodeRow, Overview, total_throughput},
-    quorum::{LastElection, NodeView, QuorumReader, is_leader, newest},
+    quorum::{LastElection, QuorumReader},
     samples::BrokerSamples,
     series::STEP_MS,
     topics::TopicTable,
@@ -263,7 +264,7 @@ impl Collector {
     /// Adds the last heartbeats of OFFLINE brokers. Only the controller knows them.
     async fn read_heartbeats(&mut self, nodes: &[NodeView]) {
         let Some(image) = &mut self.image else { return };
-        let Some(controller) = nodes.iter().find(|node| is_leader(node)) else { return };
+        let Some(controller) = nodes.iter().find(|node| node.is_leader()) else { return };
         if image.brokers.iter().all(|broker| broker.status != BrokerStatus::Offline) {
             return;
         }

@@ -6,10 +6,9 @@ use std::{sync::Arc, time::Duration};
 use common::{NodeId, Term};
 use explain::{Answer, ClusterObservation, Problem, StopCheck, Summary};
 use http_api::{ClusterImage, RaftState, groups::GroupListEntry};
+use metadata_client::survey::NodeView;
 use serde::Serialize;
 use tokio::time::Instant;
-
-use super::quorum::NodeView;
 
 /// How long findings stay valid when only continuously changing values, such as log end offsets,
 /// differ.

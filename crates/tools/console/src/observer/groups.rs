@@ -1,26 +1,20 @@
 //! The consumer groups and their lag.
 
-use std::{cmp::Reverse, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
-use explain::{ObservedGroups, groups::is_behind};
-use http_api::{
-    groups::{GroupInfo, GroupListEntry, GroupsQuery},
-    paths,
-};
-use metadata_client::api;
+use explain::ObservedGroups;
+use http_api::groups::{GroupListEntry, GroupsQuery};
+use metadata_client::{api, survey};
 use tokio::time::{Instant, sleep};
 
 use super::Observer;
 use crate::{
     login::Login,
-    upstream::{READ_TIMEOUT, Upstream, UpstreamError},
+    upstream::{Upstream, UpstreamError},
 };
 
 /// How long a broker may take to list a page of groups with their lag.
 const LIST_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// Maximum number of groups whose lag is explained. The remaining groups are only counted.
-const EXPLAINED_MAX: usize = 5;
 
 /// The minimum interval between group listings.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
@@ -72,13 +66,7 @@ async fn read(upstream: &Upstream, login: &Login) -> Result<ListedGroups, Upstre
         upstream.get::<Vec<GroupListEntry>>(login, broker, &call.path, LIST_TIMEOUT).await
     });
     let mut all = listed.await.inspect_err(|_| upstream.avoid_broker(broker))?;
-    all.sort_by_key(|group| Reverse((group.lag_ms, group.lag)));
-    let mut behind = Vec::new();
-    for group in all.iter().filter(|group| is_behind(group)).take(EXPLAINED_MAX) {
-        // A group that was deleted in the meantime is omitted.
-        let path = paths::group(&group.summary.group_id);
-        behind.extend(upstream.get::<GroupInfo>(login, broker, &path, READ_TIMEOUT).await);
-    }
-    let others = all.iter().filter(|group| is_behind(group)).count().saturating_sub(EXPLAINED_MAX);
-    Ok(ListedGroups { all: Arc::new(all), observed: ObservedGroups { behind, others, error: None } })
+    let observed =
+        survey::lagging_groups(&upstream.as_user(login), std::slice::from_ref(broker), &mut all).await;
+    Ok(ListedGroups { all: Arc::new(all), observed })
 }

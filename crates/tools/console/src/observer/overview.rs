@@ -4,11 +4,11 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use common::{BrokerId, BrokerStatus, NodeId};
 use http_api::{BrokerInfo, RaftState, StorageKind, groups::GroupListEntry, raft::RaftTerm};
+use metadata_client::survey::{NodeView, newest};
 use serde::Serialize;
 
 use super::{
     findings::Findings,
-    quorum::{NodeView, newest},
     samples::{BrokerRates, BrokerSamples},
     series::Throughput,
     topics::TopicsSummary,

@@ -52,7 +52,7 @@ test('values change in place and are never markup', () => {
 
 test('numbers and times are short', () => {
   assert.deepEqual([0, 0.44, 4.123, 42.55, 1240.4, null].map(format.short), ['0', '0.44', '4.1', '42.5', '1,240', '–']);
-  assert.deepEqual([0, 999, 1000, 104e9, 5e18].map(format.bytes), ['0 B', '999 B', '1 KB', '104 GB', '5,000 PB']);
+  assert.deepEqual([0, 999, 1000, 104e9, 5e18].map(format.bytes), ['0 B', '999 B', '1 kB', '104 GB', '5,000 PB']);
   assert.deepEqual([4.1, 400, 42000, 300000, 86400000, 604800000].map(format.duration), ['4.1 ms', '0.4 s', '42 s', '5 min', '24 h', '7 days']);
   assert.equal(format.ranges([3, 0, 1, 2, 7]), '0–3, 7');
   assert.equal(format.shell("it's"), "'it'\\''s'");

@@ -1,4 +1,4 @@
-/** Renders each page with example responses: `node --test crates/console/tests/pages/`. */
+/** Renders each page with example responses: `node --test crates/tools/console/tests/pages/`. */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { beforeEach, test } from 'node:test';
@@ -117,7 +117,7 @@ test('lists, brokers, quorum and timeline are shown', async () => {
     [pages.connectionsPage(), ['3 clients connected.', '2 × unknown software', '1 × librdkafka/2.6.0', 'checkout-7 at 10.0.4.21']],
     [pages.jobsPage(), ['2 dead jobs in 2 queues.', 'mail 3020 7']],
     [pages.queuePage('mail', search('state=dead')), ['mail has 3 waiting jobs.', '7 done and 2 failed in the last minute.', 'Dead2', 'j1no disk space10 of 10', '{"to":"bob"}', 'Run again…']],
-    [pages.keysPage(), ['3 keys', 'Revision 48,200.', '2 KB of at most 256 MB, and 1 session', 'visits41', 'Add…', 'app/db', '{"host":"db1"}', 'until its session ends']],
+    [pages.keysPage(), ['3 keys', 'Revision 48,200.', '2 kB of at most 256 MB, and 1 session', 'visits41', 'Add…', 'app/db', '{"host":"db1"}', 'until its session ends']],
     [pages.reportPage(), ['Records written per second244', 'Produce latency, p994 ms4 ms4 ms', 'The controller changed once, which delayed metadata changes by up to 14.6 ms.', 'In the period before, 0 brokers went offline', 'Changes by people', 'Settings of orders changed', 'Brokers that were OFFLINE']],
     [pages.logsPage(search('')), ['broker-101', 'WARN', 'broker: slow disk', 'Processes without a response: broker-102']],
     [pages.timelinePage(), ['Broker 103 is OFFLINE', 'Broker 103 fell out of sync in partition orders:0', 'Controller 2 failed, node 1 took over', 'Group billing rebalanced', 'User:alice at 10.0.4.17']],

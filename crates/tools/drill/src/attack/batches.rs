@@ -55,7 +55,6 @@ pub(super) fn invented_producers(
     produce(own, "invented producer ids", numbers.map(batch).collect::<Result<Vec<_>, _>>()?)
 }
 
-/// Returns the request that stores the [`BOMBS`].
 pub(super) fn store_bombs(own: &OwnResources) -> Result<WorstRequest, DrillError> {
     produce(own, "huge compressed records", BOMBS.into_iter().map(bomb).collect::<Result<Vec<_>, _>>()?)
 }

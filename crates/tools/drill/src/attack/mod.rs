@@ -45,11 +45,9 @@ const COST_MAX: usize = MEMORY_LIMIT_BYTES / 32;
 pub struct OwnResources {
     /// A topic that exists. It is also the name of a job queue.
     pub topic: String,
-    /// The id of that topic.
     pub topic_id: Uuid,
     /// A consumer group without members.
     pub group: String,
-    /// A transactional id.
     pub transactional_id: String,
     /// A key in the key-value store.
     pub key: String,

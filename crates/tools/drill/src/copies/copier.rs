@@ -26,7 +26,7 @@ use tokio::{
 };
 
 use super::content::{Values, copy_of, values};
-use crate::{error::DrillError, progress::progress};
+use crate::{error::DrillError, progress};
 
 /// Pause before an operation is repeated.
 const RETRY_PAUSE: Duration = Duration::from_millis(5);
@@ -102,7 +102,6 @@ impl Copier {
         }
     }
 
-    /// Applies a change of the assignment.
     fn apply(&mut self, change: &AssignmentChange) {
         for partition in &change.partitions {
             self.consumer.release(&partition.topic, partition.partition);

@@ -101,7 +101,6 @@ pub(crate) struct CopyGroup {
 }
 
 impl CopyGroup {
-    /// Starts the copiers.
     pub(crate) fn start(protocol: CopyProtocol, bootstrap: Vec<Address>, topics: CopiedTopics) -> Self {
         let id = topics.output.clone();
         let (sender, last_commit) = watch::channel(None);
@@ -137,7 +136,6 @@ impl CopyGroup {
         Self { protocol, topics, id, bootstrap, last_commit, stop, copiers }
     }
 
-    /// The id of the group.
     pub(crate) fn id(&self) -> &str {
         &self.id
     }

@@ -7,9 +7,9 @@ use std::{
 };
 
 use backup::{
-    BackupError,
+    BackupError, Controllers,
     create::{CreateOptions, create},
-    cut::{Controllers, Source},
+    cut::Source,
     manifest::Manifest,
     restore::{RestoreOptions, plan::RestorePlan, restore},
     verify::verify,
@@ -22,11 +22,11 @@ use tokio::time::sleep;
 
 use super::{partition_leaders::find_leader, tiers::require_replicas};
 use crate::{
-    client::connect,
+    client::{connect, patient_client},
     cluster::broker_name,
     error::DrillError,
-    progress::progress,
-    run::{DEADLINE, DrillRun, kafka_addresses, patient_client},
+    progress,
+    run::{DEADLINE, DrillRun, kafka_addresses},
     topic_content::{CopiedOffsets, TopicContent},
     topics,
 };

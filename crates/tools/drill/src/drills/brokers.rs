@@ -8,9 +8,10 @@ use local_cluster::wait_for;
 use metadata_client::api;
 
 use crate::{
+    client::patient_client,
     cluster::broker_name,
     error::DrillError,
-    run::{DEADLINE, DrillRun, patient_client},
+    run::{DEADLINE, DrillRun},
     topics,
 };
 

@@ -14,16 +14,15 @@ use runtime::clock;
 
 use super::partition_leaders;
 use crate::{
-    client::connect,
+    client::{connect, patient_client},
     cluster::DrillCluster,
     error::DrillError,
-    progress::progress,
-    run::{DEADLINE, DrillRun, kafka_addresses, patient_client},
+    progress,
+    run::{DEADLINE, DrillRun, kafka_addresses},
     topic_content::{CopiedOffsets, TopicContent},
     topics::{self, log_ends},
 };
 
-/// The name of the mirror.
 const MIRROR: &str = "drill";
 
 /// The maximum lag of the mirror while clients write, in offsets.

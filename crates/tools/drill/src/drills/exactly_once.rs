@@ -11,7 +11,7 @@ use crate::{
     cluster::{BlockedTraffic, broker_name},
     copies::copy_group::CopyGroup,
     error::DrillError,
-    progress::progress,
+    progress,
     run::DrillRun,
 };
 

@@ -5,9 +5,7 @@ use common::{BrokerId, BrokerStatus};
 use tokio::time::Instant;
 
 use super::random_kills::pause;
-use crate::{
-    cluster::broker_name, error::DrillError, jobs::workload::JobWorkload, progress::progress, run::DrillRun,
-};
+use crate::{cluster::broker_name, error::DrillError, jobs::workload::JobWorkload, progress, run::DrillRun};
 
 /// Maximum pause before a kill and before the restart.
 const PAUSE_MS_MAX: u64 = 1_000;

@@ -27,10 +27,11 @@ use crate::{
         load::{Attack, CONNECTIONS_MAX},
     },
     bystander::{self, Bystander, Probe as _, ProbeResults, measure},
+    client::patient_client,
     error::DrillError,
-    progress::progress,
+    progress,
     report::Timing,
-    run::{DEADLINE, DrillRun, kafka_addresses, patient_client},
+    run::{DEADLINE, DrillRun, kafka_addresses},
     topics,
 };
 

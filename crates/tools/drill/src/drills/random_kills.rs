@@ -9,7 +9,7 @@ use super::partition_leaders;
 use crate::{
     cluster::broker_name,
     error::DrillError,
-    progress::progress,
+    progress,
     records::history::HistoryMark,
     run::{DEADLINE, DrillRun},
 };

@@ -9,7 +9,7 @@ use crate::{
     cluster::broker_name,
     error::DrillError,
     groups::group::{Group, GroupKind, SESSION_TIMEOUT},
-    progress::progress,
+    progress,
     run::DrillRun,
 };
 

@@ -4,7 +4,7 @@
 use common::{BrokerId, BrokerStatus};
 
 use super::random_kills::pause;
-use crate::{cluster::broker_name, error::DrillError, progress::progress, run::DrillRun};
+use crate::{cluster::broker_name, error::DrillError, progress, run::DrillRun};
 
 /// Maximum pause between two faults, and maximum time until a broker is restarted.
 const PAUSE_MS_MAX: u64 = 1_000;

@@ -9,7 +9,7 @@ use super::random_kills::pause;
 use crate::{
     cluster::{BlockedTraffic, DrillCluster},
     error::DrillError,
-    progress::progress,
+    progress,
     run::DrillRun,
 };
 

@@ -18,7 +18,7 @@ use crate::{
     cluster::broker_name,
     error::DrillError,
     object_store::{LogObject, ObjectStore},
-    progress::progress,
+    progress,
     run::{DEADLINE, DrillRun, kafka_addresses},
     topic_content::TopicContent,
 };

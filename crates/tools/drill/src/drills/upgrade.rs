@@ -1,5 +1,5 @@
 //! The upgrade drill. It replaces the binary of each process while clients use the cluster, in the
-//! order that `docs/operations.md` describes.
+//! order that `docs/operate/operations.md` describes.
 
 use std::{
     path::Path,
@@ -21,7 +21,7 @@ use crate::{
         rest_group::RestGroup,
     },
     metadata::history::WriteOutcome,
-    progress::progress,
+    progress,
     records::history::SendOutcome,
     run::{DEADLINE, DrillRun},
 };

@@ -17,7 +17,7 @@ use super::{
     history::ObservedOffset,
     member::{RunningMember, SharedHistory},
 };
-use crate::{client::connect, progress::progress};
+use crate::{client::connect, progress};
 
 /// Session timeout of all members. The drill's brokers use the same value for the consumer
 /// protocol.

@@ -22,7 +22,7 @@ use tokio::{
 };
 
 use super::history::{GroupHistory, ObservedOffset, Ownership};
-use crate::progress::progress;
+use crate::progress;
 
 /// Time between two commits.
 const COMMIT_INTERVAL: Duration = Duration::from_millis(100);
@@ -67,7 +67,6 @@ pub(crate) struct RunningMember {
 }
 
 impl RunningMember {
-    /// Joins a group.
     pub(crate) fn join(
         name: String,
         cluster: Cluster,
@@ -211,7 +210,6 @@ impl MemberTask {
         *self.session.lock().unwrap_or_else(PoisonError::into_inner) = session;
     }
 
-    /// Applies a change of the assignment.
     async fn apply(&mut self, change: AssignmentChange) {
         self.update_session();
         match change.kind {

@@ -173,7 +173,6 @@ impl RestReader {
                 history.add_consumed(partition, offset, offset + 1, 1);
             }
         }
-        // Send only the lease, because brokers of earlier releases support no other fields.
         let ack: Call<AckResponse> =
             Call::leader(Method::POST, paths::group_ack(&self.group)).json(&json!({"lease": lease}));
         let begun = Instant::now();

@@ -72,7 +72,6 @@ pub(crate) struct JobHistory {
 }
 
 impl JobHistory {
-    /// Adds an event of a job.
     pub(crate) fn add(&mut self, id: &str, event: JobEvent) {
         let success = Success { begun: event.begun, ended: event.ended };
         match event.action {
@@ -99,7 +98,6 @@ impl JobHistory {
         self.remaining = list.iter().map(|job| (job.id.clone(), job.state)).collect();
     }
 
-    /// The number of jobs.
     pub(crate) fn count(&self) -> usize {
         self.jobs.len()
     }

@@ -17,7 +17,6 @@ use super::{
     workload::WorkloadState,
 };
 
-/// The number of jobs in a request.
 const JOBS_PER_REQUEST: usize = 5;
 
 /// Maximum delay of a job, in ms.

@@ -32,7 +32,7 @@ impl JobQueueWorkload {
     pub async fn start(brokers: Vec<String>, queue: &str) -> Self {
         let rest = RestClient::new(brokers.clone(), ATTEMPT_TIMEOUT);
         let settings = PutQueueRequest { max_attempts: Some(ATTEMPTS_MAX), ..PutQueueRequest::default() };
-        // A new cluster refuses queues until it has raised its feature level.
+        // A new cluster refuses queues until it has a controller.
         while rest.call(api::queues::put(queue, &settings)).await.is_err() {
             sleep(RETRY_PAUSE).await;
         }

@@ -42,7 +42,6 @@ enum Behavior {
     FinishSome,
     /// The worker crashes, and its jobs stay leased.
     Crash,
-    /// The worker crashes after sending an acknowledgement.
     CrashAfterAcknowledgement,
 }
 

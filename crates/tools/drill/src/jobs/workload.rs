@@ -47,7 +47,6 @@ pub(crate) struct JobLoad {
 }
 
 impl JobLoad {
-    /// The load of a drill.
     pub(crate) const DRILL: Self = Self {
         producers: 2,
         workers: 4,
@@ -87,7 +86,6 @@ impl JobWorkload {
         Self { state, producers, workers }
     }
 
-    /// The name of the queue.
     pub(crate) fn queue(&self) -> &str {
         &self.state.target
     }

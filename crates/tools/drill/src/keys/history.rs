@@ -39,7 +39,6 @@ impl CounterHistory {
 pub(crate) struct PlainReads {
     /// The highest acknowledged value after each addition, in acknowledgement order.
     acknowledged: Vec<(Instant, i64)>,
-    /// Number of reads.
     pub(crate) count: u64,
     /// Descriptions of the reads that were staler than they reported.
     pub(crate) outdated: Vec<String>,

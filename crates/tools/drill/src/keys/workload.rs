@@ -43,7 +43,6 @@ pub(crate) struct KeyLoad {
     pub(crate) pause: Duration,
     /// Pause between two attempts.
     pub(crate) retry_pause: Duration,
-    /// Timeout of one attempt.
     pub(crate) attempt_timeout: Duration,
 }
 

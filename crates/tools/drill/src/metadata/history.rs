@@ -65,9 +65,7 @@ pub(crate) struct MetadataHistory(pub(crate) Vec<CompletedWrite>);
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct WriteCounts {
-    /// Acknowledged writes.
     pub acknowledged: usize,
-    /// Refused writes.
     pub refused: usize,
     /// Writes with an unknown result.
     pub unknown: usize,
@@ -102,7 +100,6 @@ impl MetadataViolations {
         self.len() == 0
     }
 
-    /// Number of violations.
     pub fn len(&self) -> usize {
         [&self.lost, &self.invented, &self.diverged, &self.repeated].iter().map(|found| found.len()).sum()
     }

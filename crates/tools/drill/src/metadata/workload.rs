@@ -117,7 +117,6 @@ impl MetadataWorkload {
             .is_ok_and(|reached| reached.is_ok())
     }
 
-    /// The current history.
     pub(crate) fn history(&self) -> MutexGuard<'_, MetadataHistory> {
         self.state.history.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -39,7 +39,6 @@ pub struct Failover {
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PartitionFailover {
-    /// The partition.
     pub partition: PartitionId,
     /// Whether the partition lost its leader.
     pub is_affected: bool,

@@ -142,7 +142,6 @@ impl PartitionVerdict {
 }
 
 impl RecordHistory {
-    /// Checks every partition.
     pub(crate) fn check(&self) -> BTreeMap<PartitionId, PartitionVerdict> {
         let mut partitions: BTreeSet<PartitionId> = self.sent.iter().map(|sent| sent.partition).collect();
         partitions.extend(self.stored.keys().chain(self.consumed.keys()));

@@ -12,7 +12,7 @@ use super::{
     history::{ConsumedRecord, RecordId, StoredRecord},
     workload::WorkloadState,
 };
-use crate::{error::DrillError, progress::progress, topics::log_ends};
+use crate::{error::DrillError, progress, topics::log_ends};
 
 /// How long a broker may delay a fetch response. The value is short because the consumer asks the
 /// new leader of a partition only after the old leader has responded.

@@ -33,7 +33,7 @@ use super::{
 use crate::{
     client::{self, DELIVERY_TIMEOUT},
     error::DrillError,
-    progress::progress,
+    progress,
 };
 
 /// The rate and concurrency at which records are written.
@@ -169,17 +169,14 @@ impl RecordWorkload {
         self.outage.spawn(show.boxed());
     }
 
-    /// The name of the topic.
     pub(crate) fn topic(&self) -> &str {
         &self.state.topic
     }
 
-    /// The partitions of the topic.
     pub(crate) fn partitions(&self) -> Vec<PartitionId> {
         self.state.partitions.clone()
     }
 
-    /// The current history.
     pub(crate) fn history(&self) -> MutexGuard<'_, RecordHistory> {
         self.state.history()
     }

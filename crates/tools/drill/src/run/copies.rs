@@ -9,7 +9,7 @@ use super::{DEADLINE, DrillRun, kafka_addresses, records::create_topic};
 use crate::{
     copies::copy_group::{CopiedTopics, CopyGroup, CopyProtocol},
     error::DrillError,
-    progress::progress,
+    progress,
     topics::log_ends,
 };
 

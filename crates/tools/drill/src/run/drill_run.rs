@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use common::{BrokerId, BrokerStatus, MetadataVersion, NodeId};
 use local_cluster::{Leadership, Observer, wait_for};
-use metadata_client::{MetadataClient, MetadataClientOptions, api};
+use metadata_client::api;
 
 use super::{DEADLINE, Observations, final_checks, keys, records};
 use crate::{
@@ -59,7 +59,7 @@ impl<'a> DrillRun<'a> {
                 let load = load.with_pause(pause);
                 (records::start(&observer, &cluster.brokers()?, load).await?, None)
             }
-            None => (None, keys::start(&observer, cluster, pause).await?),
+            None => (None, Some(keys::start(&observer, cluster, pause).await?)),
         };
         let (own_writes, expected_offline) = (Vec::new(), Vec::new());
         Ok(Self {
@@ -86,7 +86,6 @@ impl<'a> DrillRun<'a> {
         self.observer.without(excluded).wait_for_leader(DEADLINE).await.map_err(DrillError::failed)
     }
 
-    /// Adds a sample to a timing.
     pub(crate) fn add_timing(&mut self, name: &'static str, duration: Duration) {
         self.observations.timings.entry(name).or_default().push(duration);
     }
@@ -174,9 +173,4 @@ impl<'a> DrillRun<'a> {
         });
         final_checks::delete_topics(&self.observer, &history).await
     }
-}
-
-/// A client with default timeouts that follows the leader, for everything that is not measured.
-pub(crate) fn patient_client(observer: &Observer) -> MetadataClient {
-    MetadataClient::new(observer.http().clone(), observer.urls(), MetadataClientOptions::default())
 }

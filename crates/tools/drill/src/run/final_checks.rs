@@ -10,8 +10,8 @@ use http_api::{
 use local_cluster::Observer;
 use metadata_client::api;
 
-use super::{DEADLINE, Observations, patient_client};
-use crate::{error::DrillError, metadata::history::MetadataHistory, topics};
+use super::{DEADLINE, Observations};
+use crate::{client::patient_client, error::DrillError, metadata::history::MetadataHistory, topics};
 
 /// Number of log entries to compare.
 const LOG_ENTRIES: u32 = 1000;

@@ -14,7 +14,7 @@ use crate::{
         member::SharedHistory,
         rest_group::RestGroup,
     },
-    progress::progress,
+    progress,
     topics::log_ends,
 };
 

@@ -12,7 +12,7 @@ use crate::{
         history::JobMark,
         workload::{ATTEMPTS_MAX, FinishedJobs, JobLoad, JobWorkload},
     },
-    progress::progress,
+    progress,
     rest_client::RestClient,
 };
 

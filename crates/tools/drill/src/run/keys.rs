@@ -2,58 +2,41 @@
 
 use std::time::Duration;
 
-use http_api::ErrorCode;
 use local_cluster::{Observer, wait_for};
-use metadata_client::{CallError, api};
+use metadata_client::api;
 
 use super::{DEADLINE, Observations};
 use crate::{
     cluster::DrillCluster,
     error::DrillError,
     keys::workload::{KeyLoad, KeyWorkload},
-    progress::progress,
     timeouts,
 };
 
 /// The name of a timing: the longest time between two acknowledged additions.
-pub(crate) const COUNTER_PAUSE: &str = "longest pause of a counter";
+pub const COUNTER_PAUSE: &str = "longest pause of a counter";
 
-/// Waits until the key-value store responds. Returns `false` if the cluster's feature level is too
-/// low.
-pub(crate) async fn wait_for_store(observer: &Observer) -> Result<bool, DrillError> {
-    // A new cluster raises its feature level shortly after it starts.
+/// Waits until the controller answers a request to the key-value store.
+pub async fn wait_for_store(observer: &Observer) -> Result<(), DrillError> {
     let available = wait_for("the key-value store responds", DEADLINE, async || {
         let leader = observer.wait_for_leader(DEADLINE).await.map_err(|error| error.to_string())?;
-        match observer.call(leader.id, &api::kv::status()).await {
-            Ok(_) => Ok(true),
-            Err(CallError::Problem(problem)) if problem.code == ErrorCode::InvalidFeatureLevel => {
-                let level = observer.call(leader.id, &api::feature_level()).await;
-                let level = level.map_err(|error| error.to_string())?;
-                // An operator has to raise the level of an upgraded cluster.
-                if level.level > 1 { Ok(false) } else { Err(problem.to_string()) }
-            }
-            Err(error) => Err(error.to_string()),
-        }
+        observer.call(leader.id, &api::kv::status()).await.map(drop).map_err(|error| error.to_string())
     });
     available.await.map_err(DrillError::failed)
 }
 
-/// Starts the workload against all processes. Returns `None` if the cluster's feature level is too
-/// low.
+/// Starts the workload against all processes.
 pub(super) async fn start(
     observer: &Observer,
     cluster: &DrillCluster,
     pause: Option<Duration>,
-) -> Result<Option<KeyWorkload>, DrillError> {
-    if !wait_for_store(observer).await? {
-        progress!("the key-value store is not tested, because the feature level is too low");
-        return Ok(None);
-    }
+) -> Result<KeyWorkload, DrillError> {
+    wait_for_store(observer).await?;
     let processes = cluster.members()?.into_iter().map(|member| member.url).collect();
     let pause = pause.unwrap_or(KeyLoad::DRILL.pause);
     let (retry_pause, attempt_timeout) = (timeouts::retry_pause(pause), cluster.timeouts().key_attempt);
     let load = KeyLoad { pause, retry_pause, attempt_timeout, ..KeyLoad::DRILL };
-    Ok(Some(KeyWorkload::start(processes, load)))
+    Ok(KeyWorkload::start(processes, load))
 }
 
 /// Ends the workload and checks its histories.

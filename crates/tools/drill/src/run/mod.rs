@@ -28,12 +28,11 @@ mod tiers;
 
 use std::time::Duration;
 
-pub(crate) use self::{
-    drill_run::{DrillRun, patient_client},
+pub(crate) use self::{drill_run::DrillRun, observations::Observations};
+pub use self::{
     keys::{COUNTER_PAUSE, wait_for_store},
-    observations::Observations,
     records::kafka_addresses,
 };
 
 /// Deadline for everything that should take a second at most. A drill that reaches it has failed.
-pub(crate) const DEADLINE: Duration = Duration::from_secs(30);
+pub const DEADLINE: Duration = Duration::from_secs(30);

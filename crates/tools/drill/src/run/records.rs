@@ -11,9 +11,9 @@ use kafka_client::Address;
 use local_cluster::{Observer, wait_for};
 use metadata_client::api;
 
-use super::{DEADLINE, DrillRun, Observations, patient_client};
+use super::{DEADLINE, DrillRun, Observations};
 use crate::{
-    client::connect,
+    client::{connect, patient_client},
     error::DrillError,
     records::{
         failover::{Failover, Outage},
@@ -68,7 +68,7 @@ pub(super) async fn create_topic(observer: &Observer, brokers: usize, name: &str
 }
 
 /// The Kafka addresses of all brokers.
-pub(crate) async fn kafka_addresses(observer: &Observer) -> Result<Vec<Address>, DrillError> {
+pub async fn kafka_addresses(observer: &Observer) -> Result<Vec<Address>, DrillError> {
     let brokers = patient_client(observer).call(&api::brokers()).await?.into_iter();
     let addresses: Vec<Address> =
         brokers.flat_map(|broker| broker.kafka_addresses()).map(Address::from).collect();

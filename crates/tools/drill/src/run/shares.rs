@@ -4,10 +4,11 @@ use http_api::ErrorCode;
 use metadata_client::{CallError, api};
 use tokio::time::Instant;
 
-use super::{DEADLINE, DrillRun, patient_client};
+use super::{DEADLINE, DrillRun};
 use crate::{
+    client::patient_client,
     error::DrillError,
-    progress::progress,
+    progress,
     rest_client::RestClient,
     shares::workload::{FinishedShares, ShareWorkload},
     topics,

@@ -10,8 +10,8 @@ use http_api::AlterTopicRequest;
 use local_cluster::wait_for;
 use metadata_client::api;
 
-use super::{DEADLINE, DrillRun, patient_client};
-use crate::error::DrillError;
+use super::{DEADLINE, DrillRun};
+use crate::{client::patient_client, error::DrillError};
 
 /// Settings that make brokers upload records and delete the local copies within a few seconds.
 const TOPIC_SETTINGS: [(&str, &str); 4] = [
@@ -37,7 +37,6 @@ impl DrillRun<'_> {
         let configs = TOPIC_SETTINGS.map(|(name, value)| (name.to_owned(), Some(value.to_owned())));
         let request = AlterTopicRequest { configs: configs.into(), ..AlterTopicRequest::default() };
         let client = patient_client(&self.observer);
-        // Brokers that registered before the feature level was raised register again.
         let altered = wait_for("all brokers have an object store", DEADLINE, async || {
             client.call(&api::alter_topic(topic.as_str(), &request)).await
         });

@@ -50,7 +50,6 @@ pub(crate) enum ShareAction {
     ReplyWithoutResult,
     /// The worker released the record back to the group.
     Release,
-    /// The worker crashed.
     Crash,
 }
 

@@ -48,7 +48,6 @@ enum Behavior {
     ReleaseSome,
     /// The worker crashes, and its records stay leased.
     Crash,
-    /// The worker crashes after sending an acknowledgement.
     CrashAfterAcknowledgement,
 }
 

@@ -16,7 +16,6 @@ use crate::{
     run::DEADLINE,
 };
 
-/// The number of workers.
 const WORKERS: usize = 4;
 
 /// Timeout for one attempt. A rejection waits up to 2 s for its dead letters.
@@ -56,7 +55,6 @@ impl ShareWorkload {
         Self { state, workers }
     }
 
-    /// The id of the group.
     pub(crate) fn group(&self) -> &str {
         &self.state.target.group
     }

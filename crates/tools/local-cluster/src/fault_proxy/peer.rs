@@ -15,9 +15,7 @@ pub(super) const PEER_BYTES_MAX: usize = 4 * 1024;
 pub enum Peer {
     /// A metadata node.
     Node(NodeId),
-    /// A broker.
     Broker(BrokerId),
-    /// A client.
     Other,
 }
 

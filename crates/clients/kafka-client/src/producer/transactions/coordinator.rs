@@ -147,7 +147,6 @@ impl TransactionCoordinator {
         Ok(true)
     }
 
-    /// Adds the offsets of a group to the transaction.
     pub(super) async fn add_offsets(
         &self,
         producer: ProducerIdentity,

@@ -50,12 +50,10 @@ impl CurrentTransaction {
         Self { coordinator, state: Mutex::new(state) }
     }
 
-    /// The transactional id.
     pub(in crate::producer) fn id(&self) -> &str {
         self.coordinator.transactional_id()
     }
 
-    /// The identity of the producer in this transaction.
     pub(in crate::producer) fn producer(&self) -> ProducerIdentity {
         self.lock().producer
     }

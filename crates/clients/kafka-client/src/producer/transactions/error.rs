@@ -23,12 +23,7 @@ pub enum TransactionError {
     Fatal(ClusterError),
     /// The producer is in a state that does not allow the call.
     #[error("cannot {operation}, because {state}")]
-    InvalidState {
-        /// The operation.
-        operation: &'static str,
-        /// The state.
-        state: &'static str,
-    },
+    InvalidState { operation: &'static str, state: &'static str },
 }
 
 /// The reason why a transaction cannot commit.

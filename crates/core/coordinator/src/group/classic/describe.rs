@@ -7,7 +7,6 @@ use crate::{
 };
 
 impl ClassicGroup {
-    /// The description for DescribeGroups.
     pub(crate) fn describe(&self, now: Now) -> GroupDescription {
         let is_stable = self.phase == Phase::Stable;
         let protocol_name = self.protocol_name.clone().filter(|_| is_stable).unwrap_or_default();

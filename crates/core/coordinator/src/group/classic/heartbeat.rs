@@ -8,7 +8,6 @@ use crate::{
 };
 
 impl ClassicGroup {
-    /// Handles a heartbeat.
     pub(crate) fn heartbeat(&mut self, ctx: &mut Context<'_>, request: &Heartbeat) -> HeartbeatReply {
         self.check_member(&request.member_id, request.group_instance_id.as_ref())?;
         self.check_generation(request.generation_id)?;

@@ -10,7 +10,6 @@ use crate::{
 };
 
 impl ConsumerGroup {
-    /// The description for ConsumerGroupDescribe.
     pub(crate) fn describe_consumer_group(&self) -> ConsumerGroupDescription {
         let members = self.members.iter().map(|(member_id, member)| {
             let metadata = &member.metadata;

@@ -42,7 +42,6 @@ pub(crate) struct ConsumerGroup {
     /// Whether the target assignment is outdated. Only true within the step that converts the group
     /// from or to the classic protocol, and while a larger assignment waits for memory.
     pub(super) needs_new_target: bool,
-    /// The subscriptions of the members.
     pub(super) subscriptions: Subscriptions,
     /// The time at which this coordinator last bumped the epoch, on the monotonic clock in ms.
     pub(super) raised_ms: Option<i64>,

@@ -19,7 +19,6 @@ pub(super) const TEMPORARY_LEAVE_EPOCH: i32 = -2;
 pub(in crate::group) struct Member {
     /// The metadata that the member has sent.
     pub(in crate::group) metadata: ConsumerGroupMemberMetadataValue,
-    /// The current assignment.
     pub(in crate::group) current: CurrentAssignment,
     /// Whether the member has received its current assignment. Not stored: a new coordinator sends
     /// all assignments again.

@@ -158,7 +158,6 @@ impl ConsumerGroup {
         self.write(ctx, Record::ConsumerGroupTargetAssignmentMember { group_id, member_id, partitions });
     }
 
-    /// Writes tombstones for all records of a member.
     pub(super) fn write_member_tombstones(&mut self, ctx: &mut Context<'_>, member_id: &MemberId) {
         let (group_id, member_id) = (self.id.clone(), member_id.clone());
         let (group, member) = (group_id.clone(), member_id.clone());
@@ -214,7 +213,6 @@ impl ConsumerGroup {
             !read.all(|topic| (0..topic.partitions).all(|number| has_owner(&(topic.id, number))));
     }
 
-    /// Writes tombstones for all records of the group.
     pub(crate) fn write_tombstones(&mut self, ctx: &mut Context<'_>) {
         let members: Vec<MemberId> = self.members.keys().cloned().collect();
         for member_id in members {

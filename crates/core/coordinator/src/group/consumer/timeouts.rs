@@ -44,7 +44,6 @@ impl ConsumerGroup {
         self.note_assigned_partitions();
     }
 
-    /// Handles topic changes.
     pub(crate) fn topics_changed(&mut self, ctx: &mut Context<'_>) {
         if !self.members.is_empty() {
             self.expire_matches();

@@ -148,7 +148,6 @@ impl ShareGroup {
         if self.is_empty() { GroupState::Empty } else { GroupState::Stable }
     }
 
-    /// The description for ShareGroupDescribe.
     pub(crate) fn describe_share_group(&self) -> ShareGroupDescription {
         let members = self.members.iter().map(|(member_id, member)| ShareMemberDescription {
             member_id: member_id.clone(),

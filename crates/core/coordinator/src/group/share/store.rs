@@ -89,19 +89,16 @@ impl ShareGroup {
         self.write(ctx, ShareGroupChange::Current(member_id.clone(), Some(value)));
     }
 
-    /// Writes the epoch of the group.
     pub(super) fn write_epoch(&mut self, ctx: &mut Context<'_>, epoch: i32) {
         self.write(ctx, ShareGroupChange::Group(Some(ShareGroupEpoch { epoch })));
     }
 
-    /// Writes tombstones for all records of a member.
     pub(super) fn write_member_tombstones(&mut self, ctx: &mut Context<'_>, member_id: &MemberId) {
         self.write(ctx, ShareGroupChange::Current(member_id.clone(), None));
         self.write(ctx, ShareGroupChange::Target(member_id.clone(), None));
         self.write(ctx, ShareGroupChange::Member(member_id.clone(), None));
     }
 
-    /// Writes tombstones for all records of the group.
     pub(crate) fn write_tombstones(&mut self, ctx: &mut Context<'_>) {
         let members: Vec<MemberId> = self.members.keys().cloned().collect();
         for member_id in members {

@@ -52,7 +52,6 @@ impl TransactionTranscript {
         transcript
     }
 
-    /// Executes a command and returns its results.
     pub(crate) fn execute(&mut self, command: &str) -> String {
         let words = Words::new(command);
         match words.command() {

@@ -8,7 +8,7 @@ use common::{
 };
 use metadata_core::{
     Command, CommandOutcome, Proposal, Rejection, State,
-    command::{ISR_WITHDRAWAL_LEVEL, IsrChange, IsrMember},
+    command::{IsrChange, IsrMember},
 };
 use replica::{IsrProposal, IsrResult, PartitionMetadata};
 use uuid::Uuid;
@@ -26,8 +26,6 @@ impl Controller {
     pub(crate) fn new(min_insync_replicas: usize) -> Self {
         let state = State::new(ClusterId("model".to_owned()));
         let mut controller = Self { state, index: 0, incarnations: 0 };
-        let (level, level_max) = (ISR_WITHDRAWAL_LEVEL, ISR_WITHDRAWAL_LEVEL);
-        controller.apply(Command::SetFeatureLevel { level, level_max }, None).unwrap();
         for id in BROKERS {
             controller.register(id);
         }

@@ -24,10 +24,8 @@ pub(super) enum RecordError {
     /// The record is malformed, or its version is newer than this broker supports.
     #[error(transparent)]
     Malformed(#[from] DecodeError),
-    /// The record has no key.
     #[error("the record has no key")]
     NoKey,
-    /// The record has an invalid topic name.
     #[error(transparent)]
     Topic(#[from] InvalidTopicName),
 }
@@ -45,7 +43,6 @@ impl RecordError {
 
 /// A value that has a representation in Kafka's record format.
 trait Value: Sized {
-    /// The type of its key.
     type Key: CoordinatorRecordKey;
 
     /// The version in which the value is written.

@@ -14,16 +14,16 @@ use coordinator::{
 use kafka_wire::{
     EncodeError,
     coordinator_record::{CoordinatorRecordKey, CoordinatorRecordValue},
+    group_records as wire,
     group_records::{
-        self as wire, share_group_current_member_assignment as current,
-        share_group_state_partition_metadata as states, share_group_target_assignment_member as target,
+        share_group_current_member_assignment as current, share_group_state_partition_metadata as states,
+        share_group_target_assignment_member as target,
     },
 };
 
 use super::{RecordError, Value, WireValue, decode::read, encode::pair};
 use crate::state_machine::EncodedRecord;
 
-/// Encodes a record.
 pub(super) fn encode(record: ShareRecord) -> Result<EncodedRecord, EncodeError> {
     let group_id = record.group_id.as_str().to_owned();
     match record.change {
@@ -227,8 +227,10 @@ mod tests {
     use coordinator::Record;
     use uuid::Uuid;
 
-    use super::super::{decode, encode};
-    use super::*;
+    use super::{
+        super::{decode, encode},
+        *,
+    };
 
     #[test]
     fn encoded_records_can_be_decoded() {

@@ -13,14 +13,11 @@ use coordinator_runtime::TransactionCheck;
 use futures_util::future::join_all;
 use kafka_wire::{ErrorCode, messages::ProduceRequest};
 use record_batch::{BatchHeader, ProducerStamp};
-use replica_manager::partition::{Partition, PartitionError};
+use replica_manager::partition::{Partition, PartitionError, TopicRef};
 use tokio::time::{Instant, timeout_at};
 
 use super::{AllowedTopic, AppendError, find_partition};
-use crate::{
-    api::shared::{RequestContext, topics::TopicRef},
-    errors,
-};
+use crate::api::shared::RequestContext;
 
 /// First version in which the coordinator adds the partition to the transaction. With older
 /// versions, clients add it themselves.
@@ -108,7 +105,7 @@ async fn begin_in_partition(
             PartitionError::Refused(RejectedBatch::Producer(ProducerError::TransactionEnding { .. }))
         );
         if !is_ending {
-            return Err((errors::from_partition_error(&error), Some(error)));
+            return Err((error.code(), Some(error)));
         }
         if !partition.await_marker(producer.id, until).await {
             return refused(ErrorCode::CONCURRENT_TRANSACTIONS, Some(error));

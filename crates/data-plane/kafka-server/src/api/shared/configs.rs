@@ -10,7 +10,7 @@ use http_api::{
 };
 use kafka_wire::ErrorCode;
 use metadata_client::api;
-use metadata_core::{State, command::GROUP_CONFIGS_LEVEL};
+use metadata_core::State;
 use settings::{
     Configs, Setting, ValueKind,
     broker_config::{self, InvalidBrokerConfig},
@@ -18,7 +18,7 @@ use settings::{
     topic_config::{self, InvalidTopicConfig},
 };
 
-use super::{Refusal, RequestContext, features::FEATURE, request_items::find_duplicates};
+use super::{Refusal, RequestContext, request_items::find_duplicates};
 use crate::{Server, errors};
 
 /// `ConfigResource.Type` of topics.
@@ -42,7 +42,6 @@ pub(crate) const GROUP: i8 = 32;
 /// An object that has settings.
 #[derive(Debug, Clone)]
 pub(crate) enum ConfigResource {
-    /// A topic.
     Topic(Arc<Topic>),
     /// One broker, or all brokers if `None`. This covers only the settings stored in the cluster
     /// metadata.
@@ -56,7 +55,6 @@ pub(crate) enum ConfigResource {
 pub(crate) enum ValueSource {
     /// The topic's own settings.
     Topic,
-    /// The settings of a broker.
     Broker(ConfigSource),
     /// The group's own settings.
     Group,
@@ -147,13 +145,6 @@ impl ConfigResource {
                 broker_config::validate(configs, false)?;
                 let group_configs = state.group_configs().validate(configs);
                 group_configs.map_err(|error| Refusal::new(INVALID_BROKER_CONFIG, error.to_string()))
-            }
-            Self::Group(_) if state.feature_level() < GROUP_CONFIGS_LEVEL => {
-                let message = format!(
-                    "group settings require `{FEATURE}` {GROUP_CONFIGS_LEVEL}; the current level is {}",
-                    state.feature_level()
-                );
-                Err(Refusal::new(ErrorCode::UNSUPPORTED_VERSION, message))
             }
             Self::Group(_) => Ok(group_config::validate(configs, state.broker_configs().cluster_wide())?),
         }

@@ -6,6 +6,7 @@ use std::{
 };
 
 use access::quota::QuotaKey;
+use auth::{ClientSession, Permissions};
 use bytes::Bytes;
 use common::{ListenerName, NodeName};
 use kafka_wire::{
@@ -13,17 +14,17 @@ use kafka_wire::{
     frame::{Frame, Piece},
 };
 use metadata_client::{Call, CallError};
+use record_service::clients::{ClientIdentity, ConnectionInfo};
 use replica_manager::replication::FollowerHandshake;
-use runtime::{ClientSession, Permissions, StopSignal, budget::Reservation, lock::abort_if_poisoned};
+use runtime::{StopSignal, budget::Reservation, lock::abort_if_poisoned};
 use serde::de::DeserializeOwned;
+use share_manager::ShareConnection;
 use tokio::time::Instant;
 
 use crate::{
     Server,
-    clients::{ClientIdentity, ConnectionInfo},
     memory::{Accounts, ConnectionMemory, UNRESERVED_BYTES},
     quotas::RequestQuota,
-    share_groups::ShareConnection,
     writer::{EncodedResponse, RequestOutcome},
 };
 
@@ -203,7 +204,6 @@ impl RequestContext {
         self.server.call_controller(&self.client.session, call).await
     }
 
-    /// Returns the version of the request.
     pub(crate) fn version(&self) -> i16 {
         self.header.version
     }

@@ -3,8 +3,8 @@
 use std::{sync::Arc, time::Duration};
 
 use access::quota::QuotaKey;
+use auth::quotas::exhausted;
 use kafka_wire::{ApiKey, ErrorCode};
-use runtime::quotas::exhausted;
 
 use super::{Refusal, RequestContext};
 use crate::quotas::TimeCharge;

@@ -25,7 +25,6 @@ const LATEST: i64 = -1;
 /// `ReplicaId` of consumers.
 const CONSUMER: i32 = -1;
 
-/// An error code with a message.
 pub(crate) type Failure = (ErrorCode, Option<String>);
 
 /// Converts an error to its code and message.
@@ -79,7 +78,6 @@ impl RequestContext {
         }
     }
 
-    /// Returns the topic with this name.
     pub(crate) fn topic_named(&self, name: &str) -> Option<Arc<Topic>> {
         self.server.image.read(|state| state.topic(name).cloned())
     }
@@ -104,7 +102,7 @@ impl RequestContext {
             topics: vec![ListOffsetsTopic { name, partitions: vec![requested] }],
             ..ListOffsetsRequest::default()
         };
-        let mut response = self.server.share_client.call(leader, &request).await.ok()?;
+        let mut response = self.server.shares.share_client.call(leader, &request).await.ok()?;
         let found = response.topics.pop()?.partitions.pop()?;
         found.error_code.is_none().then_some(found.offset)
     }

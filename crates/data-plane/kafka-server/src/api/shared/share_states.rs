@@ -13,17 +13,14 @@ pub(crate) const UNKNOWN: i32 = -1;
 /// The sentinel for an unknown offset or lag.
 pub(crate) const UNKNOWN_OFFSET: i64 = -1;
 
-/// Encodes an optional epoch.
 pub(crate) fn epoch_number(epoch: Option<LeaderEpoch>) -> i32 {
     epoch.map_or(UNKNOWN, |epoch| epoch.0)
 }
 
-/// Encodes an optional offset.
 pub(crate) fn offset_number(offset: Option<Offset>) -> i64 {
     offset.map_or(UNKNOWN_OFFSET, |offset| offset.0)
 }
 
-/// Decodes an optional offset.
 pub(crate) fn known_offset(offset: i64) -> Option<Offset> {
     (offset >= 0).then_some(Offset(offset))
 }

@@ -23,7 +23,6 @@ use std::{
 
 use commit_log::{Log, LogError, LogOptions, RecoveryReport, journal::JournalLink};
 use common::{BackOff, BrokerId, Partition as Metadata};
-use metadata_core::command::{DIRECTORY_STAMPS_LEVEL, REPLICA_RESTART_LEVEL};
 use replica::{IsrProposal, PartitionMetadata, Replica};
 use runtime::clock;
 
@@ -228,12 +227,11 @@ impl Partition {
     /// Proposes to leave the ISR if the disk failed or the log has to be rebuilt.
     pub(in crate::partition) fn propose_leaving_isr(self: &Arc<Self>) {
         let me = self.services.settings.broker_id;
-        let feature_level = self.services.config().feature_level();
         let mut state = self.lock();
         if std::mem::take(&mut state.closed_by_panic) {
             self.services.role_changes.add(self);
         }
-        if state.isr_without(me, feature_level).is_some() {
+        if state.isr_without(me).is_some() {
             self.services.isr_proposals.add(self);
         }
     }
@@ -322,13 +320,13 @@ impl PartitionState {
     }
 
     /// Returns the ISR without `me` if this replica has to leave and others are in sync according
-    /// to the local metadata. The controllers refuse requests that require a higher feature level.
-    pub(in crate::partition) fn isr_without(&self, me: BrokerId, feature_level: u16) -> Option<IsrProposal> {
+    /// to the local metadata.
+    pub(in crate::partition) fn isr_without(&self, me: BrokerId) -> Option<IsrProposal> {
         if matches!(&self.stage, Stage::Running(running) if running.is_older_copy) {
             return self.desired.metadata.withdrawal(me);
         }
         if self.data_dir_failure.is_some() && !self.desired.metadata.partition.isr.contains(&me) {
-            return self.restart_request(me, feature_level);
+            return self.restart_request(me);
         }
         let is_rebuilding = matches!(&self.stage, Stage::Running(running) if running.rebuilding);
         if self.storage_error().is_none() && !is_rebuilding {
@@ -339,13 +337,10 @@ impl PartitionState {
 
     /// Returns the request that allows a replica outside the ISR to be recreated. `None` if it can
     /// already be recreated, or if no leader has the committed records.
-    fn restart_request(&self, me: BrokerId, feature_level: u16) -> Option<IsrProposal> {
+    fn restart_request(&self, me: BrokerId) -> Option<IsrProposal> {
         let metadata = &self.desired.metadata;
         let Metadata { leader, leader_epoch, partition_epoch, .. } = metadata.partition;
         leader?;
-        if feature_level < REPLICA_RESTART_LEVEL {
-            return metadata.withdrawal(me).filter(|_| feature_level >= DIRECTORY_STAMPS_LEVEL);
-        }
         let is_needed = !metadata.may_reset(me, self.fetched_in);
         is_needed.then(|| IsrProposal { leader_epoch, partition_epoch, new_isr: Vec::new() })
     }

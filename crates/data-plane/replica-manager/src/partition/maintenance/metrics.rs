@@ -13,7 +13,6 @@ pub struct IntegrityMetrics {
 }
 
 impl IntegrityMetrics {
-    /// Registers the metrics for `/metrics`.
     pub fn register(&self, registry: &mut Registry) {
         let mut counter =
             |name: &str, help: &str, counter: &Counter| registry.register(name, help, counter.clone());

@@ -20,7 +20,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 use commit_log::Log;
 use common::Offset;
-use metadata_core::command::DIRECTORY_STAMPS_LEVEL;
 use record_batch::Batch;
 use replica::{FetchPosition, FollowerFetch, LeaderResponse, Replica, ReplicaSettings};
 
@@ -44,8 +43,7 @@ impl Partition {
         let is_older = log.log_end() < stored
             && !settings.committed_may_be_lost
             && metadata.partition.replicas.len() > 1
-            && metadata.relies_on(self.services.settings.broker_id)
-            && self.can_withdraw();
+            && metadata.relies_on(self.services.settings.broker_id);
         if is_older {
             tracing::error!(
                 event = "partition.older_copy", partition = %self.name(),
@@ -68,7 +66,7 @@ impl Partition {
                 .iter()
                 .any(|id| *id != self.services.settings.broker_id && metadata.relies_on(*id));
         let high_watermark = state.running().ok()?.replica.high_watermark();
-        (has_copy && self.can_withdraw()).then_some(high_watermark)
+        has_copy.then_some(high_watermark)
     }
 
     /// Steps down if a follower's fetch shows that this leader lacks committed records. An
@@ -82,7 +80,7 @@ impl Partition {
         let Ok(Running { replica: Replica::Leader(leader), is_older_copy, .. }) = state.running() else {
             return;
         };
-        if *is_older_copy || !leader.lacks_committed(fetch) || !self.can_withdraw() {
+        if *is_older_copy || !leader.lacks_committed(fetch) {
             return;
         }
         *is_older_copy = true;
@@ -132,12 +130,6 @@ impl Partition {
         follower.on_truncate(&LogView(log));
         self.finish_change(state, emptied)?;
         Ok(Some(FetchOutcome::Truncated))
-    }
-
-    /// Whether the cluster's feature level lets this replica withdraw from the ISR. At an older
-    /// level, the controllers reject the request.
-    pub(in crate::partition) fn can_withdraw(&self) -> bool {
-        self.services.config().feature_level() >= DIRECTORY_STAMPS_LEVEL
     }
 }
 

@@ -97,7 +97,6 @@ mod tests {
     use super::*;
     use crate::partition::testing::leader;
 
-    /// Returns a partition with an open transaction.
     fn partition_with_transaction() -> Arc<Partition> {
         let partition = leader(&SimDisk::new(), &[]);
         let producer = ProducerStamp { id: ProducerId(7), epoch: 0, base_sequence: 0 };

@@ -13,7 +13,6 @@
 
 use std::sync::Arc;
 
-use metadata_core::command::ISR_WITHDRAWAL_LEVEL;
 use replica::Replica;
 
 use crate::partition::{
@@ -34,10 +33,7 @@ impl Partition {
         let lacks_records = is_compacted && !missing.is_empty();
         let DesiredState { metadata, config } = &state.desired;
         let settings = self.services.replica_settings(config, metadata);
-        // Before this feature level, leaving the ISR does not start a new leader epoch.
-        let can_leave = lacks_records
-            && metadata.is_dispensable(me, &settings)
-            && self.services.config().feature_level() >= ISR_WITHDRAWAL_LEVEL;
+        let can_leave = lacks_records && metadata.is_dispensable(me, &settings);
         if rebuilding && lacks_records && metadata.may_reset(me, fetched_in) {
             self.empty_log(&mut state);
         } else if rebuilding != can_leave {

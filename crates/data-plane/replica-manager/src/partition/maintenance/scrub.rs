@@ -15,8 +15,10 @@ use runtime::{StopSignal, TaskKind, Tasks, blocking};
 use settings::broker_config;
 use tokio::time::Instant;
 
-use crate::directories::FEW_LOGS;
-use crate::partition::{Partition, Partitions, Quota, state::Stage};
+use crate::{
+    directories::FEW_LOGS,
+    partition::{Partition, Partitions, Quota, state::Stage},
+};
 
 /// The number of bytes that are read and checked at a time.
 const PIECE_BYTES: usize = 1 << 20;
@@ -44,7 +46,6 @@ const LOG_PAUSE: Duration = Duration::from_millis(100);
 /// A checked piece of a log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::partition) struct ScrubbedPiece {
-    /// The offset of the next piece.
     pub(in crate::partition) next: Offset,
     /// The number of bytes that were read.
     pub(in crate::partition) bytes: usize,

@@ -13,12 +13,14 @@ use replica::Replica;
 use runtime::{StopSignal, TaskHandle, TaskKind, Tasks, blocking};
 use tokio::time::{Instant, MissedTickBehavior};
 
-use crate::directories::ReplicaId;
-use crate::partition::{
-    Partition, PartitionError, Partitions, Services,
-    durability::high_watermarks::HighWatermarks,
-    maintenance::{activity::Sweep, eviction::evict_producers, segment_limit::SegmentCounts},
-    state::{LogView, PartitionState, Running},
+use crate::{
+    directories::ReplicaId,
+    partition::{
+        Partition, PartitionError, Partitions, Services,
+        durability::high_watermarks::HighWatermarks,
+        maintenance::{activity::Sweep, eviction::evict_producers, segment_limit::SegmentCounts},
+        state::{LogView, PartitionState, Running},
+    },
 };
 
 /// The interval between rounds.
@@ -73,7 +75,6 @@ pub(in crate::partition) struct MaintenanceTask {
 }
 
 impl MaintenanceTask {
-    /// Starts the task.
     pub(in crate::partition) fn start(
         tasks: &Tasks,
         partitions: &Partitions,

@@ -71,7 +71,6 @@ pub struct UnsureReplicaTask {
 }
 
 impl UnsureReplicaTask {
-    /// Starts the task.
     pub fn start(tasks: &Tasks, partitions: &Partitions, directories: &DirectoryMonitor) {
         let task =
             Self { partitions: partitions.clone(), directories: directories.clone(), unconfirmed: None };
@@ -190,7 +189,7 @@ impl Partition {
         };
         if comparison == LogComparison::Complete {
             // A whole leader epoch can be among the lost batches, and followers would truncate it.
-            if !running.log.has_unapplied_loss() || !self.can_withdraw() {
+            if !running.log.has_unapplied_loss() {
                 return self.lead(state);
             }
             running.is_older_copy = true;

@@ -32,7 +32,6 @@ pub struct Reader {
 /// A planned read.
 #[derive(Debug)]
 pub struct PlannedRead {
-    /// The partition that is read.
     pub(in crate::partition) partition: Arc<Partition>,
     /// `None` if there is nothing to read from the local log.
     pub(in crate::partition) plan: Option<ReadPlan>,
@@ -51,7 +50,6 @@ pub struct PlannedRead {
 /// The offsets of a partition in a fetch response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PartitionOffsets {
-    /// The first offset of the log.
     pub log_start: Offset,
     /// The first offset of an open transaction, or the high watermark.
     pub last_stable: Offset,
@@ -86,7 +84,6 @@ pub struct ReadRecords {
 }
 
 impl ReadRecords {
-    /// Returns the size of all batches in bytes.
     pub fn size_bytes(&self) -> usize {
         self.pieces.iter().map(Bytes::len).sum()
     }

@@ -19,7 +19,6 @@ use crate::partition::{
 pub enum NextFetch {
     /// Fetch from this position.
     Fetch {
-        /// The position of the replica.
         position: FetchPosition,
         /// Whether the topic throttles replication to this broker. Replicas in the ISR are not
         /// throttled.

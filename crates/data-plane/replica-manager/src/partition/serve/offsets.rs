@@ -51,7 +51,6 @@ pub enum OffsetLookup {
 /// Size and lag of a replica, for DescribeLogDirs.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct LogStats {
-    /// The size of all segments in bytes.
     pub size_bytes: u64,
     /// The number of committed records that a follower lacks, according to its own high watermark.
     pub lag: i64,
@@ -313,10 +312,8 @@ impl OffsetLookup {
 /// The result of an [`OffsetLookup`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FoundOffset {
-    /// The offset.
     pub offset: Offset,
     /// The timestamp of the record in ms. -1 if the lookup was not by timestamp.
     pub timestamp_ms: i64,
-    /// The leader epoch of the record.
     pub leader_epoch: Option<LeaderEpoch>,
 }

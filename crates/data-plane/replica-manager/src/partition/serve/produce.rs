@@ -25,7 +25,6 @@ pub struct ProducedBatch {
     pub appended: AppendedBatch,
     /// The epoch in which the leader appended it.
     pub leader_epoch: LeaderEpoch,
-    /// The first offset of the log.
     pub log_start: Offset,
     /// Completes when the batch has the durability that the producer requested. `None` if it
     /// already does, or if `acks=0`.

@@ -88,7 +88,6 @@ impl ProducerPools {
         }
     }
 
-    /// Reports the pools.
     pub fn report_pools(&self, pools: &mut PoolCollector) {
         for (name, pool, max_bytes) in [
             ("producer_states", self.states.clone(), self.max_bytes),

@@ -165,7 +165,6 @@ fn read(partition: &Arc<Partition>) -> Bytes {
     planned.read().unwrap().pieces.concat().into()
 }
 
-/// Returns the format in which a batch is stored.
 fn stored_format(settings: &Configs) -> String {
     let partition = leader_with_configs(settings);
     partition.produce(record(1_000, b"key", Some(&value())), Acks::All).unwrap();
@@ -182,7 +181,6 @@ fn stored_format(settings: &Configs) -> String {
     )
 }
 
-/// Returns which of several batches are accepted.
 fn accepted_batches(settings: &Configs) -> String {
     let now = i64::try_from(unix_ms()).unwrap();
     let mut results = String::new();
@@ -304,7 +302,6 @@ fn files_after_deletion(settings: &Configs) -> String {
     disk.list(Path::new("orders-0")).unwrap().len().to_string()
 }
 
-/// Returns whether records can be deleted.
 fn deletes_records(settings: &Configs) -> String {
     leader_with_configs(settings).delete_records(None).is_ok().to_string()
 }
@@ -312,10 +309,8 @@ fn deletes_records(settings: &Configs) -> String {
 /// Returns the number of topics that can be restored after the topic was deleted.
 fn restorable_topics(settings: &Configs) -> String {
     let mut state = State::new(common::ClusterId("test".into()));
-    let level = metadata_core::command::FEATURE_LEVEL_MAX;
     let topic_name = TopicName::new("orders").unwrap();
     let commands = [
-        Command::SetFeatureLevel { level, level_max: level },
         register(1),
         Command::CreateTopic {
             topic_name: topic_name.clone(),
@@ -343,7 +338,6 @@ fn restorable_topics(settings: &Configs) -> String {
     state.deleted_topics().len().to_string()
 }
 
-/// Returns the command that registers a broker.
 fn register(id: i32) -> Command {
     Command::RegisterBroker {
         broker_id: BrokerId(id),

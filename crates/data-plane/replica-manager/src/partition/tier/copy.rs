@@ -35,7 +35,6 @@ const RECEIVE_CHECK_INTERVAL: Duration = Duration::from_millis(10);
 /// Everything that tiered storage needs from the broker.
 #[derive(Debug, Clone)]
 pub struct TieredStorage {
-    /// The id of this broker.
     pub broker_id: BrokerId,
     /// The replicas of this broker.
     pub partitions: Partitions,
@@ -202,7 +201,7 @@ impl TieredStorage {
                 event = "tier.suspended", partition = %partition.name(), log_start = %plan.log.start,
                 log_end = %plan.log.end,
                 "the local log is not contiguous with the records in object storage; nothing is \
-                 copied or deleted (see docs/tiered-storage.md)",
+                 copied or deleted (see docs/operate/tiered-storage.md)",
             );
             partition.set_copied_bytes(writer.copied_bytes().await?);
             return Ok(false);

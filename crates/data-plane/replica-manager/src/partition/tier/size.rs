@@ -24,7 +24,6 @@ impl Partition {
         self.lock().tier_size()
     }
 
-    /// Records the size of the copied records.
     pub(super) fn set_copied_bytes(&self, bytes: u64) {
         if let Ok(running) = self.lock().running() {
             running.copied_bytes = Some(bytes);

@@ -37,7 +37,7 @@ use kafka_wire::{
     },
 };
 use metadata_client::{HttpClient, HttpRequest, api};
-use runtime::client_session::CREDENTIAL_CHECK_INTERVAL;
+use runtime::security::CREDENTIAL_CHECK_INTERVAL;
 use settings::services_json::{AuthorizationMode, ListenerEntry};
 use sim::{SimCluster, Stopwatch, eventually, scenario, sleep_ms};
 

@@ -66,7 +66,6 @@ impl BrokerFixture {
         self.cluster.url(self.id)
     }
 
-    /// The address of the REST API.
     pub(crate) fn rest_address(&self) -> Address {
         self.url().trim_start_matches("http://").parse().unwrap()
     }

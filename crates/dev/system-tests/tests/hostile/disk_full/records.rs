@@ -13,7 +13,6 @@ use kafka_wire::messages::{
 };
 use settings::services_json::ClusterConfig;
 
-/// Size of a record.
 const RECORD_BYTES: usize = 128 << 10;
 
 /// The records that were written to partition 0 of a topic.

@@ -176,7 +176,6 @@ impl SecureCluster {
         .await;
     }
 
-    /// Returns the id of the topic that exists.
     pub(super) async fn topic_id(&self) -> Uuid {
         let path = paths::topic(EXISTING.topic);
         let topic = self.send(self.metadata_port(), Sender::Administrator, "GET", &path, None).await;

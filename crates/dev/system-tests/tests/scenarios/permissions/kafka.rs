@@ -112,7 +112,6 @@ impl Case {
         users(&self.needed, self.alternatives)
     }
 
-    /// The name of the API.
     pub(super) fn name(&self) -> &'static str {
         self.key.name()
     }

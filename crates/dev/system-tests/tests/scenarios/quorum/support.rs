@@ -15,9 +15,10 @@ use common::{BrokerId, IncarnationId, NodeId};
 use http_api::{
     CreateTopicRequest, Livez, ProcessRole, RaftLogEntry, RegisterBrokerRequest, query::RaftLogQuery,
 };
+use http_server::HttpLimits;
 use local_cluster::{Leadership, Member, Observer, Process, Role, ports::ReservedPort};
 use metadata_client::{CallError, HttpClient, MetadataClient, MetadataClientOptions, api};
-use runtime::{TaskKind, Tasks, http::HttpLimits};
+use runtime::{TaskKind, Tasks};
 use settings::services_json::{ClusterConfig, DatabaseUrl, MetadataNodeEntry};
 use tempfile::TempDir;
 use testkit::dmq;
@@ -178,7 +179,7 @@ impl Quorum {
     /// Registers the broker for all topics.
     pub(crate) async fn with_broker(mut self) -> Self {
         let tasks = Tasks::new();
-        let listener = runtime::http::bind("127.0.0.1", 0).await.unwrap();
+        let listener = runtime::listen::bind("127.0.0.1", 0).await.unwrap();
         let port = listener.local_addr().unwrap().port();
         let incarnation_id = IncarnationId(Uuid::new_v4());
         let livez = Livez {
@@ -189,12 +190,12 @@ impl Quorum {
             public_key: None,
             max_feature_level: None,
         };
-        runtime::http::serve(
+        http_server::serve(
             &tasks,
             listener,
-            runtime::http::livez(&tasks, livez),
+            http_server::livez(&tasks, livez),
             HttpLimits::default(),
-            runtime::http::KnownHosts::default(),
+            http_server::KnownHosts::default(),
         );
         let request = RegisterBrokerRequest {
             broker_id: BROKER,

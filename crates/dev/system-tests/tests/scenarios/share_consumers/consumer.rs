@@ -20,7 +20,6 @@ pub(super) struct DeliveredRecord {
     pub(super) headers: Vec<(String, String)>,
 }
 
-/// Returns the values of records.
 pub(super) fn values(records: &[DeliveredRecord]) -> Vec<&str> {
     records.iter().map(|record| record.value.as_str()).collect()
 }

@@ -9,7 +9,7 @@
 //! | fetch limits, offset reset by duration, full session cache | `broker`: `share_groups` |
 //! | delivery count limit | `broker`: `dead_letters` |
 //! | moved coordinator, random replies | drill `share-group` |
-//! | maximum size of a group | `scripts/suites`: `ShareGroupHeartbeatRequestTest` |
+//! | maximum size of a group | `scripts/compat/suites`: `ShareGroupHeartbeatRequestTest` |
 //!
 //! The other cases only test Kafka's Java client: callbacks, `wakeup`, interrupts, serializers, the
 //! implicit mode, and calls that fail without a request.

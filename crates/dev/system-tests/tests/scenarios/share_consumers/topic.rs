@@ -76,7 +76,6 @@ impl<'a> SharedTopic<'a> {
         Self { kafka, name }
     }
 
-    /// Creates a consumer of the group.
     pub(super) fn consumer(&self) -> TestConsumer {
         TestConsumer::new(self.kafka, self.name, &[self.name])
     }

@@ -26,12 +26,14 @@ const DEADLINE: Duration = Duration::from_secs(60);
 struct TestDirectory {
     directory: tempfile::TempDir,
     ports: Vec<ReservedPort>,
+    /// The environment of `dmq up` and its servers.
+    variables: Vec<(&'static str, String)>,
 }
 
 impl TestDirectory {
     fn new() -> Self {
         let ports: Vec<ReservedPort> = (0..7).map(|_| ReservedPort::find().unwrap()).collect();
-        let directory = Self { directory: tempfile::tempdir().unwrap(), ports };
+        let directory = Self { directory: tempfile::tempdir().unwrap(), ports, variables: Vec::new() };
         let mut config = ClusterConfig::local(0, 0);
         config.metadata_nodes =
             (1..=3).map(|id| MetadataNodeEntry::local(id, directory.port(id - 1))).collect();
@@ -64,6 +66,7 @@ impl TestDirectory {
             .arg(self.services())
             .arg("--data-dir")
             .arg(self.path())
+            .envs(self.variables.clone())
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())

@@ -199,7 +199,6 @@ fn latest(batches: &[ParsedBatch], range: std::ops::Range<Offset>) -> BTreeMap<V
     records.filter_map(|(offset, _, key, _)| Some((key.clone()?, *offset))).collect()
 }
 
-/// Checks that all obsolete records were removed.
 fn check_obsolete_records_are_removed<'a>(
     before: &[ParsedBatch],
     after: impl Iterator<Item = &'a ParsedBatch>,

@@ -414,6 +414,32 @@ fn the_journal_repairs_bit_rot_before_a_direct_flush() {
 }
 
 #[test]
+fn bit_rot_in_a_direct_flush_costs_only_the_damaged_batch() {
+    let mut process = Process::started(0);
+    process.rounds(1);
+    let path = dir(0).join("00000000000000000000.log");
+    let mut ends = Vec::new();
+    for _ in 0..4 {
+        process.append(0).and_then(|()| process.flush_directly(0)).unwrap();
+        process.disk.damage(&path, |bytes| ends.push(bytes.len())).unwrap();
+    }
+    process.rounds(1);
+    let offsets = |batch: usize| process.expected[0].model.batches[batch].0.clone();
+    let missing_after = |positions: &[usize]| {
+        let next = process.successor(None);
+        let _ = next.disk.remove(&path.with_extension("frames"));
+        next.disk.damage(&path, |bytes| positions.iter().for_each(|at| bytes[*at] ^= 1)).unwrap();
+        next.open(0).unwrap().0.missing().to_vec()
+    };
+    assert_eq!(missing_after(&[ends[0] - 1]), [offsets(1)]);
+    assert_eq!(missing_after(&[ends[0] - 1, ends[2] - 1]), [offsets(1), offsets(3)]);
+    // The CRC covers neither the base offset nor the epoch.
+    for field in [7, 15] {
+        assert_eq!(missing_after(&[ends[0] - 1, ends[2] + field]), [offsets(1), offsets(4)]);
+    }
+}
+
+#[test]
 fn a_flipped_bit_in_the_journal_never_shortens_a_log_silently() {
     let mut process = Process::started(0);
     process.rounds(1);

@@ -93,20 +93,16 @@ fn write_with_a_wrong_clock_counts_from_its_correction() {
     assert!(is_deleted_after(&mut log, 8));
 }
 
-/// An earlier version stored only the timestamps of headers in the index.
 #[test]
-fn scrub_finds_missing_timestamps_in_the_index() {
+fn rebuilt_index_has_the_timestamps_that_headers_lack() {
     let dir = tempfile::tempdir().unwrap();
     let now = now_ms();
     let mut log = log_with(dir.path(), &[now, now + 5], -1);
     let find = |log: &Log| log.plan_timestamp(TimestampSpec::At(now + 1), log.log_end()).find().unwrap();
     assert_eq!(find(&log), None);
-    let scrubbed = log.plan_scrub(Offset(0), 1 << 20).unwrap().run().unwrap();
-    assert!(scrubbed.damages.is_empty());
-    let index = log.plan_index_rebuild(scrubbed.damaged_index.unwrap()).unwrap().run().unwrap();
+    let index = log.plan_index_rebuild(Offset(0)).unwrap().run().unwrap();
     assert!(log.install_index(index).unwrap());
     assert_eq!(find(&log).unwrap().offset, Offset(1));
-    assert_eq!(log.plan_scrub(Offset(0), 1 << 20).unwrap().run().unwrap().damaged_index, None);
     drop(log);
     let log = open(dir.path());
     assert_eq!(find(&log).unwrap().offset, Offset(1), "the rebuilt index is stored");

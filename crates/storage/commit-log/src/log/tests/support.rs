@@ -208,7 +208,7 @@ pub(super) fn check(log: &Log, model: &Model) {
     model.remove_aborted_without_batches(&mut expected, first);
     assert_eq!(derived, expected);
     for segment in &log.segments {
-        assert_eq!(segment.check_between(&log.files, segment.base, segment.end, |_| {}).unwrap(), []);
+        assert_eq!(segment.check_between(&log.files, segment.base, segment.end).unwrap(), []);
     }
     compaction_rules::check_committed(log, model);
 }

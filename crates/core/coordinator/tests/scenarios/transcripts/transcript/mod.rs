@@ -79,7 +79,6 @@ impl Transcript {
         transcript
     }
 
-    /// Executes a command and returns its results.
     pub(crate) fn execute(&mut self, command: &str) -> String {
         self.step(&Words::new(command));
         self.harness.check_log();

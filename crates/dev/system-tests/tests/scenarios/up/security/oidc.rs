@@ -18,8 +18,7 @@ use crate::{
     up::{SecureCluster, TestDirectory, stderr},
 };
 
-/// Starts a secure cluster that accepts the tokens of `provider`.
-pub(super) async fn start(provider: &IdentityProvider, args: &[&str]) -> SecureCluster {
+fn directory_for(provider: &IdentityProvider) -> TestDirectory {
     let directory = TestDirectory::new();
     let text = std::fs::read_to_string(directory.services()).unwrap();
     let mut config = ClusterConfig::parse(&text).unwrap();
@@ -30,9 +29,32 @@ pub(super) async fn start(provider: &IdentityProvider, args: &[&str]) -> SecureC
         groups_claim: "realm_access.roles".to_owned(),
     });
     std::fs::write(directory.services(), config.to_json()).unwrap();
+    directory
+}
+
+/// Starts a secure cluster that accepts the tokens of `provider`.
+pub(super) async fn start(provider: &IdentityProvider, args: &[&str]) -> SecureCluster {
+    let directory = directory_for(provider);
     let ca_file = directory.path().join("data/security/oidc-ca.crt");
-    certificates::write(&ca_file, provider.ca_certificate(), 0o644).unwrap();
+    let authority = std::fs::read_to_string(provider.server().ca_file()).unwrap();
+    certificates::write(&ca_file, &authority, 0o644).unwrap();
     SecureCluster::start_in(directory, args).await
+}
+
+#[tokio::test]
+async fn keys_are_fetched_through_a_proxy_with_the_cas_of_the_system() {
+    let provider = IdentityProvider::start_behind_proxy();
+    let mut directory = directory_for(&provider);
+    directory.variables = vec![
+        ("HTTPS_PROXY", provider.server().proxy_url()),
+        ("NO_PROXY", "localhost".to_owned()),
+        ("SSL_CERT_FILE", provider.server().ca_file().display().to_string()),
+    ];
+    let cluster = SecureCluster::start_in(directory, &[]).await;
+    cluster.admin(&["topic", "create", "orders", "--partitions", "1"]).await;
+    cluster.admin(&["allow", "alice", "produce", "orders"]).await;
+    let header = format!("Authorization: Bearer {}", provider.token("alice", &json!({})));
+    cluster.expect_write("orders", &["-H", &header], "200").await;
 }
 
 #[tokio::test]
@@ -121,7 +143,6 @@ async fn kafka_clients_log_in_with_oauthbearer() {
     assert_eq!(cluster.up.interrupt().await.0.code(), Some(0));
 }
 
-/// Opens a Kafka connection.
 pub(super) async fn connect(cluster: &SecureCluster) -> KafkaConnection {
     let (host, port) = cluster.kafka_address();
     let connector = WebConnector::new(&cluster.security_directory().join("ca.crt")).unwrap();

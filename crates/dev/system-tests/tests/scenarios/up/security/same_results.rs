@@ -106,7 +106,6 @@ impl Programs<'_> {
     }
 }
 
-/// Removes the times of records.
 fn remove_times(json: &mut Value) {
     match json {
         Value::Object(fields) => {

@@ -87,7 +87,6 @@ impl Findings {
         assert!(failed.is_empty(), "no process responds to GET {failed:?} with 200");
     }
 
-    /// Returns the log of a process.
     fn log_of(&self, process: &str) -> &str {
         let file = format!("logs/{process}.log");
         let found = self.texts.iter().find(|(origin, _)| origin.ends_with(&file));

@@ -9,7 +9,6 @@ const RECORDS: &str = r#"{"topics": [
     {"topic": "orders", "records": [{"value": "x"}]},
     {"topic": "payments", "records": [{"value": "x"}]}]}"#;
 
-/// A user writes to several topics in a transaction.
 pub(super) async fn write_to_several_topics(cluster: &SecureCluster) {
     for topic in ["orders", "payments"] {
         cluster.admin(&["topic", "create", topic, "--partitions", "1"]).await;

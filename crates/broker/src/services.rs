@@ -1,0 +1,125 @@
+//! Starts the services between the partitions and the two front ends.
+
+use std::sync::Arc;
+
+use cluster_link::{
+    controller_link::ControllerLink, image::SharedImage, inherited_denials::InheritedDenials,
+    producer_ids::ProducerIds,
+};
+use coordinator_runtime::{
+    CoordinatorMemory, CoordinatorTopic, Groups, JobQueues, MarkerSender, ShareGroupStates, ShareStateClient,
+    TransactionVerifier, Transactions,
+};
+use kafka_client::ConnectionOptions;
+use kafka_server::Services;
+use metadata_client::MetadataClient;
+use queue_service::{JobOwnerRules, QueueService};
+use record_service::RecordService;
+use replica_manager::partition::Partitions;
+use runtime::{StartError, Tasks, budget::Budget};
+use share_manager::{DeadLetterTopics, OwnerRules, ShareManager, ShareServices};
+
+use crate::{client_rules, settings::Settings};
+
+/// Starts groups, transactions and share groups.
+pub(crate) fn start_services(
+    settings: &Settings,
+    tasks: &Tasks,
+    image: &SharedImage,
+    partitions: Partitions,
+    link: &ControllerLink,
+    metadata: MetadataClient,
+) -> Result<Services, StartError> {
+    let broker_id = settings.broker_id;
+    let config = || partitions.services().config().clone();
+    let topic = |options| {
+        CoordinatorTopic::new(broker_id, options, Arc::clone(image), link.clone(), metadata.clone())
+    };
+    let connection = |purpose: &str| ConnectionOptions {
+        client_id: format!("dmq-broker-{broker_id}-{purpose}"),
+        ..ConnectionOptions::default()
+    };
+    let authorizer = Arc::new(client_rules::new_authorizer(&settings.security, image, &partitions)?);
+    let quotas = client_rules::start_quotas(&settings.security, image, tasks);
+    let responses = Budget::new("kafka_responses", settings.kafka().limits.sending_bytes_max);
+
+    let offsets = topic(settings.offsets_topic());
+    let groups = Groups::start(tasks, config(), image, &partitions, offsets, CoordinatorMemory::default());
+
+    let producer_ids = ProducerIds::new(broker_id, link.clone(), metadata.clone());
+    let log = topic(settings.transactions_topic());
+    let transactions = Transactions::start(tasks, config(), image, &partitions, log.clone());
+    MarkerSender::start(
+        tasks,
+        transactions.clone(),
+        Arc::clone(image),
+        producer_ids.clone(),
+        link.clone(),
+        connection("transactions"),
+    );
+    let verifier = TransactionVerifier::start(tasks, log, Arc::clone(image), connection("transactions"));
+
+    let states =
+        ShareGroupStates::start(tasks, config(), image, &partitions, topic(settings.share_states_topic()));
+    let client = ShareStateClient::new(broker_id, states.clone(), Arc::clone(image), connection("share"));
+    let denials = inherited_denials(settings, image, link, &metadata);
+    let dead_letters = DeadLetterTopics::new(
+        config(),
+        Arc::clone(image),
+        metadata.clone(),
+        link.controller_proof(),
+        settings.brokers,
+        denials,
+    );
+    let owners = OwnerRules::new(Arc::clone(&authorizer), Arc::clone(&quotas));
+    let shares = ShareServices::new(image, &partitions, client, dead_letters, owners, tasks.running_clock());
+    let shares = Arc::new(ShareManager::new(tasks, shares, groups.clone(), states, responses.clone()));
+
+    Ok(Services {
+        link: link.clone(),
+        metadata,
+        partitions,
+        producer_ids,
+        groups,
+        transactions,
+        verifier,
+        shares,
+        authorizer,
+        quotas,
+        activity: Arc::default(),
+        responses,
+        long_work: Arc::default(),
+    })
+}
+
+/// Starts job queues and delay topics.
+pub(crate) fn start_jobs(
+    settings: &Settings,
+    tasks: &Tasks,
+    image: &SharedImage,
+    services: &Services,
+    records: Arc<RecordService>,
+) -> Arc<QueueService> {
+    let Services { link, metadata, partitions, shares, authorizer, quotas, .. } = services.clone();
+    let denials = inherited_denials(settings, image, &link, &metadata);
+    let topic =
+        CoordinatorTopic::new(settings.broker_id, settings.jobs_topic(), Arc::clone(image), link, metadata);
+    let rules = Arc::new(JobOwnerRules { authorizer, quotas: Arc::clone(&quotas) });
+    let queues =
+        JobQueues::start(tasks, partitions.services().config().clone(), image, &partitions, topic, rules);
+    QueueService::start(tasks, queues, records, shares, quotas, denials)
+}
+
+fn inherited_denials(
+    settings: &Settings,
+    image: &SharedImage,
+    link: &ControllerLink,
+    metadata: &MetadataClient,
+) -> InheritedDenials {
+    InheritedDenials {
+        mode: settings.security.authorization,
+        image: Arc::clone(image),
+        metadata: metadata.clone(),
+        proof: link.controller_proof(),
+    }
+}

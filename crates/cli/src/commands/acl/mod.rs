@@ -1,0 +1,6 @@
+//! `dmq acl`.
+
+mod command;
+mod would_refuse;
+
+pub(crate) use command::{AclCommand, RuleArgs, describe, exactly};

@@ -1,0 +1,6 @@
+//! `dmq audit`.
+
+mod command;
+mod timeline;
+
+pub(crate) use command::AuditArgs;

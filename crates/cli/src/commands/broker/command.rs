@@ -1,0 +1,227 @@
+//! `dmq broker list`, `describe`, `config`, `add`, `drain` and `remove`. With `--id`, `dmq broker`
+//! runs a broker instead: see [`crate::commands::broker::server`].
+
+use std::io::{self, Write};
+
+use clap::Subcommand;
+use common::{BrokerId, Endpoint, endpoint::is_loopback};
+use http_api::{BrokerInfo, ErrorCode, StorageStatus, paths};
+use local_cluster::{Role, process_search::find_server};
+use metadata_client::{CallError, HttpRequest, MetadataClient, api};
+use serde::Serialize;
+use transport::client_url;
+
+use super::add::AddArgs;
+use crate::{
+    commands::{
+        shared::{
+            balance::{Goal, MoveArgs},
+            configs::{ConfigArgs, ConfigOwner},
+        },
+        up::UpCluster,
+    },
+    connection::ConnectionArgs,
+    exit::Failure,
+    output::{Render, Table, comma_separated, or_dash, say},
+    watch::WatchArgs,
+};
+
+/// Commands for brokers.
+#[derive(Debug, Subcommand)]
+pub(crate) enum BrokerCommand {
+    /// List brokers
+    #[command(visible_alias = "ls")]
+    List {
+        #[command(flatten)]
+        watch: WatchArgs,
+    },
+    /// Show the state of a broker, as reported by the controller and by the broker
+    Describe {
+        /// ID of the broker to describe
+        id: BrokerId,
+    },
+    /// Show or change the settings of a broker; changes apply without a restart
+    Config {
+        /// ID of the broker to configure
+        id: BrokerId,
+        #[command(flatten)]
+        change: ConfigArgs,
+    },
+    /// Add a broker to a cluster started with `dmq up`
+    Add(AddArgs),
+    /// Move all replicas to other brokers, so that the broker can be removed
+    ///
+    /// The moves start immediately; use --dry-run to preview them. After Ctrl-C, moves in progress
+    /// continue without the --throttle limit. Run the command again to start the remaining moves.
+    Drain {
+        /// ID of the broker to drain
+        id: BrokerId,
+        #[command(flatten)]
+        moves: MoveArgs,
+    },
+    /// Unregister a stopped broker that has no replicas
+    #[command(visible_alias = "rm")]
+    Remove {
+        /// ID of the broker to remove
+        id: BrokerId,
+    },
+}
+
+impl BrokerCommand {
+    pub(crate) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
+        let client = connection.client()?;
+        match self {
+            Self::List { watch } => {
+                let fetch = async || {
+                    // Only the controller knows the time of each broker's last heartbeat.
+                    let controller = client.discovery().find().await.map_err(CallError::from)?;
+                    let brokers = api::brokers().send(client.http(), &controller.url).await?;
+                    Ok::<_, Failure>(BrokerList(brokers))
+                };
+                watch.emit(connection.output, fetch).await
+            }
+            Self::Describe { id } => {
+                let broker = client.call(&api::broker(id)).await?;
+                let request = HttpRequest::get(format!("{}{}", broker.url(), paths::STORAGE_STATUS));
+                let reported = match client.http().send(request).await {
+                    Ok(reply) if reply.status.is_success() => reply.json().ok(),
+                    Ok(reply) => {
+                        say!("broker {id} at {} returned {}", client_url(&broker.url()), reply.status);
+                        None
+                    }
+                    Err(error) => {
+                        say!("broker {id} does not respond: {error}");
+                        None
+                    }
+                };
+                connection.output.emit(&BrokerView { broker, reported })
+            }
+            Self::Config { id, change } => change.run(ConfigOwner::Brokers(Some(id)), connection).await,
+            Self::Add(args) => args.run(connection).await,
+            Self::Drain { id, moves } => moves.run(Goal::Drain(id), connection).await,
+            Self::Remove { id } => {
+                if let Err(error) = client.call(&api::remove_broker(id)).await {
+                    return Err(removal_failure(error, id, &client).await);
+                }
+                say!("removed broker {id}");
+                if let Some(up) = UpCluster::find_connected(connection)
+                    && let Err(error) = up.control.forget_broker(id).await
+                {
+                    say!("the next `dmq up` starts it again: {error}");
+                }
+                Ok(())
+            }
+        }
+    }
+}
+
+/// Converts a failed removal to an error. If the broker is still running, adds the command that
+/// stops it.
+async fn removal_failure(error: CallError, id: BrokerId, client: &MetadataClient) -> Failure {
+    let is_running =
+        matches!(&error, CallError::Problem(problem) if problem.code == ErrorCode::BrokerRunning);
+    let mut failure = Failure::from(error);
+    if is_running {
+        let broker = client.call(&api::broker(id)).await.ok();
+        let command = match broker.and_then(|broker| find_local_process(&broker)) {
+            Some(pid) => format!("kill {pid}"),
+            None => "kill PID   # on its machine, with the process id of the broker".to_owned(),
+        };
+        failure.message = format!("{}\n     stop it with: {command}", failure.message);
+    }
+    failure
+}
+
+/// Returns the process id of a broker on this machine.
+pub(crate) fn find_local_process(broker: &BrokerInfo) -> Option<u32> {
+    let address = Endpoint::parse_url(&broker.url()).filter(|address| is_loopback(address.host()))?;
+    find_server(address.port(), Role::Broker)
+}
+
+#[derive(Serialize)]
+#[serde(transparent)]
+struct BrokerList(Vec<BrokerInfo>);
+
+impl BrokerList {
+    fn table(&self) -> Table<9> {
+        let mut table =
+            Table::new(["BROKER", "STATUS", "EPOCH", "REST", "KAFKA", "RACK", "LEADS", "REPLICAS", "HEARD"]);
+        for broker in &self.0 {
+            table.row([
+                broker.broker_id.to_string(),
+                crate::commands::name_of(&broker.status),
+                broker.broker_epoch.to_string(),
+                client_url(&broker.url()).into_owned(),
+                comma_separated(broker.kafka_addresses()),
+                or_dash(broker.rack.as_ref()),
+                broker.leader_partitions.to_string(),
+                broker.replica_partitions.to_string(),
+                or_dash(broker.last_heartbeat.map(crate::commands::age)),
+            ]);
+        }
+        table
+    }
+}
+
+impl Render for BrokerList {
+    fn render(&self, out: &mut dyn Write) -> io::Result<()> {
+        self.table().write(out)
+    }
+
+    fn render_wide(&self, out: &mut dyn Write) -> io::Result<()> {
+        let mut table = self.table();
+        table.column("METADATA VERSION", self.0.iter().map(|broker| or_dash(broker.metadata_version)));
+        table.column("DIRECTORY", self.0.iter().map(|broker| or_dash(broker.directory_id.as_ref())));
+        table.column("INCARNATION", self.0.iter().map(|broker| broker.incarnation_id.to_string()));
+        table.write(out)
+    }
+}
+
+/// The state of a broker, as reported by the controller and by the broker itself.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct BrokerView {
+    /// The state in the cluster metadata.
+    broker: BrokerInfo,
+    /// The broker's own response, if there is one. The JSON name `own` is part of the output
+    /// format.
+    #[serde(rename = "own")]
+    reported: Option<StorageStatus>,
+}
+
+impl Render for BrokerView {
+    fn render(&self, out: &mut dyn Write) -> io::Result<()> {
+        BrokerList(vec![self.broker.clone()]).render(out)?;
+        let Some(reported) = &self.reported else { return writeln!(out, "\nThe broker does not respond.") };
+        writeln!(
+            out,
+            "\nfollows controller {}  metadata version {}  failed heartbeats {}  rediscoveries {}",
+            or_dash(reported.controller.as_ref().map(|controller| format!(
+                "{} at {} in term {}",
+                controller.id,
+                client_url(&controller.url),
+                controller.term
+            ))),
+            reported.metadata_version,
+            reported.heartbeat.consecutive_failures,
+            reported.heartbeat.rediscoveries,
+        )?;
+        let mut table = Table::new(["TOPIC", "PARTITION", "ROLE", "LEADER", "LEADER EPOCH", "IN SYNC"]);
+        for replica in &reported.partitions {
+            table.row([
+                replica.topic_name.to_string(),
+                replica.partition.to_string(),
+                crate::commands::name_of(&replica.role),
+                or_dash(replica.leader),
+                replica.leader_epoch.to_string(),
+                replica.in_sync.to_string(),
+            ]);
+        }
+        table.write(out)?;
+        for replica in &reported.partitions {
+            let Some(error) = &replica.storage_error else { continue };
+            writeln!(out, "storage error of {}-{}: {error}", replica.topic_name, replica.partition)?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,7 @@
+//! `dmq broker`.
+
+mod add;
+mod command;
+pub(crate) mod server;
+
+pub(crate) use command::{BrokerCommand, find_local_process};

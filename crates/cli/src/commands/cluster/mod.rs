@@ -1,0 +1,10 @@
+//! `dmq cluster`.
+
+mod command;
+mod file;
+mod init;
+mod restart;
+pub(crate) mod status;
+mod upgrade;
+
+pub(crate) use command::ClusterCommand;

@@ -1,0 +1,158 @@
+//! `dmq cluster clients` and `dmq topic producers`: list the connected Kafka clients, the producers
+//! of a topic, or the producer of a single record.
+
+use std::{
+    io::{self, Write},
+    time::Duration,
+};
+
+use clap::Args;
+use common::{BrokerId, Offset, PartitionId};
+use http_api::{
+    connections::ConnectedClients,
+    records::{ClientInfo, RecordTrace, TopicWriters},
+};
+use metadata_client::api;
+
+use super::time::{age, utc};
+use crate::{
+    commands::group::Brokers,
+    connection::ConnectionArgs,
+    exit::Failure,
+    output::{Render, Table, comma_separated, or_dash, say},
+    watch::WatchArgs,
+};
+
+/// The clients to show.
+#[derive(Debug, Args)]
+pub(crate) struct ProducersArgs {
+    /// Name of the topic
+    name: String,
+    /// Show the client that wrote this record
+    #[arg(long, value_name = "PARTITION:OFFSET", value_parser = parse_record, conflicts_with = "watch")]
+    record: Option<(PartitionId, Offset)>,
+    #[command(flatten)]
+    watch: WatchArgs,
+}
+
+impl ProducersArgs {
+    pub(crate) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
+        let mut brokers = None;
+        if let Some((partition, offset)) = self.record {
+            let call = api::record_trace(&self.name, partition, offset);
+            let trace = Brokers::find_and_call(&mut brokers, connection, &call).await?;
+            return connection.output.emit(&trace);
+        }
+        let call = api::writers(&self.name);
+        let fetch = async || {
+            let found = Brokers::find_and_call(&mut brokers, connection, &call).await?;
+            warn_of_missing(&found.missing_brokers);
+            Ok::<_, Failure>(found)
+        };
+        self.watch.emit(connection.output, fetch).await
+    }
+}
+
+pub(crate) async fn list(watch: WatchArgs, connection: &ConnectionArgs) -> Result<(), Failure> {
+    let (mut brokers, call) = (None, api::connections());
+    let fetch = async || {
+        let found = Brokers::find_and_call(&mut brokers, connection, &call).await?;
+        warn_of_missing(&found.missing_brokers);
+        Ok::<_, Failure>(found)
+    };
+    watch.emit(connection.output, fetch).await
+}
+
+fn warn_of_missing(brokers: &[BrokerId]) {
+    if !brokers.is_empty() {
+        say!("brokers without a response: {}", comma_separated(brokers));
+    }
+}
+
+fn parse_record(text: &str) -> Result<(PartitionId, Offset), String> {
+    let parts = text.split_once(':').and_then(|(partition, offset)| {
+        Some((PartitionId(partition.parse().ok()?), Offset(offset.parse().ok()?)))
+    });
+    parts.ok_or_else(|| "expected PARTITION:OFFSET, as in 0:4711".to_owned())
+}
+
+fn cells(ClientInfo { client_id, host, user, software }: &ClientInfo) -> [String; 4] {
+    [
+        or_dash(Some(client_id).filter(|id| !id.is_empty())),
+        host.clone(),
+        user.to_string(),
+        or_dash(software.as_ref()),
+    ]
+}
+
+impl Render for ConnectedClients {
+    fn render(&self, out: &mut dyn Write) -> io::Result<()> {
+        let columns =
+            ["CLIENT", "HOST", "USER", "SOFTWARE", "CONNECTIONS", "WITHOUT TLS", "BROKERS", "LAST REQUEST"];
+        let mut table = Table::new(columns);
+        for entry in &self.clients {
+            let [client, host, user, software] = cells(&entry.client);
+            let brokers = comma_separated(&entry.brokers);
+            let (connections, plain) = (entry.connections.to_string(), entry.plain_connections.to_string());
+            let last_request = age(entry.last_request_at);
+            table.row([client, host, user, software, connections, plain, brokers, last_request]);
+        }
+        table.write(out)
+    }
+}
+
+impl Render for TopicWriters {
+    fn render(&self, out: &mut dyn Write) -> io::Result<()> {
+        let columns = ["CLIENT", "HOST", "USER", "SOFTWARE", "RECORDS/S", "LAST RECORD", "PARTITIONS"];
+        let mut table = Table::new(columns);
+        for writer in &self.writers {
+            let [client, host, user, software] = cells(&writer.producer);
+            table.row([
+                client,
+                host,
+                user,
+                software,
+                format!("{:.1}", writer.records_per_second),
+                age(writer.last_received_at),
+                comma_separated(writer.partitions.iter().map(|it| it.partition)),
+            ]);
+        }
+        table.write(out)
+    }
+}
+
+impl Render for RecordTrace {
+    fn render(&self, out: &mut dyn Write) -> io::Result<()> {
+        let [client, host, user, software] = cells(&self.producer);
+        let columns =
+            ["CLIENT", "HOST", "USER", "SOFTWARE", "RECEIVED", "BROKER", "CONFIRMED BY", "COMMITTED AFTER"];
+        let mut table = Table::new(columns);
+        let duration = |us: u64| format!("{:.1?}", Duration::from_micros(us));
+        let confirmed = self.confirmed_by.iter();
+        let confirmed = confirmed.map(|it| format!("{} after {}", it.broker_id, duration(it.after_us)));
+        table.row([
+            client,
+            host,
+            user,
+            software,
+            utc(self.received_at),
+            self.broker_id.to_string(),
+            comma_separated(confirmed),
+            or_dash(self.committed_after_us.map(duration)),
+        ]);
+        table.write(out)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_record_is_named_by_its_partition_and_offset() {
+        assert_eq!(parse_record("3:4711"), Ok((PartitionId(3), Offset(4711))));
+        for wrong in ["", "3", "3:", ":4", "a:1", "1:2:3"] {
+            assert!(parse_record(wrong).is_err(), "{wrong}");
+        }
+    }
+}

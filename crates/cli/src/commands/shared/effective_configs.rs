@@ -1,0 +1,178 @@
+//! The effective settings of a topic, for `dmq topic config`.
+
+use std::io::{self, Write};
+
+use common::{BrokerId, Partition};
+use http_api::BrokerInfo;
+use kafka_client::{Address, Cluster, ConfigSource, ConfigValue, TopicConfigs};
+use metadata_client::{MetadataClient, api};
+use serde::Serialize;
+use settings::{Configs, SettingFamily, topic_config};
+
+use super::configs::MIN_INSYNC_REPLICAS;
+use crate::{
+    connection::ConnectionArgs,
+    exit::Failure,
+    kafka::BootstrapArgs,
+    output::{Render, Table},
+};
+
+/// The settings that apply to a topic.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct EffectiveConfigs {
+    topic_name: String,
+    /// The broker that reported the defaults. Other brokers can have different ones.
+    broker_id: BrokerId,
+    configs: Vec<EffectiveConfig>,
+}
+
+#[derive(Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct EffectiveConfig {
+    name: String,
+    value: String,
+    source: &'static str,
+    /// The effective value, if it differs from `value`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    in_force: Option<String>,
+}
+
+impl EffectiveConfigs {
+    /// Reads the topic's own settings from the controllers, and the defaults from a broker.
+    pub(crate) async fn fetch(
+        client: &MetadataClient,
+        connection: &ConnectionArgs,
+        name: &str,
+    ) -> Result<Self, Failure> {
+        let topic = client.call(&api::topic(name)).await?;
+        let brokers = client.call(&api::brokers()).await?;
+        let bootstrap = brokers.iter().flat_map(BrokerInfo::kafka_addresses).map(Address::from);
+        let cluster = Cluster::new(bootstrap, BootstrapArgs::cluster_options(connection));
+        let reported = cluster.topic_configs(name).await?;
+        let mut effective = Self::new(name, &topic.configs, reported);
+        if let Some(replicas) = topic.partitions.iter().map(Partition::settled_replicas).min() {
+            effective.limit_min_insync_replicas(replicas);
+        }
+        Ok(effective)
+    }
+
+    /// Adds the effective value if `min.insync.replicas` exceeds the number of replicas. As in
+    /// Kafka, its partitions then require all of them.
+    fn limit_min_insync_replicas(&mut self, replicas: usize) {
+        for config in self.configs.iter_mut().filter(|config| config.name == MIN_INSYNC_REPLICAS) {
+            let required = config.value.trim().parse::<usize>().ok();
+            let is_limited = required.is_some_and(|required| required > replicas);
+            config.in_force = is_limited.then(|| replicas.to_string());
+        }
+    }
+
+    /// Combines the topic's `own` settings with the defaults that a broker reported. The broker may
+    /// not have received the topic's latest changes yet.
+    fn new(topic_name: &str, own: &Configs, reported: TopicConfigs) -> Self {
+        let has_effect = |name: &str| topic_config::setting(name).is_none_or(|setting| !setting.is_fixed());
+        let effective = |(name, values): (String, Vec<ConfigValue>)| {
+            let default = values.into_iter().find(|value| value.source != ConfigSource::Topic);
+            let (value, source) = match own.get(&name) {
+                Some(value) => (value.clone(), ConfigSource::Topic),
+                None => default.map(|default| (default.value, default.source))?,
+            };
+            Some(EffectiveConfig { name, value, source: source_name(source), in_force: None })
+        };
+        let configs = reported.values.into_iter().filter(|(name, _)| has_effect(name)).filter_map(effective);
+        Self { topic_name: topic_name.to_owned(), broker_id: reported.broker, configs: configs.collect() }
+    }
+}
+
+fn source_name(source: ConfigSource) -> &'static str {
+    match source {
+        ConfigSource::Topic => "topic",
+        ConfigSource::Broker => "broker",
+        ConfigSource::Cluster => "cluster",
+        ConfigSource::Startup => "broker start",
+        ConfigSource::Default => "default",
+    }
+}
+
+/// Appends the value in a larger unit: `604800000 (7d)`.
+pub(crate) fn describe_value(family: SettingFamily, name: &str, value: &str) -> String {
+    let unit = family.setting(name).and_then(|setting| setting.unit());
+    let number = value.trim().parse().ok();
+    match unit.zip(number).and_then(|(unit, number)| unit.format(number)) {
+        Some(text) => format!("{value} ({text})"),
+        None => value.to_owned(),
+    }
+}
+
+impl Render for EffectiveConfigs {
+    fn render(&self, out: &mut dyn Write) -> io::Result<()> {
+        let mut table = Table::new(["SETTING", "VALUE", "SOURCE"]);
+        for config in &self.configs {
+            let source = match config.source {
+                source if source.starts_with("broker") => format!("{source} ({})", self.broker_id),
+                source => source.to_owned(),
+            };
+            let mut value = describe_value(SettingFamily::Topic, &config.name, &config.value);
+            if let Some(in_force) = &config.in_force {
+                value += &format!(" (in force: {in_force}, all replicas)");
+            }
+            table.row([config.name.clone(), value, source]);
+        }
+        table.write(out)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn own_values_precede_the_defaults_of_the_broker() {
+        let values = |values: &[(&str, ConfigSource)]| -> Vec<ConfigValue> {
+            values
+                .iter()
+                .map(|(value, source)| ConfigValue { value: (*value).to_owned(), source: *source })
+                .collect()
+        };
+        let retention =
+            [("1", ConfigSource::Topic), ("3600000", ConfigSource::Cluster), ("2", ConfigSource::Default)];
+        let reported = TopicConfigs {
+            broker: BrokerId(101),
+            values: [
+                ("preallocate".to_owned(), values(&[("false", ConfigSource::Default)])),
+                ("retention.ms".to_owned(), values(&retention)),
+                ("segment.bytes".to_owned(), values(&[("1073741824", ConfigSource::Startup)])),
+                ("segment.ms".to_owned(), values(&[("9", ConfigSource::Default)])),
+            ]
+            .into(),
+        };
+        // The broker has not yet received a change: the topic now sets `segment.ms` instead of
+        // `retention.ms`.
+        let own = [("segment.ms".to_owned(), "604800000".to_owned())].into();
+        let configs = EffectiveConfigs::new("orders", &own, reported);
+        let mut out = Vec::new();
+        configs.render(&mut out).unwrap();
+        let expected = "SETTING        VALUE              SOURCE\n\
+                        retention.ms   3600000 (1h)       cluster\n\
+                        segment.bytes  1073741824 (1GiB)  broker start (101)\n\
+                        segment.ms     604800000 (7d)     topic\n";
+        assert_eq!(String::from_utf8(out).unwrap(), expected);
+    }
+
+    #[test]
+    fn a_topic_requires_at_most_all_of_its_replicas() {
+        let value = ConfigValue { value: "7".to_owned(), source: ConfigSource::Cluster };
+        let values = [(MIN_INSYNC_REPLICAS.to_owned(), vec![value])].into();
+        let reported = TopicConfigs { broker: BrokerId(101), values };
+        let mut configs = EffectiveConfigs::new("orders", &Configs::new(), reported);
+        let in_force = |configs: &EffectiveConfigs| configs.configs[0].in_force.clone();
+        configs.limit_min_insync_replicas(7);
+        assert_eq!(in_force(&configs), None);
+        configs.limit_min_insync_replicas(3);
+        assert_eq!(in_force(&configs).as_deref(), Some("3"));
+        let mut out = Vec::new();
+        configs.render(&mut out).unwrap();
+        let text = String::from_utf8(out).unwrap();
+        assert!(text.contains("7 (in force: 3, all replicas)"), "{text}");
+    }
+}

@@ -1,0 +1,112 @@
+//! The flags `--execute` and `--dry-run`. Commands that change many records, jobs or offsets only
+//! show their plan by default. Commands that change the cluster execute their plan by default. Both
+//! kinds accept both flags.
+
+use std::env;
+
+use clap::Args;
+use explain::text::shell_word;
+
+use crate::{output::say, suggestions::keep_cluster};
+
+/// Selects whether the plan is only shown or also executed.
+#[derive(Debug, Clone, Copy, Args)]
+pub(crate) struct ExecutionArgs {
+    /// Execute the plan instead of showing it
+    #[arg(long)]
+    execute: bool,
+    /// Only show the plan (the default)
+    #[arg(long, hide = true, conflicts_with = "execute")]
+    dry_run: bool,
+}
+
+impl ExecutionArgs {
+    /// Whether to show the plan without changing anything.
+    pub(crate) fn is_dry_run(self) -> bool {
+        self.dry_run || !self.execute
+    }
+}
+
+/// The flags of commands that execute their plan by default.
+#[derive(Debug, Clone, Copy, Args)]
+pub(crate) struct DryRunArgs {
+    /// Show the plan without executing it [default: execute it immediately]
+    #[arg(long, conflicts_with = "execute")]
+    dry_run: bool,
+    /// Execute the plan (the default)
+    #[arg(long, hide = true)]
+    execute: bool,
+}
+
+impl DryRunArgs {
+    /// Whether to show the plan without changing anything.
+    pub(crate) fn is_dry_run(self) -> bool {
+        self.dry_run && !self.execute
+    }
+}
+
+/// Prints the current command line with `--execute` added.
+pub(crate) fn print_execution() {
+    let args = env::args_os().skip(1).map(|arg| arg.to_string_lossy().into_owned());
+    say!("This command executes the plan:\n  {}", execution(args));
+}
+
+/// Adds the cluster on the current command line to the commands that a message suggests.
+pub(crate) fn with_cluster(message: &str) -> String {
+    let args = env::args_os().skip(1).map(|arg| arg.to_string_lossy().into_owned());
+    keep_cluster(message, &args.collect::<Vec<_>>())
+}
+
+/// Adds `--execute` to the arguments of a command.
+fn execution(args: impl Iterator<Item = String>) -> String {
+    let mut words: Vec<String> = args.filter(|arg| arg != "--dry-run").map(|arg| shell_word(&arg)).collect();
+    // Everything after `--` is positional, so the flag must come before it.
+    let end = words.iter().position(|word| word == "--").unwrap_or(words.len());
+    words.insert(end, "--execute".to_owned());
+    format!("dmq {}", words.join(" "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn all_plans_accept_both_flags() {
+        use clap::Parser;
+
+        #[derive(Parser)]
+        struct ShownByDefault {
+            #[command(flatten)]
+            flags: ExecutionArgs,
+        }
+
+        #[derive(Parser)]
+        struct ExecutedByDefault {
+            #[command(flatten)]
+            flags: DryRunArgs,
+        }
+
+        for (flag, is_shown, is_executed) in
+            [(None, true, true), (Some("--dry-run"), true, false), (Some("--execute"), false, true)]
+        {
+            let args = ["dmq"].into_iter().chain(flag);
+            let shown = ShownByDefault::try_parse_from(args.clone()).unwrap().flags;
+            let executed = ExecutedByDefault::try_parse_from(args).unwrap().flags;
+            assert_eq!((shown.is_dry_run(), !executed.is_dry_run()), (is_shown, is_executed), "{flag:?}");
+        }
+        assert!(ExecutedByDefault::try_parse_from(["dmq", "--dry-run", "--execute"]).is_err());
+    }
+
+    #[test]
+    fn the_executing_command_has_the_same_arguments() {
+        let execution = |args: &[&str]| execution(args.iter().map(|arg| (*arg).to_owned()));
+        assert_eq!(
+            execution(&["group", "dead", "redrive", "mailer", "--dry-run", "--error", "no address"]),
+            "dmq group dead redrive mailer --error 'no address' --execute"
+        );
+        assert_eq!(
+            execution(&["job", "redrive", "mail", "--", "-1"]),
+            "dmq job redrive mail --execute -- -1"
+        );
+    }
+}

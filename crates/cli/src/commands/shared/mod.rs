@@ -1,0 +1,9 @@
+//! The parts that the commands of several nouns use.
+
+pub(crate) mod balance;
+pub(crate) mod cells;
+pub(crate) mod clients;
+pub(crate) mod configs;
+pub(crate) mod effective_configs;
+pub(crate) mod execution;
+pub(crate) mod time;

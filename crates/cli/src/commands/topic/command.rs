@@ -1,0 +1,488 @@
+//! `dmq topic`: create, list, describe, alter and delete topics. Commands for leaders and replicas
+//! are in [`crate::commands::topic::replicas`].
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io::{self, Write},
+    time::Duration,
+};
+
+use clap::{Args, Subcommand};
+use common::{BrokerId, Offset, Partition, PartitionId, TopicId};
+use explain::text;
+use http_api::{AlterTopicRequest, BrokerInfo, CreateTopicRequest, TopicInfo, storage::TierStatus};
+use kafka_client::{Address, Cluster, ClusterOptions, OffsetSpec, TopicPartition};
+use metadata_client::{MetadataClient, api};
+use serde::Serialize;
+use settings::{SettingFamily, parse_duration_ms, parse_size_bytes};
+
+use super::{
+    deleted::{self, DeleteArgs, RestoreArgs},
+    replicas::{ReplicaCommand, describe_move},
+    trim::TrimArgs,
+};
+use crate::{
+    commands::{
+        shared::{
+            clients::ProducersArgs,
+            configs::{ConfigArgs, ConfigOwner, complete_setting, explain_refusal, merge_changes},
+        },
+        tier::fetch_tier_sizes,
+    },
+    connection::ConnectionArgs,
+    exit::Failure,
+    output::{Format, Render, Table, comma_separated, count, or_dash, say},
+    watch::WatchArgs,
+};
+
+/// How long to wait for the offsets of all partitions.
+const OFFSETS_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Commands for topics.
+#[derive(Debug, Subcommand)]
+pub(crate) enum TopicCommand {
+    /// Create a topic
+    Create(CreateArgs),
+    /// List topics
+    #[command(visible_alias = "ls")]
+    List {
+        /// List only topics whose name starts with this text
+        #[arg(long, default_value = "", hide_default_value = true)]
+        prefix: String,
+        #[command(flatten)]
+        watch: WatchArgs,
+    },
+    /// Show the partitions and settings of a topic
+    Describe {
+        /// Name of the topic
+        name: String,
+    },
+    /// List the clients that have written to a topic in the last minute
+    Producers(ProducersArgs),
+    /// Add partitions or change settings
+    Alter {
+        /// Name of the topic
+        name: String,
+        /// New number of partitions; it can only increase
+        #[arg(long, short)]
+        partitions: Option<i64>,
+        /// Retention: a time such as 7d, a size per partition such as 10GiB, or forever
+        #[arg(long, alias = "max-age", value_name = "TIME|SIZE", value_parser = parse_retention)]
+        retention: Option<Retention>,
+        /// Setting to change, such as `segment.ms=1d`; can be repeated
+        #[arg(long = "config", short, alias = "set", value_name = "NAME=VALUE", value_parser = parse_setting)]
+        configs: Vec<(String, String)>,
+        /// Setting to reset to its default; can be repeated
+        #[arg(long = "reset", value_name = "NAME")]
+        resets: Vec<String>,
+    },
+    /// Show the effective settings of a topic and their sources, or change its settings
+    Config {
+        /// Name of the topic
+        name: String,
+        #[command(flatten)]
+        change: ConfigArgs,
+    },
+    /// Delete old records permanently; without `--execute`, only show the plan
+    Trim(TrimArgs),
+    /// Delete a topic; by default, it can be restored for 24 hours
+    #[command(visible_alias = "rm")]
+    Delete(DeleteArgs),
+    /// List deleted topics that can be restored
+    Deleted,
+    /// Restore a deleted topic with its records, settings and group offsets
+    #[command(visible_alias = "undelete")]
+    Restore(RestoreArgs),
+    #[command(flatten)]
+    Replicas(ReplicaCommand),
+}
+
+/// The new topic.
+#[derive(Debug, Args)]
+pub(crate) struct CreateArgs {
+    /// Name of the topic
+    name: String,
+    /// Number of partitions
+    #[arg(long, short, default_value_t = 1, conflicts_with = "assignment")]
+    partitions: i64,
+    /// Replicas per partition [default: 3, at most the number of brokers]
+    #[arg(long, short, conflicts_with = "assignment", aliases = ["replicas", "replication"])]
+    replication_factor: Option<i64>,
+    /// Retention: a time such as 7d, a size per partition such as 10GiB, or forever
+    #[arg(long, alias = "max-age", value_name = "TIME|SIZE", value_parser = parse_retention)]
+    retention: Option<Retention>,
+    /// Topic setting, by its Kafka name, such as `segment.ms=1d`; can be repeated
+    #[arg(long = "config", short, alias = "set", value_name = "NAME=VALUE", value_parser = parse_setting)]
+    configs: Vec<(String, String)>,
+    /// Replica assignment for each partition, preferred leader first: `101,102;102,103`
+    #[arg(long, value_name = "IDS;IDS", value_parser = parse_assignment)]
+    assignment: Option<Assignment>,
+}
+
+/// The replicas of each partition.
+#[derive(Debug, Clone)]
+pub(crate) struct Assignment(Vec<Vec<BrokerId>>);
+
+/// The settings that `--retention` stands for.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Retention(Vec<(String, String)>);
+
+/// Default replication factor. Smaller clusters use the number of brokers.
+const REPLICATION_FACTOR: i64 = 3;
+
+impl TopicCommand {
+    pub(crate) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
+        let client = connection.client()?;
+        match self {
+            Self::Replicas(command) => command.run(connection).await,
+            Self::Producers(args) => args.run(connection).await,
+            Self::Create(args) => args.run(&client, connection).await,
+            Self::Config { name, change } => change.run(ConfigOwner::Topic(name), connection).await,
+            Self::List { prefix, watch } => {
+                let fetch = async || {
+                    let mut topics = client.call(&api::topics()).await?;
+                    topics.retain(|topic| topic.topic_name.as_str().starts_with(&prefix));
+                    let is_wide = connection.output == Format::Wide;
+                    let shown = if is_wide { topics.as_slice() } else { &[] };
+                    let tiers = fetch_tier_sizes(&client, shown).await;
+                    Ok::<_, Failure>(TopicList { topics, tiers })
+                };
+                watch.emit(connection.output, fetch).await
+            }
+            Self::Describe { name } => {
+                let topic = client.call(&api::topic(&name)).await?;
+                let brokers = client.call(&api::brokers()).await.unwrap_or_default();
+                let offsets = fetch_offsets(&topic, &brokers).await;
+                let tiers = fetch_tier_sizes(&client, std::slice::from_ref(&topic)).await;
+                let tier = tiers.get(&topic.topic_id).copied();
+                connection.output.emit(&TopicDescription { topic, tier, offsets })
+            }
+            Self::Alter { name, partitions, retention, configs, resets } => {
+                let configs = retention.unwrap_or_default().0.into_iter().chain(configs).collect();
+                let request = alter_request(partitions, configs, resets)?;
+                let altered = client.call(&api::alter_topic(&name, &request)).await;
+                let topic = altered.map_err(|error| explain_refusal(SettingFamily::Topic, error))?;
+                say!("altered topic `{}`", topic.topic_name);
+                warn_about_min_insync_replicas(&topic);
+                connection.output.emit(&topic)
+            }
+            Self::Trim(args) => args.run(connection).await,
+            Self::Delete(args) => args.run(connection).await,
+            Self::Deleted => deleted::list(connection).await,
+            Self::Restore(args) => args.run(connection).await,
+        }
+    }
+}
+
+impl CreateArgs {
+    async fn run(self, client: &MetadataClient, connection: &ConnectionArgs) -> Result<(), Failure> {
+        let configs = self.retention.unwrap_or_default().0.into_iter().chain(self.configs);
+        let mut request = CreateTopicRequest {
+            topic_name: self.name,
+            configs: configs.map(|setting| complete_setting(SettingFamily::Topic, setting)).collect(),
+            ..CreateTopicRequest::default()
+        };
+        if let Some(Assignment(replicas)) = self.assignment {
+            request.assignments = Some(replicas);
+        } else {
+            let replication_factor = match self.replication_factor {
+                Some(factor) => factor,
+                None => {
+                    let brokers = client.call(&api::brokers()).await?.len();
+                    i64::try_from(brokers).unwrap_or(i64::MAX).clamp(1, REPLICATION_FACTOR)
+                }
+            };
+            request.num_partitions = Some(self.partitions);
+            request.replication_factor = Some(replication_factor);
+        }
+        let created = client.call(&api::create_topic(&request)).await;
+        let topic = created.map_err(|error| explain_refusal(SettingFamily::Topic, error))?;
+        say!("created topic `{}`", topic.topic_name);
+        warn_about_min_insync_replicas(&topic);
+        connection.output.emit(&topic)
+    }
+}
+
+/// Warns if a topic requires more in-sync replicas than it has. Its partitions then require all
+/// replicas to be in sync.
+pub(crate) fn warn_about_min_insync_replicas(topic: &TopicInfo) {
+    let replicas = topic.partitions.iter().map(Partition::settled_replicas).min();
+    if let Some(warning) = replicas.and_then(|replicas| min_insync_warning(&topic.configs, replicas)) {
+        say!("{warning}");
+    }
+}
+
+fn min_insync_warning(configs: &BTreeMap<String, String>, replicas: usize) -> Option<String> {
+    let required = configs.get("min.insync.replicas")?.trim().parse::<usize>().ok()?;
+    let replicas_text = count(replicas, "replica");
+    (required > replicas).then(|| {
+        format!("warning: `min.insync.replicas` is {required}; a topic with {replicas_text} uses {replicas}")
+    })
+}
+
+/// Reads the first and the next offset of each partition. Omits partitions whose leader does not
+/// respond in time.
+async fn fetch_offsets(topic: &TopicInfo, brokers: &[BrokerInfo]) -> Vec<PartitionOffsets> {
+    let bootstrap = brokers.iter().flat_map(BrokerInfo::kafka_addresses).map(Address::from);
+    let options = ClusterOptions { max_block: OFFSETS_TIMEOUT, ..ClusterOptions::default() };
+    let cluster = Cluster::new(bootstrap, options);
+    let led = || topic.partitions.iter().filter(|partition| partition.leader.is_some());
+    let of = |spec| {
+        let name = topic.topic_name.as_str();
+        led().map(move |partition| (TopicPartition::new(name, partition.id), spec))
+    };
+    let request = async {
+        let earliest = cluster.offsets(of(OffsetSpec::Earliest)).await?;
+        let latest = cluster.offsets(of(OffsetSpec::Latest)).await?;
+        Ok::<_, kafka_client::ClusterError>((earliest, latest))
+    };
+    let (earliest, latest) = match tokio::time::timeout(OFFSETS_TIMEOUT, request).await {
+        Ok(Ok(offsets)) => offsets,
+        Ok(Err(error)) => {
+            say!("cannot read the offsets: {error}");
+            return Vec::new();
+        }
+        Err(_) => {
+            say!("cannot read the offsets: no response within {} s", OFFSETS_TIMEOUT.as_secs());
+            return Vec::new();
+        }
+    };
+    let partitions = latest.into_iter().filter_map(|(place, latest)| {
+        let earliest = earliest.get(&place).copied().flatten()?;
+        Some(PartitionOffsets { partition: place.partition, earliest, latest: latest? })
+    });
+    partitions.collect()
+}
+
+fn alter_request(
+    num_partitions: Option<i64>,
+    configs: Vec<(String, String)>,
+    resets: Vec<String>,
+) -> Result<AlterTopicRequest, Failure> {
+    let changes = merge_changes(SettingFamily::Topic, configs, resets)?;
+    if num_partitions.is_none() && changes.is_empty() {
+        return Err(Failure::usage("nothing to change: use --partitions, --retention, --config or --reset"));
+    }
+    Ok(AlterTopicRequest { num_partitions, configs: changes, assignments: None })
+}
+
+/// Parses `NAME=VALUE`.
+pub(crate) fn parse_setting(text: &str) -> Result<(String, String), String> {
+    match text.split_once('=') {
+        Some((name, value)) if !name.is_empty() => Ok((name.to_owned(), value.to_owned())),
+        _ => Err("expected NAME=VALUE, as in retention.ms=7d".to_owned()),
+    }
+}
+
+/// Parses a time, a size or `forever`. Each limit deletes records, so `forever` removes both.
+fn parse_retention(text: &str) -> Result<Retention, String> {
+    if crate::commands::shared::time::has_ambiguous_unit(text) {
+        return Err("`M` is ambiguous; use m for minutes, d for days, or MiB".to_owned());
+    }
+    let forever = text.eq_ignore_ascii_case("forever").then_some(-1);
+    let (names, number): (&[&str], _) =
+        match (forever.or_else(|| parse_duration_ms(text)), parse_size_bytes(text)) {
+            (Some(-1), _) => (&["retention.ms", "retention.bytes"], -1),
+            (Some(ms), _) => (&["retention.ms"], ms),
+            (None, Some(bytes)) => (&["retention.bytes"], bytes),
+            (None, None) => {
+                return Err("expected a time such as 7d, a size such as 10GiB, or forever".to_owned());
+            }
+        };
+    Ok(Retention(names.iter().map(|name| ((*name).to_owned(), number.to_string())).collect()))
+}
+
+fn parse_assignment(text: &str) -> Result<Assignment, String> {
+    let partition = |ids: &str| ids.split(',').map(|id| id.trim().parse()).collect();
+    let partitions: Result<_, std::num::ParseIntError> = text.split(';').map(partition).collect();
+    partitions
+        .map(Assignment)
+        .map_err(|error| format!("expected broker ids, as in 101,102;102,103 ({error})"))
+}
+
+#[derive(Serialize)]
+#[serde(transparent)]
+struct TopicList {
+    topics: Vec<TopicInfo>,
+    /// The sizes of tiered topics, for wide tables.
+    #[serde(skip)]
+    tiers: BTreeMap<TopicId, TierStatus>,
+}
+
+/// A table with one row for each topic.
+pub(crate) fn topics_table(topics: &[TopicInfo]) -> Table<6> {
+    let mut table =
+        Table::new(["TOPIC", "PARTITIONS", "REPLICATION", "OFFLINE", "UNDER-REPLICATED", "CONFIGS"]);
+    for topic in topics {
+        let offline = topic.partitions.iter().filter(|partition| partition.leader.is_none()).count();
+        let under = topic.partitions.iter().filter(|p| p.isr.len() < p.settled_replicas()).count();
+        table.row([
+            topic.topic_name.to_string(),
+            topic.num_partitions.to_string(),
+            topic.replication_factor.to_string(),
+            offline.to_string(),
+            under.to_string(),
+            settings(&topic.configs),
+        ]);
+    }
+    table
+}
+
+impl Render for TopicList {
+    fn render(&self, out: &mut dyn Write) -> io::Result<()> {
+        topics_table(&self.topics).write(out)
+    }
+
+    fn render_wide(&self, out: &mut dyn Write) -> io::Result<()> {
+        let mut table = topics_table(&self.topics);
+        table.column("ID", self.topics.iter().map(|topic| topic.topic_id.to_string()));
+        table.column("LEADERS", self.topics.iter().map(|topic| comma_separated(leaders(topic))));
+        let copied = |topic: &TopicInfo| {
+            or_dash(self.tiers.get(&topic.topic_id).map(|tier| text::size(tier.copied_bytes)))
+        };
+        table.column("OBJECT STORAGE", self.topics.iter().map(copied));
+        table.write(out)
+    }
+}
+
+/// The brokers that lead a partition of the topic.
+fn leaders(topic: &TopicInfo) -> BTreeSet<BrokerId> {
+    topic.partitions.iter().filter_map(|partition| partition.leader).collect()
+}
+
+/// A topic with the offsets of its partitions.
+#[derive(Serialize)]
+struct TopicDescription {
+    #[serde(flatten)]
+    topic: TopicInfo,
+    /// The size in object storage, if the topic is tiered.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    tier: Option<TierStatus>,
+    /// Offsets of the partitions whose leader responded.
+    offsets: Vec<PartitionOffsets>,
+}
+
+#[derive(Serialize)]
+struct PartitionOffsets {
+    partition: PartitionId,
+    /// Offset of the first record.
+    earliest: Offset,
+    /// Offset after the last record that consumers can read.
+    latest: Offset,
+}
+
+impl Render for TopicDescription {
+    fn render(&self, out: &mut dyn Write) -> io::Result<()> {
+        self.topic.render(out)?;
+        if let Some(TierStatus { copied_bytes, waiting_bytes }) = self.tier {
+            let (copied, waiting) = (text::size(copied_bytes), text::size(waiting_bytes));
+            writeln!(out, "\nobject storage: {copied} copied, {waiting} not copied yet")?;
+        }
+        if self.offsets.is_empty() {
+            return Ok(());
+        }
+        writeln!(out)?;
+        let mut table = Table::new(["PARTITION", "FIRST OFFSET", "NEXT OFFSET", "RECORDS", "NOT IN SYNC"]);
+        for PartitionOffsets { partition, earliest, latest } in &self.offsets {
+            let info = self.topic.partitions.iter().find(|info| info.id == *partition);
+            let behind = info
+                .into_iter()
+                .flat_map(|info| info.replicas.iter().filter(|replica| !info.isr.contains(replica)));
+            table.row([
+                partition.to_string(),
+                earliest.to_string(),
+                latest.to_string(),
+                (*latest - *earliest).to_string(),
+                comma_separated(behind),
+            ]);
+        }
+        table.write(out)
+    }
+}
+
+impl Render for TopicInfo {
+    fn render(&self, out: &mut dyn Write) -> io::Result<()> {
+        writeln!(
+            out,
+            "{}  id {}  partitions {}  replication {}  configs {}",
+            self.topic_name,
+            self.topic_id,
+            self.num_partitions,
+            self.replication_factor,
+            settings(&self.configs)
+        )?;
+        let mut table = Table::new([
+            "PARTITION",
+            "LEADER",
+            "LEADER EPOCH",
+            "EPOCH",
+            "REPLICAS",
+            "ISR",
+            "ELIGIBLE",
+            "MOVES",
+        ]);
+        for partition in &self.partitions {
+            table.row([
+                partition.id.to_string(),
+                or_dash(partition.leader),
+                partition.leader_epoch.to_string(),
+                partition.partition_epoch.to_string(),
+                comma_separated(&partition.replicas),
+                comma_separated(&partition.isr),
+                comma_separated(&partition.eligible_leader_replicas),
+                describe_move(partition),
+            ]);
+        }
+        table.write(out)
+    }
+}
+
+fn settings(configs: &BTreeMap<String, String>) -> String {
+    comma_separated(configs.iter().map(|(name, value)| format!("{name}={value}")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn errors_describe_the_expected_argument() {
+        assert_eq!(parse_setting("a=b=c").unwrap(), ("a".to_owned(), "b=c".to_owned()));
+        assert!(parse_setting("a").unwrap_err().contains("NAME=VALUE"));
+        assert_eq!(
+            parse_assignment("1,2;2,1").unwrap().0,
+            [[BrokerId(1), BrokerId(2)], [BrokerId(2), BrokerId(1)]]
+        );
+        assert!(parse_assignment("1,x").is_err());
+    }
+
+    #[test]
+    fn retention_is_a_time_or_a_size() {
+        let setting = |text| {
+            let Retention(settings) = parse_retention(text)?;
+            let settings: Vec<_> = settings.iter().map(|(name, value)| format!("{name}={value}")).collect();
+            Ok::<_, String>(settings.join(" "))
+        };
+        assert_eq!(setting("7d").as_deref(), Ok("retention.ms=604800000"));
+        assert_eq!(setting("forever").as_deref(), Ok("retention.ms=-1 retention.bytes=-1"));
+        assert_eq!(setting("10GiB").as_deref(), Ok("retention.bytes=10737418240"));
+        assert!(setting("7").is_err() && setting("seven days").is_err());
+    }
+
+    #[test]
+    fn empty_and_contradictory_changes_are_refused() {
+        assert!(alter_request(None, vec![], vec![]).is_err());
+        assert!(alter_request(None, vec![("a".into(), "b".into())], vec!["a".into()]).is_err());
+        let request = alter_request(Some(4), vec![], vec!["a".into()]).unwrap();
+        assert_eq!(request.configs.get("a"), Some(&None));
+    }
+
+    #[test]
+    fn too_large_min_insync_replicas_cause_a_warning() {
+        let configs = BTreeMap::from([("min.insync.replicas".to_owned(), "4".to_owned())]);
+        let warning = min_insync_warning(&configs, 3).unwrap();
+        assert!(warning.ends_with("a topic with 3 replicas uses 3"), "{warning}");
+        assert_eq!(min_insync_warning(&configs, 4), None);
+        assert_eq!(min_insync_warning(&BTreeMap::new(), 1), None);
+    }
+}

@@ -1,0 +1,203 @@
+//! `dmq topic delete`, `dmq topic deleted` and `dmq topic restore`.
+
+use std::{
+    io::{self, Write},
+    time::Duration,
+};
+
+use backup::Controllers;
+use clap::Args;
+use common::{BrokerStatus, TopicId};
+use http_api::{
+    ErrorCode,
+    topics::{DeletedTopic, RestoreTopicRequest},
+};
+use metadata_client::{CallError, MetadataClient, api};
+use serde::Serialize;
+use tokio::time::{sleep, timeout};
+
+use super::trim::is_unused;
+use crate::{
+    commands::utc,
+    connection::ConnectionArgs,
+    exit::Failure,
+    output::{Render, Table, say},
+};
+
+/// How long to wait for the brokers to learn of a change, and how often to check.
+const BROKER_TIMEOUT: Duration = Duration::from_secs(5);
+const BROKER_PAUSE: Duration = Duration::from_millis(50);
+
+/// The topic to delete.
+#[derive(Debug, Args)]
+pub(crate) struct DeleteArgs {
+    /// Name of the topic; with --purge, also the id of an already deleted topic
+    name: String,
+    /// Delete the records immediately, so that the topic cannot be restored
+    #[arg(long)]
+    purge: bool,
+}
+
+/// The topic to restore.
+#[derive(Debug, Args)]
+pub(crate) struct RestoreArgs {
+    /// Name or id of the deleted topic; if several have this name, the most recently deleted one is
+    /// restored
+    name: String,
+    /// New name of the topic, if its old name is in use
+    #[arg(long = "as", value_name = "NAME")]
+    new_name: Option<String>,
+    /// Restore the topic even if its default retention or compaction has become stricter
+    #[arg(long)]
+    force: bool,
+}
+
+impl DeleteArgs {
+    pub(crate) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
+        let client = &connection.client()?;
+        let name = &self.name;
+        if !self.purge {
+            client.call(&api::delete_topic(name)).await?;
+            wait_for_brokers(client).await;
+            say!("deleted topic `{name}`");
+            return Ok(());
+        }
+        let deleted = match client.call(&api::topic(name)).await {
+            Ok(topic) => {
+                let earlier = client.call(&api::deleted_topics()).await?;
+                // An empty topic that a client has recreated only blocks the undo.
+                if earlier.iter().any(|it| has_name_or_id(it, name)) && !is_unused(connection, &topic).await?
+                {
+                    return Err(ambiguous(name));
+                }
+                client.call(&api::delete_topic(name)).await.map(|()| topic.topic_id)
+            }
+            Err(error) => Err(error),
+        };
+        let id = match deleted {
+            Err(error) if error.code() == Some(ErrorCode::UnknownTopic) => {
+                return if purge_deleted(client, name).await? { Ok(()) } else { Err(error.into()) };
+            }
+            deleted => deleted?,
+        };
+        match client.call(&api::purge_topic(id)).await {
+            // The records are already gone: see `deletion.retention.ms`.
+            Err(error) if error.code() == Some(ErrorCode::UnknownTopic) => {}
+            purged => purged?,
+        }
+        wait_for_brokers(client).await;
+        say!("deleted topic `{name}` and its records");
+        Ok(())
+    }
+}
+
+/// Purges the records of the deleted topic whose id is `name`. Returns whether there was one.
+///
+/// A name is refused: a repeated command would otherwise purge an earlier topic with that name.
+async fn purge_deleted(client: &MetadataClient, name: &str) -> Result<bool, Failure> {
+    let mut deleted = client.call(&api::deleted_topics()).await?;
+    deleted.retain(|deleted| has_name_or_id(deleted, name));
+    if deleted.is_empty() {
+        return Ok(false);
+    }
+    let id = name.parse::<TopicId>().ok();
+    let Some(DeletedTopic { topic, .. }) = deleted.iter().find(|it| Some(it.topic.topic_id) == id) else {
+        return Err(Failure::failed(format!(
+            "topic `{name}` is already deleted, and can still be restored; purge it by the id that \
+             `dmq topic deleted` shows"
+        )));
+    };
+    client.call(&api::purge_topic(topic.topic_id)).await?;
+    say!("deleted the records of topic `{}` ({})", topic.topic_name, topic.topic_id);
+    Ok(true)
+}
+
+fn ambiguous(name: &str) -> Failure {
+    Failure::failed(format!(
+        "a live and a deleted topic have the name `{name}`; purge one by the id that \
+         `dmq topic deleted` shows, and delete the live one without --purge first"
+    ))
+}
+
+fn has_name_or_id(deleted: &DeletedTopic, name: &str) -> bool {
+    let topic = &deleted.topic;
+    topic.topic_name.as_str() == name || name.parse::<TopicId>().is_ok_and(|id| id == topic.topic_id)
+}
+
+impl RestoreArgs {
+    pub(crate) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
+        let client = connection.client()?;
+        let deleted = client.call(&api::deleted_topics()).await?;
+        let Some(found) = deleted.iter().rfind(|deleted| has_name_or_id(deleted, &self.name)) else {
+            let name = &self.name;
+            return Err(Failure::failed(format!(
+                "no deleted topic `{name}` can be restored; `dmq topic deleted` lists those that can"
+            )));
+        };
+        if let Some(name) = self.new_name.as_ref().filter(|name| *name != found.topic.topic_name.as_str()) {
+            let controllers = Controllers { metadata: client.clone(), http: connection.http() };
+            if let Some(target) = controllers.delay_queues().await.map_err(Failure::failed)?.get(name) {
+                return Err(Failure::failed(format!(
+                    "queue `{name}` would deliver all records of the restored topic to `{target}`; \
+                     choose another name with --as"
+                )));
+            }
+        }
+        let request = RestoreTopicRequest { topic_name: self.new_name, force: self.force };
+        let topic = match client.call(&api::restore_topic(found.topic.topic_id, &request)).await {
+            Err(error) if error.code() == Some(ErrorCode::TopicAlreadyExists) => {
+                return Err(Failure::failed(format!("{error}; choose another name with --as")));
+            }
+            restored => restored?,
+        };
+        wait_for_brokers(&client).await;
+        say!("restored topic `{}`", topic.topic_name);
+        connection.output.emit(&topic)
+    }
+}
+
+/// Waits until the brokers have the latest metadata, or warns. Until then, a broker can store
+/// records in a deleted topic, or return its offsets, although another topic has its name.
+pub(crate) async fn wait_for_brokers(client: &MetadataClient) {
+    if !matches!(timeout(BROKER_TIMEOUT, wait_for_heartbeats(client)).await, Ok(Ok(()))) {
+        say!("warning: not all brokers have confirmed; check `dmq cluster status` before you start clients");
+    }
+}
+
+/// Asks the controller, because the status of a broker requires permissions on the cluster.
+async fn wait_for_heartbeats(client: &MetadataClient) -> Result<(), CallError> {
+    let version = client.call(&api::latest_feature_level()).await?.metadata_version;
+    let controller = client.discovery().find().await?;
+    loop {
+        let brokers = api::brokers().send(client.http(), &controller.url).await?;
+        if brokers.iter().all(|it| it.status == BrokerStatus::Offline || it.metadata_version >= Some(version))
+        {
+            return Ok(());
+        }
+        sleep(BROKER_PAUSE).await;
+    }
+}
+
+pub(crate) async fn list(connection: &ConnectionArgs) -> Result<(), Failure> {
+    let topics = connection.client()?.call(&api::deleted_topics()).await?;
+    connection.output.emit(&DeletedTopicList(topics))
+}
+
+#[derive(Serialize)]
+#[serde(transparent)]
+struct DeletedTopicList(Vec<DeletedTopic>);
+
+impl Render for DeletedTopicList {
+    fn render(&self, out: &mut dyn Write) -> io::Result<()> {
+        let mut table = Table::new(["TOPIC", "PARTITIONS", "RESTORABLE UNTIL (UTC)", "ID"]);
+        for DeletedTopic { topic, restorable_until_ms, .. } in &self.0 {
+            table.row([
+                topic.topic_name.to_string(),
+                topic.partitions.len().to_string(),
+                utc(*restorable_until_ms),
+                topic.topic_id.to_string(),
+            ]);
+        }
+        table.write(out)
+    }
+}

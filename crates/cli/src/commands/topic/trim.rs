@@ -1,0 +1,278 @@
+//! `dmq topic trim`: deletes the oldest records of a topic.
+
+use std::{
+    collections::BTreeMap,
+    io::{self, Write},
+};
+
+use clap::Args;
+use common::{Offset, PartitionId};
+use futures_util::future::join_all;
+use http_api::{BrokerInfo, TopicInfo};
+use kafka_client::{Address, Cluster, ClusterError, ErrorCode, OffsetSpec, TopicPartition};
+use metadata_client::api;
+use runtime::clock;
+use serde::Serialize;
+use settings::TopicConfig;
+
+use crate::{
+    commands::shared::{
+        execution::{ExecutionArgs, print_execution, with_cluster},
+        time::{local, parse_time},
+    },
+    connection::ConnectionArgs,
+    exit::Failure,
+    kafka::BootstrapArgs,
+    output::{Render, Table, count, say},
+};
+
+/// Number of partitions that are trimmed at the same time. Each one waits for its followers.
+const PARTITIONS_AT_ONCE: usize = 16;
+
+/// The records to delete.
+#[derive(Debug, Args)]
+pub(crate) struct TrimArgs {
+    /// Name of the topic
+    name: String,
+    /// Delete the records before this offset
+    #[arg(long, value_name = "OFFSET", value_parser = clap::value_parser!(i64).range(0..))]
+    #[arg(required_unless_present = "before", conflicts_with = "before")]
+    before_offset: Option<i64>,
+    /// Delete the records before this time: 7d (ago), yesterday, or 2026-12-01T10:00 (local time;
+    /// add Z for UTC)
+    #[arg(long, value_name = "TIME", value_parser = parse_time, allow_hyphen_values = true)]
+    before: Option<i64>,
+    /// Trim only these partitions [default: all]
+    #[arg(long = "partition", short, value_name = "ID[,ID]", value_delimiter = ',')]
+    partitions: Vec<i32>,
+    #[command(flatten)]
+    execution: ExecutionArgs,
+}
+
+type Offsets = BTreeMap<TopicPartition, Option<Offset>>;
+
+impl TrimArgs {
+    /// Shows or executes the plan.
+    pub(crate) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
+        if let Some(time_ms) = self.before.filter(|time_ms| *time_ms > clock::timestamp_ms()) {
+            return Err(
+                self.beyond_the_end(&format!("--before is {}, which is in the future", local(time_ms)))
+            );
+        }
+        let client = connection.client()?;
+        let topic = client.call(&api::topic(&self.name)).await?;
+        if topic.topic_name.is_internal() {
+            return Err(Failure::failed(format!(
+                "`{}` is an internal topic; its records cannot be deleted",
+                self.name
+            )));
+        }
+        if TopicConfig::new(&topic.configs).deletion_protection {
+            return Err(Failure::failed(with_cluster(&format!(
+                "topic `{0}` has `deletion.protection=true`, so its records cannot be deleted\n     \
+                 `dmq topic alter {0} --config deletion.protection=false` removes the protection",
+                self.name
+            ))));
+        }
+        let partitions = self.find_partitions(&topic)?;
+        let cluster = connect(connection).await?;
+        let mut plan = self.plan(&cluster, partitions).await?;
+        if self.execution.is_dry_run() {
+            plan.0.retain(PartitionTrim::deletes_records);
+        }
+        if let Some(time_ms) = self.before.filter(|_| plan.records() > 0) {
+            say!("The records are from before {}.", local(time_ms));
+        }
+        if self.execution.is_dry_run() && !plan.0.is_empty() {
+            say!("Dry run. At most {} would be deleted permanently:", count(plan.records(), "record"));
+            connection.output.emit(&plan)?;
+            print_execution();
+            return Ok(());
+        }
+        let (trimmed, errors) = plan.execute(&cluster).await;
+        if !trimmed.0.is_empty() {
+            say!("Deleted at most {}:", count(trimmed.records(), "record"));
+        } else if errors.is_empty() {
+            say!("No matching records.");
+        }
+        connection.output.emit(&trimmed)?;
+        let others = errors.len().saturating_sub(1);
+        let Some(mut failure) = errors.into_iter().next() else { return Ok(()) };
+        if others > 0 {
+            failure.message = format!("{}\n     and {}", failure.message, count(others, "similar error"));
+        }
+        Err(failure)
+    }
+
+    /// Refuses a limit after the last record. It is probably a mistake, and would delete all
+    /// records.
+    fn beyond_the_end(&self, reason: &str) -> Failure {
+        let partitions: String = self.partitions.iter().map(|id| format!(" --partition {id}")).collect();
+        Failure::usage(with_cluster(&format!(
+            "{reason}\n     to delete all records, use `dmq topic trim {}{partitions} --before now`",
+            self.name
+        )))
+    }
+
+    /// Returns the partitions selected by `--partition`, or all partitions by default.
+    fn find_partitions(&self, topic: &TopicInfo) -> Result<Vec<TopicPartition>, Failure> {
+        let is_unknown = |id: &&i32| topic.partitions.iter().all(|partition| partition.id.0 != **id);
+        if let Some(id) = self.partitions.iter().find(is_unknown) {
+            let known = count(topic.partitions.len(), "partition");
+            return Err(Failure::usage(format!("`{}` has no partition {id}; it has {known}", self.name)));
+        }
+        let is_selected = |id: PartitionId| self.partitions.is_empty() || self.partitions.contains(&id.0);
+        let selected = topic.partitions.iter().filter(|partition| is_selected(partition.id));
+        Ok(selected.map(|partition| TopicPartition::new(self.name.as_str(), partition.id)).collect())
+    }
+
+    async fn plan(&self, cluster: &Cluster, partitions: Vec<TopicPartition>) -> Result<TrimPlan, Failure> {
+        let starts = find_offsets(cluster, &partitions, OffsetSpec::Earliest).await?;
+        // Read the end offsets before looking up the timestamp, so that records written in between
+        // are kept.
+        let ends = find_offsets(cluster, &partitions, OffsetSpec::Latest).await?;
+        let times = match self.before {
+            Some(time_ms) => find_offsets(cluster, &partitions, OffsetSpec::Timestamp(time_ms)).await?,
+            None => Offsets::new(),
+        };
+        let mut trims = Vec::new();
+        for partition in partitions {
+            let offset = |offsets: &Offsets| offsets.get(&partition).copied().flatten();
+            let (Some(start), Some(end)) = (offset(&starts), offset(&ends)) else { continue };
+            let limit = match (self.before_offset, self.before) {
+                (Some(offset), _) if Offset(offset) > end && end > start => {
+                    let id = partition.partition;
+                    return Err(self.beyond_the_end(&format!(
+                        "--before-offset is {offset}, but partition {id} ends at offset {end}; use a lower \
+                         offset, or select other partitions with --partition"
+                    )));
+                }
+                (Some(offset), _) => Offset(offset),
+                // If no record has this time or a later one, all records are older.
+                (None, Some(_)) => offset(&times).unwrap_or(end),
+                (None, None) => start,
+            };
+            // An earlier attempt may have moved only the leader's start, so that one is confirmed.
+            let new_start = limit.min(end).max(start);
+            if new_start > Offset(0) {
+                trims.push(PartitionTrim { partition, start, new_start });
+            }
+        }
+        Ok(TrimPlan(trims))
+    }
+}
+
+fn unconfirmed(TopicPartition { topic, partition }: &TopicPartition) -> Failure {
+    Failure::failed(format!(
+        "not all replicas of {topic}-{partition} have confirmed the deletion, so an election can bring the \
+         records back\n     repeat the command when all replicas are in sync"
+    ))
+}
+
+fn explain_denial(failure: Failure, topic: &str) -> Failure {
+    let command = |user: &str| format!("acl add {user} delete --topic {topic}");
+    failure.explain_denial(&format!("delete records of `{topic}`"), command)
+}
+
+async fn connect(connection: &ConnectionArgs) -> Result<Cluster, Failure> {
+    let brokers = connection.client()?.call(&api::brokers()).await?;
+    let addresses = brokers.iter().flat_map(BrokerInfo::kafka_addresses).map(Address::from);
+    Ok(Cluster::new(addresses, BootstrapArgs::cluster_options(connection)))
+}
+
+/// Whether all leaders confirm that a topic has never had a record.
+pub(crate) async fn is_unused(connection: &ConnectionArgs, topic: &TopicInfo) -> Result<bool, Failure> {
+    let name = topic.topic_name.as_str();
+    let partitions: Vec<_> = topic.partitions.iter().map(|it| TopicPartition::new(name, it.id)).collect();
+    let ends = find_offsets(&connect(connection).await?, &partitions, OffsetSpec::Latest).await?;
+    Ok(ends.values().all(|end| *end == Some(Offset(0))))
+}
+
+/// Returns an upper bound for the number of records in a topic: offsets can have gaps.
+pub(crate) async fn count_records(connection: &ConnectionArgs, topic: &TopicInfo) -> Result<i64, Failure> {
+    let name = topic.topic_name.as_str();
+    let partitions: Vec<_> = topic.partitions.iter().map(|it| TopicPartition::new(name, it.id)).collect();
+    let cluster = connect(connection).await?;
+    let starts = find_offsets(&cluster, &partitions, OffsetSpec::Earliest).await?;
+    let ends = find_offsets(&cluster, &partitions, OffsetSpec::Latest).await?;
+    let records = |partition: &TopicPartition| {
+        let offset = |offsets: &Offsets| offsets.get(partition).copied().flatten().unwrap_or_default().0;
+        offset(&ends).saturating_sub(offset(&starts)).max(0)
+    };
+    Ok(partitions.iter().map(records).fold(0, i64::saturating_add))
+}
+
+async fn find_offsets(
+    cluster: &Cluster,
+    partitions: &[TopicPartition],
+    spec: OffsetSpec,
+) -> Result<Offsets, Failure> {
+    let specs: Vec<_> = partitions.iter().map(|partition| (partition.clone(), spec)).collect();
+    Ok(cluster.offsets(specs).await?)
+}
+
+/// The partitions to trim.
+#[derive(Serialize)]
+#[serde(transparent)]
+struct TrimPlan(Vec<PartitionTrim>);
+
+#[derive(Clone, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct PartitionTrim {
+    #[serde(serialize_with = "partition_id")]
+    partition: TopicPartition,
+    /// Offset of the first record before the deletion.
+    start: Offset,
+    /// Offset of the first record that is kept.
+    new_start: Offset,
+}
+
+impl PartitionTrim {
+    fn deletes_records(&self) -> bool {
+        self.new_start > self.start
+    }
+}
+
+fn partition_id<S: serde::Serializer>(partition: &TopicPartition, serializer: S) -> Result<S::Ok, S::Error> {
+    partition.partition.serialize(serializer)
+}
+
+impl TrimPlan {
+    /// The number of deleted offsets. In a compacted topic, the number of deleted records can be
+    /// lower.
+    fn records(&self) -> i64 {
+        self.0.iter().fold(0, |total, trim| total.saturating_add(trim.new_start - trim.start))
+    }
+
+    /// Deletes the records. Returns the trimmed partitions, and the errors for those that failed.
+    async fn execute(self, cluster: &Cluster) -> (Self, Vec<Failure>) {
+        let (mut trimmed, mut errors) = (Vec::new(), Vec::new());
+        for trims in self.0.chunks(PARTITIONS_AT_ONCE) {
+            let deletions: Vec<_> =
+                trims.iter().map(|trim| cluster.delete_records(&trim.partition, trim.new_start)).collect();
+            for (trim, deleted) in trims.iter().zip(join_all(deletions).await) {
+                match deleted {
+                    Ok(_) => trimmed.extend(trim.deletes_records().then(|| trim.clone())),
+                    Err(ClusterError::Refused { code: ErrorCode::REQUEST_TIMED_OUT, .. }) => {
+                        errors.push(unconfirmed(&trim.partition));
+                    }
+                    Err(error) => errors.push(explain_denial(error.into(), &trim.partition.topic)),
+                }
+            }
+        }
+        (Self(trimmed), errors)
+    }
+}
+
+impl Render for TrimPlan {
+    fn render(&self, out: &mut dyn Write) -> io::Result<()> {
+        if self.0.is_empty() {
+            return Ok(());
+        }
+        let mut table = Table::new(["PARTITION", "FIRST OFFSET", "NEW FIRST OFFSET"]);
+        for PartitionTrim { partition, start, new_start } in &self.0 {
+            table.row([partition.partition.to_string(), start.to_string(), new_start.to_string()]);
+        }
+        table.write(out)
+    }
+}

@@ -1,0 +1,169 @@
+//! Writes the due records of a delay topic to its target, and finishes their jobs.
+//!
+//! A record waits while an earlier one with its key waits for a retry. In a compacted target, the
+//! order decides whether a key is deleted, so it also waits until the earlier one is written.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use access::{WorkOwner, quota::QuotaKey};
+use bytes::Bytes;
+use common::TopicName;
+use coordinator::{
+    JobId,
+    jobs::{AckJobs, FailJobs, JobBody, JobLease, OtherJobs, PartitionCounts, TakenJob},
+};
+use futures_util::future::join_all;
+use http_api::{ErrorCode, Problem};
+use tokio::time::Instant;
+
+use crate::{
+    QueueService, delayed_record::DelayedRecord, owners, problems, requests,
+    target_partitions::TargetPartitions,
+};
+
+/// Delay before retrying a record that the target did not accept, in ms.
+const RETRY_MS: i64 = 5_000;
+
+/// A sequence starts no write after this time. Backups wait for running deliveries.
+const SEQUENCE_TIME_MAX: Duration = Duration::from_millis(200);
+
+const BLOCKED: &str = "an earlier record with the same key has not been delivered";
+
+/// Delivers the records of one queue.
+pub(crate) struct DueRecords<'a> {
+    pub(crate) service: &'a QueueService,
+    pub(crate) queue: &'a TopicName,
+    pub(crate) target: &'a TopicName,
+    pub(crate) owner: Option<&'a WorkOwner>,
+    pub(crate) lease: JobLease,
+    pub(crate) failures: TargetPartitions,
+}
+
+/// A job, and its body unless that cannot be read.
+type LoadedJob<'a> = (&'a TakenJob, Result<Bytes, Problem>);
+
+impl DueRecords<'_> {
+    /// Writes records and finishes their jobs. Records that cannot be written are retried later.
+    /// Jobs without a result keep the lease, so the next take returns them again.
+    pub(crate) async fn deliver(&self, jobs: &[TakenJob]) -> Result<(), Problem> {
+        let _delivery = self.service.delivery_hold.start_delivery().await;
+        // The jobs by the delay until their next attempt, if there is one, and their error.
+        let mut failed: BTreeMap<(Option<i64>, String), Vec<JobId>> = BTreeMap::new();
+        let (blocked, ready): (Vec<_>, Vec<_>) = jobs.iter().partition(|job| job.blocked_until_ms.is_some());
+        let sequences = self.load(ready).await.into_iter().map(|sequence| self.write_sequence(sequence));
+        let (mut written, mut in_doubt) = (Vec::new(), None);
+        for (id, result) in join_all(sequences).await.into_iter().flatten() {
+            match result {
+                Ok(()) => written.push(id),
+                // The target may already contain the record. Its job keeps the lease and is retried
+                // first, because the partition leader remembers only the latest keys.
+                Err(problem) if problem.code == ErrorCode::CommitUnknown => in_doubt = Some(problem),
+                Err(problem) => {
+                    let retry_in_ms = (!is_refused(&problem)).then_some(RETRY_MS);
+                    failed.entry((retry_in_ms, problem.to_string())).or_default().push(id);
+                }
+            }
+        }
+        if let Some(until_ms) = blocked.iter().filter_map(|job| job.blocked_until_ms).max() {
+            let now_ms = self.service.partitions.services().wall_clock().now_for_timers().ms;
+            let retry_in_ms = until_ms.saturating_sub(now_ms).clamp(0, RETRY_MS);
+            failed.insert(
+                (Some(retry_in_ms), BLOCKED.to_owned()),
+                blocked.iter().map(|job| job.id.clone()).collect(),
+            );
+        }
+        let (queue, lease) = (self.queue, self.lease);
+        if !written.is_empty() {
+            let request =
+                AckJobs { queue: queue.clone(), lease, jobs: Some(written), others: OtherJobs::Keep };
+            requests::call(self.service, queue, request).await?;
+        }
+        for ((retry_in_ms, error), ids) in failed {
+            let is_final = retry_in_ms.is_none();
+            let request =
+                FailJobs { queue: queue.clone(), lease, jobs: Some(ids), error, retry_in_ms, is_final };
+            requests::call(self.service, queue, request).await?;
+        }
+        in_doubt.map_or(Ok(()), Err)
+    }
+
+    /// Reads all bodies first, so that small records do not overtake large ones. Returns the
+    /// sequences that can be written concurrently, in the order in which they are due.
+    async fn load<'j>(&self, mut jobs: Vec<&'j TakenJob>) -> Vec<Vec<LoadedJob<'j>>> {
+        jobs.sort_by_key(|job| job.due);
+        let bodies = join_all(jobs.iter().map(|job| self.body(&job.id, &job.body))).await;
+        let target = self.service.image.read(|state| state.topic(self.target.as_str()).cloned());
+        let records = &self.service.records;
+        let is_compacted = target.is_none_or(|target| records.settings_of(&target).cleanup_policy.compact);
+        let (mut sequences, mut first_of_key) = (BTreeMap::<_, Vec<_>>::new(), BTreeMap::new());
+        for (job, body) in jobs.into_iter().zip(bodies) {
+            let key = job.order_key.filter(|_| is_compacted);
+            let first = key.map_or(job.due, |key| *first_of_key.entry(key).or_insert(job.due));
+            sequences.entry(first).or_default().push((job, body));
+        }
+        sequences.into_values().collect()
+    }
+
+    /// Writes one record after the other, up to the first that needs another attempt.
+    async fn write_sequence(&self, sequence: Vec<LoadedJob<'_>>) -> Vec<(JobId, Result<(), Problem>)> {
+        let deadline = Instant::now() + SEQUENCE_TIME_MAX;
+        let mut results = Vec::new();
+        for (job, body) in sequence {
+            let result = async { self.write(job, &body?).await }.await;
+            let is_retried = result.as_ref().is_err_and(|problem| !is_refused(problem));
+            results.push((job.id.clone(), result));
+            if is_retried || Instant::now() >= deadline {
+                break;
+            }
+        }
+        results
+    }
+
+    async fn write(&self, job: &TakenJob, body: &[u8]) -> Result<(), Problem> {
+        let delayed: DelayedRecord = serde_json::from_slice(body)
+            .map_err(|error| Problem::new(ErrorCode::InvalidRecord, error.to_string()))?;
+        let (gateway, target) = (&self.service.records, self.target.as_str());
+        let (Some(mut record), None) = (delayed.record.clone(), &delayed.error) else {
+            return Err(Problem::new(ErrorCode::InvalidRecord, delayed.error.unwrap_or_default()));
+        };
+        let topic = gateway.topic(target).await?;
+        let (partitions, target_id) = (topic.partitions.len(), topic.topic_id);
+        let first = job.partitions.filter(|first| first.target_id == target_id);
+        let first = first.unwrap_or(PartitionCounts { delay_topic: 0, target: partitions, target_id });
+        record.partition = delayed.partition(first, partitions);
+        let time_limit = |partition| self.failures.time_limit(partition);
+        let key = delayed.idempotency_key;
+        let owner = self.owner.map(WorkOwner::pool_owner).unwrap_or_default();
+        let written =
+            record_service::idempotent::write_copy(gateway, &topic, &record, key, &owner, &time_limit).await;
+        let written = written.map(|written| written.partition);
+        self.failures.update(&written);
+        written
+            .map(|_| owners::charge(&self.service.quotas, self.owner, QuotaKey::ProducerByteRate, body.len()))
+    }
+
+    async fn body(&self, id: &JobId, body: &JobBody) -> Result<Bytes, Problem> {
+        let stored = match body {
+            JobBody::Inline(bytes) => return Ok(bytes.clone()),
+            JobBody::Stored(stored) => stored,
+        };
+        let queue = self.queue.as_str();
+        let mut bytes = Vec::new();
+        for index in 0..stored.offsets.len() {
+            let part = self.service.queues.read_body(queue, stored, index).await;
+            let part = part.map_err(|error| problems::unavailable(queue, error))?;
+            let part =
+                part.ok_or_else(|| Problem::new(ErrorCode::UnknownJob, format!("job `{id}` has ended")))?;
+            bytes.extend_from_slice(&part);
+        }
+        Ok(bytes.into())
+    }
+}
+
+/// Whether the target will never accept a record. Its job is then dead.
+fn is_refused(problem: &Problem) -> bool {
+    // The timestamp comes from this broker's clock, and the next attempt has a new one.
+    let is_clock_wrong =
+        record_service::problems::has_kafka_code(problem, kafka_wire::ErrorCode::INVALID_TIMESTAMP);
+    matches!(problem.code, ErrorCode::InvalidRecord | ErrorCode::RecordTooLarge) && !is_clock_wrong
+}

@@ -1,0 +1,179 @@
+//! Collects the holds of all brokers, so that retention and compaction on this one keep the records
+//! that share groups and delay topics still need.
+//!
+//! A broker that fails takes its reports with it. Its holds therefore stay until another broker has
+//! loaded the state.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use common::{
+    BrokerId, BrokerStatus, Offset, PartitionId, TopicId,
+    topic_name::{JOBS_TOPIC, SHARE_GROUP_STATE_TOPIC},
+};
+use http_api::{
+    holds::{CleanupHold, HoldReason, HoldReport},
+    paths,
+};
+use replica_manager::disk_health;
+use runtime::{TaskKind, Tasks};
+use settings::broker_config::{LOG_CLEANER_BACKOFF_MS, LOG_RETENTION_CHECK_INTERVAL_MS};
+use tokio::{
+    sync::watch,
+    time::{Instant, timeout},
+};
+
+use crate::{QueueService, delay_holds::add_holds};
+
+/// The bounds of the time between two collections. Within them, it follows that of the cleanup.
+const INTERVAL_MIN: Duration = Duration::from_millis(250);
+const INTERVAL_MAX: Duration = Duration::from_secs(5);
+
+/// How long the cleanup of a topic waits for its first complete collection. A partition of `__jobs`
+/// that stays offline must not fill the disks.
+const INCOMPLETE_MAX: Duration = Duration::from_secs(3_600);
+
+/// The time after which incomplete collections are logged. A failover takes less.
+const INCOMPLETE_WARNING: Duration = Duration::from_secs(60);
+
+/// How long a request waits for a collection. Each one can wait for a broker that does not respond.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Requests for a collection before the next periodic one. Concurrent requests share it.
+#[derive(Debug, Default)]
+pub struct HoldRequests {
+    /// The number of requests.
+    received: watch::Sender<u64>,
+    /// The number of requests from before the start of the last finished collection.
+    served: watch::Sender<u64>,
+}
+
+impl HoldRequests {
+    /// Waits for a collection that begins after this call.
+    pub async fn collect(&self) {
+        self.received.send_modify(|count| *count += 1);
+        let (number, mut served) = (*self.received.borrow(), self.served.subscribe());
+        let _ = timeout(REQUEST_TIMEOUT, served.wait_for(|served| *served >= number)).await;
+    }
+}
+
+/// Makes a new hold known to all brokers. Those that do not respond find it with their next
+/// collection.
+pub async fn announce(service: &QueueService) {
+    let (online, path) = (online_brokers(service), format!("{}?collect=true", paths::STORAGE_HOLDS));
+    tokio::join!(service.hold_requests.collect(), service.records.peers.ask_all::<HoldReport>(online, &path));
+}
+
+fn online_brokers(service: &QueueService) -> Vec<BrokerId> {
+    service.image.read(|state| {
+        let online = state.brokers().filter(|broker| broker.status != BrokerStatus::Offline);
+        online.map(|broker| broker.broker_id).collect()
+    })
+}
+
+/// Returns the holds of the share groups and delay topics whose state is on this broker.
+pub async fn local_report(service: &QueueService) -> HoldReport {
+    let mut report = service.shares.share_holds().await;
+    add_holds(service, &mut report).await;
+    report
+}
+
+/// Starts the task that collects holds. Call this before the broker has metadata.
+pub(crate) fn start_hold_collection(tasks: &Tasks, service: &Arc<QueueService>) {
+    service.partitions.services().cleanup_holds().begin_collection();
+    let collector = HoldCollector {
+        service: Arc::clone(service),
+        known: BTreeMap::new(),
+        complete_at: Instant::now(),
+        is_overdue: false,
+    };
+    tasks.spawn(TaskKind::Background, "partition.holds", move |stop| async move {
+        let _ = stop.or(collector.run()).await;
+    });
+}
+
+struct HoldCollector {
+    service: Arc<QueueService>,
+    /// The offset of each hold.
+    known: BTreeMap<(TopicId, PartitionId, HoldReason), Offset>,
+    /// When the reports last covered all states.
+    complete_at: Instant,
+    is_overdue: bool,
+}
+
+impl HoldCollector {
+    async fn run(mut self) {
+        let config = self.service.partitions.services().config().clone();
+        let mut requests = self.service.hold_requests.received.subscribe();
+        loop {
+            let received = *requests.borrow_and_update();
+            self.collect().await;
+            self.service.hold_requests.served.send_replace(received);
+            let interval =
+                config.get(LOG_CLEANER_BACKOFF_MS).min(config.get(LOG_RETENTION_CHECK_INTERVAL_MS));
+            let _ = timeout((interval / 2).clamp(INTERVAL_MIN, INTERVAL_MAX), requests.changed()).await;
+        }
+    }
+
+    async fn collect(&mut self) {
+        let service = Arc::clone(&self.service);
+        let holds = service.partitions.services().cleanup_holds();
+        holds.set_disk_almost_full(
+            holds.is_delayed_by_groups() && disk_health::check_disks(&service.partitions).await.degraded,
+        );
+        holds.begin_collection();
+        let metadata = service.image.read(Clone::clone);
+        let topics = [JOBS_TOPIC, SHARE_GROUP_STATE_TOPIC].map(|name| metadata.topic(name));
+        let expected: usize = topics.iter().flatten().map(|topic| topic.partitions.len()).sum();
+        let mut reports: BTreeMap<BrokerId, HoldReport> = BTreeMap::new();
+        if expected > 0 {
+            reports.insert(service.broker_id, local_report(&service).await);
+            let online = online_brokers(&service);
+            reports.extend(service.records.peers.ask_all::<HoldReport>(online, paths::STORAGE_HOLDS).await.0);
+        }
+        let covered = reports.values().map(|report| report.state_partitions).fold(0, usize::saturating_add);
+        let is_complete = covered == expected;
+        if is_complete {
+            self.complete_at = Instant::now();
+        }
+        let is_overdue = self.complete_at.elapsed() > INCOMPLETE_WARNING;
+        if !std::mem::replace(&mut self.is_overdue, is_overdue) && is_overdue {
+            tracing::warn!(
+                event = "partition.holds_unknown",
+                covered,
+                expected,
+                "partitions of `{JOBS_TOPIC}` or `{SHARE_GROUP_STATE_TOPIC}` are unavailable; retention and \
+                 compaction can wait for them for up to an hour",
+            );
+        }
+        let is_usable = is_complete || self.complete_at.elapsed() > INCOMPLETE_MAX;
+        self.known.retain(|(_, _, reason), _| match reason {
+            HoldReason::ShareGroup(_) => !is_usable,
+            HoldReason::Delayed => !is_complete,
+        });
+        let known = self.merge(reports.into_values().flat_map(|report| report.holds));
+        holds.finish_collection(known.iter().cloned(), is_usable.then_some(metadata));
+        for hold in &known {
+            service.shares.advance_share_hold(hold);
+        }
+    }
+
+    /// Adds or updates the reported holds. Returns all holds.
+    fn merge(&mut self, reported: impl Iterator<Item = CleanupHold>) -> Vec<CleanupHold> {
+        let mut lowest = BTreeMap::new();
+        // During a failover, two brokers can report the same state.
+        for CleanupHold { topic_id, partition, offset, reason } in reported {
+            let held = lowest.entry((topic_id, partition, reason)).or_insert(offset);
+            *held = offset.min(*held);
+        }
+        self.known.append(&mut lowest);
+        let known = self.known.clone().into_iter();
+        known
+            .map(|((topic_id, partition, reason), offset)| CleanupHold {
+                topic_id,
+                partition,
+                offset,
+                reason,
+            })
+            .collect()
+    }
+}
