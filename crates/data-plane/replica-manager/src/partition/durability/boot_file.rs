@@ -64,6 +64,9 @@ fn store(data_dir: &Path, content: &str) {
     });
     if let Err(error) = stored {
         tracing::warn!(event = "data_dir.no_boot_id", "cannot write {}: {error}", path.display());
+        // The old content could hide the next power failure. An empty file counts as one, and needs
+        // no new block on a copy-on-write file system.
+        let _ = File::create(&path).and_then(|file| file.sync_all());
     }
 }
 
@@ -112,10 +115,12 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_file_counts_as_one_power_failure() {
-        let (_, files, dir) = started();
-        fs::write(dir.path().join(FILE_NAME), [0xff; 100]).unwrap();
-        assert!(record_start(&files, dir.path()));
-        assert!(!record_start(&files, dir.path()));
+    fn a_damaged_or_empty_file_counts_as_one_power_failure() {
+        for content in [&[0xff; 100][..], &[]] {
+            let (_, files, dir) = started();
+            fs::write(dir.path().join(FILE_NAME), content).unwrap();
+            assert!(record_start(&files, dir.path()));
+            assert!(!record_start(&files, dir.path()));
+        }
     }
 }
