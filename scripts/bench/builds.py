@@ -33,6 +33,9 @@ WORKLOADS = {
         "POST", cluster.url("storage") + "/api/v1/topics/writes/records", {"records": [{"value": "hello"}]}
     ),
     "keys": lambda cluster: cluster.wrk("PUT", cluster.controller() + "/api/v1/kv/keys/bench", {"value": "hello"}),
+    "job-batches": lambda cluster: cluster.figure("jobs --parts batches")["perSecond"],
+    "single-jobs": lambda cluster: 1000 / cluster.figure("jobs --parts single")["p50Ms"],
+    "share-groups": lambda cluster: cluster.figure("share-groups --consumers 4 --records 200000")["perSecond"],
 }
 
 
@@ -63,6 +66,12 @@ class Cluster:
     def bench(self, arguments):
         report = run(self.client, "bench", *arguments.split(), "--bootstrap", self.servers, "-o", "json")
         return json.loads(report)["recordsPerSecond"]
+
+    def figure(self, arguments):
+        """Returns the first result of a benchmark that needs the whole cluster."""
+        services = self.dir / "services.json"
+        report = run(self.client, "bench", *arguments.split(), "--seconds=1", "--services", services, "-o", "json")
+        return json.loads(report)["figures"][0]
 
     def wrk(self, method, url, body):
         script = self.dir / "request.lua"
