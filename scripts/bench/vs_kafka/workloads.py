@@ -110,6 +110,9 @@ def many_topics(cluster, _seconds):
 
 def idle_partitions(cluster, seconds, count):
     isr_changes = lambda: cluster.metric("storage-services", "dmq_replication_isr_changes")
+    # The same cluster is the baseline, because many partitions may need another file system.
+    alone = records(cluster, seconds, **STEADY)
+    cluster.settle()
     before = isr_changes() if cluster.name == "dmq" else None
     start = time.monotonic()
     with filled_topic(cluster, topics=count // 1000, partitions=1000):
@@ -120,6 +123,7 @@ def idle_partitions(cluster, seconds, count):
         idle = window.close()
         result |= {"idleCores": idle["serverCores"], "idleRssMiB": idle["largestRssMiB"]}
         result |= records(cluster, seconds, **STEADY)
+        result |= {"aloneP50Ms": alone["endToEndP50Ms"], "aloneP99Ms": alone["endToEndP99Ms"]}
         # A restart would leave Kafka with a cold JVM.
         if cluster.name == "dmq":
             result["isrChanges"] = isr_changes() - before
