@@ -5,7 +5,7 @@ import subprocess
 import sys
 import time
 
-from confluent_kafka import Consumer, ConsumerGroupTopicPartitions, KafkaError, Producer, TopicPartition
+from confluent_kafka import Consumer, ConsumerGroupTopicPartitions, KafkaError, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import (
     AdminClient,
     AlterConfigOpType,
@@ -168,7 +168,10 @@ assert read(300, 5)[0].offset() == 300
 
 unknown = []
 strict = Producer({"bootstrap.servers": bootstrap, "message.timeout.ms": 5000, "allow.auto.create.topics": False})
-strict.produce(topic, b"x", partition=77, on_delivery=lambda error, _: unknown.append(error.code()))
+try:
+    strict.produce(topic, b"x", partition=77, on_delivery=lambda error, _: unknown.append(error.code()))
+except KafkaException as refusal:  # librdkafka refuses at once if the metadata has already arrived
+    unknown.append(refusal.args[0].code())
 strict.flush(20)
 assert unknown == [KafkaError._UNKNOWN_PARTITION], unknown
 
