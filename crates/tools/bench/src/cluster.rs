@@ -1,13 +1,14 @@
 //! The cluster being benchmarked, and how to kill its brokers.
 
 use std::{
+    cell::RefCell,
     process::Stdio,
     sync::atomic::{AtomicI32, Ordering},
     time::Duration,
 };
 
 use common::BrokerId;
-use drill::{DrillCluster, DrillError, broker_name, kafka_addresses};
+use drill::{DrillCluster, DrillError, broker_name, kafka_addresses, progress};
 use kafka_client::{Address, Cluster, ClusterOptions, ConnectionOptions, NewTopic};
 use local_cluster::wait_for;
 
@@ -25,6 +26,7 @@ pub struct BenchCluster {
     processes: Processes,
     /// The partition of the offsets topic that the next measurement uses.
     next_partition: AtomicI32,
+    created_topics: RefCell<Vec<String>>,
 }
 
 /// How brokers are killed and restarted.
@@ -44,13 +46,16 @@ impl BenchCluster {
     pub async fn temporary(cluster: DrillCluster) -> Result<Self, DrillError> {
         let bootstrap = kafka_addresses(&cluster.observer()?).await?;
         let processes = Processes::Temporary(Box::new(cluster));
-        Ok(Self { bootstrap, processes, next_partition: AtomicI32::new(0) })
+        Ok(Self::new(bootstrap, processes))
     }
 
     /// An existing cluster. `hook` is a shell command that is called with `kill ID` and `start ID`.
     pub fn existing(bootstrap: Vec<Address>, hook: Option<String>) -> Self {
-        let processes = hook.map_or(Processes::Unmanaged, Processes::Hook);
-        Self { bootstrap, processes, next_partition: AtomicI32::new(0) }
+        Self::new(bootstrap, hook.map_or(Processes::Unmanaged, Processes::Hook))
+    }
+
+    fn new(bootstrap: Vec<Address>, processes: Processes) -> Self {
+        Self { bootstrap, processes, next_partition: AtomicI32::new(0), created_topics: RefCell::default() }
     }
 
     /// The brokers to connect to first.
@@ -99,10 +104,22 @@ impl BenchCluster {
             ..NewTopic::default()
         };
         cluster.create_topic(&topic).await?;
+        self.created_topics.borrow_mut().push(name.clone());
         for id in cluster.topic(&name).await?.partition_ids() {
             cluster.await_leader(&name, id).await?;
         }
         Ok(name)
+    }
+
+    /// Deletes the topics of the previous measurements, which can hold many gigabytes. A failure is
+    /// only printed, so that it hides neither a result nor an earlier error.
+    pub(super) async fn delete_topics(&self) {
+        let cluster = self.connect_patiently();
+        for name in self.created_topics.take() {
+            if let Err(error) = cluster.delete_topic(&name).await {
+                progress!("cannot delete the topic `{name}`: {error}");
+            }
+        }
     }
 
     /// Returns group ids that all map to the same partition of the offsets topic. Each measurement

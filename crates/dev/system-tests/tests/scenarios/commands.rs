@@ -276,6 +276,12 @@ async fn share_groups(cluster: &Cluster, metadata: &str) {
     let figures = measured["figures"].as_array().unwrap();
     assert!(figures.len() == 2 && figures.iter().all(|figure| figure["refused"] == 0), "{measured}");
     assert_eq!(figures[1]["n"], 100, "each record is acknowledged once");
+
+    let bench =
+        ["bench", "transactions", "--bootstrap", &bootstrap, "--parts", "sequential", "--seconds", "1"];
+    assert_eq!(run(metadata, &bench).await.exit, 0);
+    let topics = run(metadata, &["topic", "list"]).await.stdout;
+    assert!(!topics.contains("bench-"), "benchmarks delete their topics: {topics}");
 }
 
 /// Lists a transaction, then aborts it in one partition and completely.

@@ -79,7 +79,9 @@ pub fn measure<'a>(cluster: &'a mut BenchCluster, options: &'a GroupsOptions) ->
         let setting = format!("{} members, {} partitions", options.members, options.partitions);
         let mut measurements = Vec::new();
         for part in parts {
-            measurements.extend(measure_part(part, cluster, options).await?);
+            let measured = measure_part(part, cluster, options).await;
+            cluster.delete_topics().await;
+            measurements.extend(measured?);
         }
         Ok(Measurements { setting, measurements })
     })

@@ -65,7 +65,7 @@ pub fn measure<'a>(cluster: &'a BenchCluster, options: &'a ShareGroupsOptions) -
         let usage = UsageSampler::start(&bench.client);
         let stored = bench.run(options.records).await?;
         let counts = cpu_time(&usage);
-        bench.delete().await?;
+        cluster.delete_topics().await;
         let per_second = options.records as f64 / stored.elapsed.as_secs_f64().max(1e-9);
         let name = "stored records: fetch and acknowledge";
         let throughput = Measurement {
@@ -79,7 +79,7 @@ pub fn measure<'a>(cluster: &'a BenchCluster, options: &'a ShareGroupsOptions) -
         let bench = ShareGroupBench::prepare(cluster, options).await?;
         let records = u64::from(*rate) * options.duration.as_secs().max(1);
         let (new, ()) = tokio::try_join!(bench.run(records), bench.produce(records, Some(*rate)))?;
-        bench.delete().await?;
+        cluster.delete_topics().await;
         let name = format!("{rate} records/s: written to acknowledged");
         let latency =
             Measurement { refused: new.refused, ..Measurement::from_histogram(name, &new.latencies_us) };
@@ -143,10 +143,6 @@ impl<'a> ShareGroupBench<'a> {
         let bootstrap =
             Bootstrap { addresses: cluster.addresses().to_vec(), options: ClusterOptions::default() };
         Ok(Self { client, bootstrap, topic, group_id, options })
-    }
-
-    async fn delete(&self) -> Result<(), DrillError> {
-        Ok(self.client.delete_topic(&self.topic.name).await?)
     }
 
     async fn produce(&self, records: u64, rate: Option<u32>) -> Result<(), DrillError> {

@@ -55,7 +55,9 @@ pub fn measure<'a>(cluster: &'a mut BenchCluster, options: &'a TransactionsOptio
         }
         let mut measurements = Vec::new();
         for part in parts {
-            measurements.extend(measure_part(part, cluster, options).await?);
+            let measured = measure_part(part, cluster, options).await;
+            cluster.delete_topics().await;
+            measurements.extend(measured?);
         }
         let setting = format!("each load runs for {} s", options.duration.as_secs());
         Ok(Measurements { setting, measurements })

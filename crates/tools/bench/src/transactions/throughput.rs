@@ -17,7 +17,7 @@ const PARTITIONS: usize = 6;
 /// How long records are added to a transaction.
 const TRANSACTION_TIME: Duration = Duration::from_millis(100);
 
-/// The two producers take turns in short rounds, so that fluctuations in machine load affect both.
+/// The producers take turns in short rounds, so that fluctuations in machine load affect both.
 /// The first round is a warm-up.
 const ROUNDS: u32 = 10;
 
@@ -31,6 +31,9 @@ const BUFFER_BYTES: usize = 8 << 20;
 /// A producer with or without transactions.
 enum Writer {
     Plain(Producer),
+    /// Waits for its records wherever a transaction would end. The protocol requires this before a
+    /// commit, so this is the rate with commits that take no time.
+    Flushing(Producer),
     Transactional(Box<TransactionalProducer>),
 }
 
@@ -41,11 +44,11 @@ struct Written {
     time: Duration,
 }
 
-/// Measures one producer without transactions and one with them.
+/// Measures each kind of [`Writer`].
 pub(super) async fn measure_throughput(
     cluster: &BenchCluster,
     duration: Duration,
-) -> Result<[Measurement; 2], DrillError> {
+) -> Result<[Measurement; 3], DrillError> {
     let topic = cluster.create_topic(PARTITIONS).await?;
     let options = ProducerOptions {
         linger: Duration::from_millis(5),
@@ -54,19 +57,22 @@ pub(super) async fn measure_throughput(
         ..ProducerOptions::default()
     };
     let mut plain = Writer::Plain(Producer::new(cluster.connect_patiently(), options.clone()));
+    let mut flushing = Writer::Flushing(Producer::new(cluster.connect_patiently(), options.clone()));
     let transaction = TransactionOptions::new(&topic);
     let started = TransactionalProducer::init(cluster.connect_patiently(), options, transaction).await;
     let mut transactional = Writer::Transactional(Box::new(started.map_err(DrillError::failed)?));
-    let (mut without, mut with) = (Written::new(), Written::new());
+    let (mut without, mut flushed, mut with) = (Written::new(), Written::new(), Written::new());
     for round in 0..=ROUNDS {
         if round == 1 {
-            (without, with) = (Written::new(), Written::new());
+            (without, flushed, with) = (Written::new(), Written::new(), Written::new());
         }
         plain.write(&topic, duration / ROUNDS, &mut without).await?;
+        flushing.write(&topic, duration / ROUNDS, &mut flushed).await?;
         transactional.write(&topic, duration / ROUNDS, &mut with).await?;
     }
     Ok([
         without.summarize("records without transactions"),
+        flushed.summarize("records with a flush every 100 ms"),
         with.summarize("records in transactions of 100 ms"),
     ])
 }
@@ -90,8 +96,10 @@ impl Writer {
                 pending.push_back((self.send(topic).await?, Instant::now()));
                 written.collect(&mut pending);
             }
-            if let Self::Transactional(producer) = self {
-                producer.commit().await.map_err(DrillError::failed)?;
+            match self {
+                Self::Plain(_) => {}
+                Self::Flushing(producer) => producer.flush().await,
+                Self::Transactional(producer) => producer.commit().await.map_err(DrillError::failed)?,
             }
         }
         if let Self::Plain(producer) = self {
@@ -106,7 +114,9 @@ impl Writer {
         let timestamp_ms = clock::timestamp_ms();
         let record = NewRecord { timestamp_ms, value: Some(&VALUE), ..NewRecord::default() };
         match self {
-            Self::Plain(producer) => Ok(producer.send(topic, None, &record).await?),
+            Self::Plain(producer) | Self::Flushing(producer) => {
+                Ok(producer.send(topic, None, &record).await?)
+            }
             Self::Transactional(producer) => {
                 producer.send(topic, None, &record).await.map_err(DrillError::failed)
             }
