@@ -40,7 +40,7 @@ pub use derived::{
 };
 pub use error::{Damage, DiskError, Fence, LogError};
 pub use log::{
-    AgeCheck, AgeCheckResult, AppendedBatch, CheckpointJob, CheckpointResult, CleanMarkRemoval,
+    AgeCheck, AgeCheckResult, AppendedBatch, CacheRelease, CheckpointJob, CheckpointResult, CleanMarkRemoval,
     CleanMarkRemoved, CompactionJob, CompactionOptions, CompactionStep, DurableOffset, FileRange, FillError,
     FillJob, FilledRange, FlushJob, FlushResult, IndexRebuildJob, JournalFlush, Log, LogFiles, LogStartJob,
     NEW_LOG_FILES, Origin, ProducerSnapshot, ReadPlan, ReadResult, RebuiltIndex, RecoveryReport,

@@ -60,6 +60,9 @@ settings! {
         "Prefix of the topics for dead letters that brokers create.";
     ReadOnly "fetch.max.bytes" FETCH_MAX_BYTES: usize = int(1_024), "57671680",
         "Maximum size of a fetch response. A single larger batch is still returned.";
+    PerBroker "follower.page.cache.bytes" FOLLOWER_PAGE_CACHE_BYTES: usize = long(0), "16777216",
+        "Size of the newest records that each follower leaves in the page cache (not in Kafka). It releases \
+         older ones, unless consumers read from it or its topic is compacted or internal.";
     PerBroker "follower.replication.throttled.rate" FOLLOWER_REPLICATION_THROTTLED_RATE: RateLimit =
         long(0), LONG_MAX,
         "Maximum bytes per second that this broker fetches for throttled replicas outside the ISR.";

@@ -17,7 +17,8 @@ use runtime::{
 
 use super::{
     Partition, PartitionName, Partitions, TierSize,
-    state::{LogView, Running, Stage},
+    idle_replicas::{IdleKind, IdleReplica, SkippedReplicas},
+    state::{LogView, PartitionState, Running, Stage},
 };
 
 /// Exposes the metrics of the partitions of a broker.
@@ -59,9 +60,22 @@ struct StageCounts {
 }
 
 impl Partition {
-    fn collect(&self, counts: &mut StageCounts) -> Option<PartitionMetrics> {
+    /// Returns what the metrics need to know about a partition that needs no maintenance.
+    pub(super) fn summarize(&self, state: &mut PartitionState) -> IdleReplica {
+        let metrics = self.collect(state, &mut StageCounts::default());
+        let Some(metrics) = metrics.filter(|it| it.tier.is_none() && it.largest_lag() == 0) else {
+            return IdleReplica { kind: IdleKind::Unsummarized, size_bytes: 0 };
+        };
+        let kind = match metrics.led {
+            Some(led) if led.under_min_isr => IdleKind::UnderMinIsr,
+            Some(led) if led.at_min_isr => IdleKind::AtMinIsr,
+            _ => IdleKind::Ordinary,
+        };
+        IdleReplica { kind, size_bytes: metrics.size_bytes }
+    }
+
+    fn collect(&self, state: &mut PartitionState, counts: &mut StageCounts) -> Option<PartitionMetrics> {
         let now_ms = self.services().monotonic_ms();
-        let mut state = self.peek();
         counts.offline += i64::from(state.storage_error().is_some());
         match &state.stage {
             Stage::Opening => counts.opening += 1,
@@ -107,27 +121,28 @@ impl Partition {
 fn encode_sums(
     partitions: &[PartitionMetrics],
     counts: &StageCounts,
+    skipped: &SkippedReplicas,
     encoder: &mut DescriptorEncoder<'_>,
 ) -> fmt::Result {
     let led = || partitions.iter().filter_map(|it| it.led.as_ref());
-    let count = |is: fn(&LeaderMetrics) -> bool| {
-        i64::try_from(led().filter(|led| is(led)).count()).unwrap_or(i64::MAX)
+    let count = |is: fn(&LeaderMetrics) -> bool, skipped: usize| {
+        i64::try_from(led().filter(|led| is(led)).count() + skipped).unwrap_or(i64::MAX)
     };
     let sums: [(&str, &str, i64); 10] = [
         (
             "kafka_server_replicamanager_underminisrpartitioncount",
             "Partitions led by this broker whose ISR is too small for acks=all",
-            count(|led| led.under_min_isr),
+            count(|led| led.under_min_isr, skipped.under_min_isr),
         ),
         (
             "kafka_server_replicamanager_atminisrpartitioncount",
             "Partitions led by this broker whose ISR is just large enough for acks=all",
-            count(|led| led.at_min_isr),
+            count(|led| led.at_min_isr, skipped.at_min_isr),
         ),
         (
             "kafka_server_replicamanager_partitionswithlatetransactionscount",
             "Partitions led by this broker with a transaction that has been open for over 20 minutes",
-            count(|led| led.has_late_transaction),
+            count(|led| led.has_late_transaction, 0),
         ),
         (
             "kafka_server_replicafetchermanager_maxlag",
@@ -142,7 +157,11 @@ fn encode_sums(
             "Replicas whose disk failed. They leave the ISR unless they are its last member",
             counts.offline,
         ),
-        ("dmq_log_size_bytes", "Size of all logs in bytes", partitions.iter().map(|it| it.size_bytes).sum()),
+        (
+            "dmq_log_size_bytes",
+            "Size of all logs in bytes",
+            partitions.iter().map(|it| it.size_bytes).sum::<i64>() + skipped.size_bytes,
+        ),
         (
             "dmq_waiting_produces",
             "Batches that wait for an acknowledgement",
@@ -159,9 +178,13 @@ fn encode_sums(
 type Labels = [(&'static str, String); 2];
 
 impl PartitionMetrics {
+    fn largest_lag(&self) -> i64 {
+        self.led.iter().flat_map(|led| &led.lags).map(|(_, lag)| *lag).chain(self.lag).max().unwrap_or(0)
+    }
+
     fn severities(&self) -> [i64; 4] {
-        let Some(led) = &self.led else { return [self.size_bytes, self.lag.unwrap_or(0), 0, 0] };
-        let lag = led.lags.iter().map(|(_, lag)| *lag).max().unwrap_or(0);
+        let lag = self.largest_lag();
+        let Some(led) = &self.led else { return [self.size_bytes, lag, 0, 0] };
         let isr = if led.under_min_isr { 2 } else { led.at_min_isr.into() };
         [self.size_bytes, lag, isr, led.transaction_seconds]
     }
@@ -282,15 +305,16 @@ type Metric = fn(&PartitionMetrics) -> Option<i64>;
 impl Collector for PartitionCollector {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let mut counts = StageCounts::default();
+        let (visited, skipped) = self.0.select_for_metrics(SERIES_MAX);
         let partitions: Vec<PartitionMetrics> =
-            self.0.all().iter().filter_map(|it| it.collect(&mut counts)).collect();
-        encode_sums(&partitions, &counts, &mut encoder)?;
+            visited.iter().filter_map(|it| it.collect(&mut it.peek(), &mut counts)).collect();
+        encode_sums(&partitions, &counts, &skipped, &mut encoder)?;
         encode_tiers(&partitions, &mut encoder)?;
         let (mut partitions, omitted) =
             worst_cases::select(partitions, SERIES_MAX, PartitionMetrics::severities);
         partitions.sort_by(|a, b| a.name.cmp(&b.name));
         let help = "Replicas that have no series for their log because of the limit";
-        encode_gauge(&mut encoder, "dmq_omitted_replicas", help, omitted)?;
+        encode_gauge(&mut encoder, "dmq_omitted_replicas", help, omitted + skipped.count)?;
         let partitions: Vec<_> = partitions.into_iter().map(|it| (it.labels(), it)).collect();
         encode_each(&partitions, &mut encoder)?;
         encode_lags(&partitions, encoder)

@@ -32,6 +32,7 @@ mod durability;
 mod error;
 mod error_codes;
 mod history;
+mod idle_replicas;
 mod lookup;
 mod maintenance;
 mod metrics;

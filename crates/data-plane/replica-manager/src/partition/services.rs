@@ -30,6 +30,7 @@ use super::{
     CleanupHolds, CompactionPauses, Decompression, IntegrityMetrics, Partition, Peers, ProducerPools,
     Throttles,
     durability::{journals::Journals, sync_threads::SyncThreads},
+    idle_replicas::IdleReplicas,
     maintenance::{activity::PartitionSet, segment_limit::SegmentPool, unsure::UnsureReplicas},
     serve::confirmations::Confirmations,
 };
@@ -97,6 +98,8 @@ pub struct Services {
     /// Whether the replicas that were on disk at the start have been added to the table.
     pub(crate) has_all_partitions: AtomicBool,
     pub(super) active: PartitionSet,
+    /// All other partitions. Lock it while holding `active`, so that each is in one of the two.
+    pub(super) idle: Mutex<IdleReplicas>,
     /// The partitions that have used compaction or object storage in this process.
     pub(super) compacted_or_tiered: PartitionSet,
     pub(super) segments: SegmentPool,
@@ -166,6 +169,7 @@ impl Services {
             age_checks: PartitionQueue::default(),
             has_all_partitions: AtomicBool::new(false),
             active: PartitionSet::default(),
+            idle: Mutex::default(),
             compacted_or_tiered: PartitionSet::default(),
             segments: SegmentPool::default(),
             unsure: UnsureReplicas::default(),

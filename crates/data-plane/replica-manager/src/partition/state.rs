@@ -11,6 +11,7 @@ use tiered_storage::TierError;
 
 use super::{
     PartitionError, Services,
+    idle_replicas::IdleReplica,
     maintenance::{
         full_or_failed_disk::{OpenFailure, ReopenSchedule},
         open_transactions::OldestTransaction,
@@ -41,6 +42,8 @@ pub(super) struct PartitionState {
     pub(super) checkpoint_queued: bool,
     /// Whether the next round of [maintenance](super::maintenance::activity) visits the partition.
     pub(super) is_active: bool,
+    /// The values for the metrics of the partition while it is not active.
+    pub(super) idle: Option<IdleReplica>,
     /// The number of the last retention check that included the partition.
     pub(super) retention_check: u32,
     /// Valid only for the first attempt to open the log.
@@ -96,6 +99,8 @@ pub(super) struct Running {
     /// Whether the log had records when it was opened, and has not caught up with a leader since.
     /// Its files may then come from a snapshot of any age.
     pub(super) may_be_restored: bool,
+    /// Whether a consumer has read from this follower since its last checkpoint (KIP-392).
+    pub(super) has_served_consumers: bool,
     pub(super) oldest_transaction: Option<OldestTransaction>,
     /// The offset below which a client has asked to delete the records of a tiered log.
     pub(super) delete_before: Option<Offset>,

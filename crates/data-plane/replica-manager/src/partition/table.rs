@@ -1,7 +1,7 @@
 //! All replicas of this broker, by name and id.
 
 use std::{
-    collections::{BTreeMap, HashMap},
+    collections::{BTreeMap, BTreeSet, HashMap},
     path::PathBuf,
     pin::pin,
     sync::{Arc, Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuard},
@@ -15,7 +15,7 @@ use settings::TopicConfig;
 use tokio::sync::Notify;
 
 use super::{
-    Partition, PartitionName, PartitionSettings, Services, maintenance::activity::PartitionSet, reconciler,
+    Partition, PartitionName, PartitionSettings, Services, idle_replicas::SkippedReplicas, reconciler,
 };
 use crate::directories::ReplicaId;
 
@@ -90,16 +90,26 @@ impl Partitions {
     /// Returns the partitions that are in use. They include all with a failed or damaged log, or
     /// with an open transaction.
     pub fn active(&self) -> Vec<Arc<Partition>> {
-        self.resolve(&self.services().active)
+        let ids = self.services().active.lock().clone();
+        self.resolve(&ids)
     }
 
     /// Returns the partitions that may need compaction or object storage.
     pub(super) fn compacted_or_tiered(&self) -> Vec<Arc<Partition>> {
-        self.resolve(&self.services().compacted_or_tiered)
+        let ids = self.services().compacted_or_tiered.lock().clone();
+        self.resolve(&ids)
     }
 
-    fn resolve(&self, set: &PartitionSet) -> Vec<Arc<Partition>> {
-        let ids = set.lock().clone();
+    /// Returns the partitions that a scrape of the metrics visits, and the sums over all others.
+    pub(super) fn select_for_metrics(&self, series_max: usize) -> (Vec<Arc<Partition>>, SkippedReplicas) {
+        let active = self.services().active.lock();
+        let (mut ids, skipped) = abort_if_poisoned(self.services().idle.lock()).select(series_max);
+        ids.extend(active.iter());
+        drop(active);
+        (self.resolve(&ids.into_iter().collect()), skipped)
+    }
+
+    fn resolve(&self, ids: &BTreeSet<ReplicaId>) -> Vec<Arc<Partition>> {
         let table = self.read();
         ids.iter().filter_map(|id| table.by_id.get(id)).cloned().collect()
     }
@@ -191,7 +201,8 @@ impl Partitions {
         table.by_id.insert(name.id(), Arc::clone(&partition));
         table.ids.insert(name.topic.clone(), name.topic_id);
         drop(table);
-        partition.list_if_compacted_or_tiered(&partition.peek());
+        // This also activates the partition, which the metrics would miss otherwise.
+        partition.list_if_compacted_or_tiered(&partition.lock());
         Some(partition)
     }
 

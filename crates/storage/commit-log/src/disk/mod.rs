@@ -11,6 +11,7 @@ use std::{
     fmt::Debug,
     fs::File,
     io::{self, IoSlice},
+    ops::Range,
     path::Path,
     sync::Arc,
 };
@@ -99,6 +100,9 @@ pub trait DiskFile: Debug + Send + Sync {
     fn sync_file_system(&self) -> io::Result<()> {
         Err(io::ErrorKind::Unsupported.into())
     }
+
+    /// Advises the operating system to remove synced bytes from the page cache.
+    fn release_cache(&self, _range: Range<u64>) {}
 
     /// Returns the underlying operating system file for zero-copy sends, if there is one.
     fn as_file(&self) -> Option<&File> {

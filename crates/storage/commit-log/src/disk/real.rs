@@ -179,6 +179,19 @@ impl DiskFile for RealFile {
         self.0.sync_all()
     }
 
+    #[cfg(target_os = "linux")]
+    fn release_cache(&self, range: std::ops::Range<u64>) {
+        use nix::fcntl::{PosixFadviseAdvice::POSIX_FADV_DONTNEED, posix_fadvise};
+
+        // The kernel skips folios that a range covers in part, so the next range includes them.
+        const FOLIO_BYTES_MAX: u64 = 2 << 20;
+        let start = range.start - range.start % FOLIO_BYTES_MAX;
+        // A length of 0 would mean the rest of the file.
+        if let (Ok(start), Ok(len @ 1..)) = (start.try_into(), range.end.saturating_sub(start).try_into()) {
+            let _ = posix_fadvise(&self.0, start, len, POSIX_FADV_DONTNEED);
+        }
+    }
+
     fn as_file(&self) -> Option<&File> {
         Some(&self.0)
     }

@@ -6,7 +6,7 @@
 //! - `state`, `positions`, `tail`: the log in memory.
 //! - `append`, `read`, `truncate`: the basic operations.
 //! - `transactional`, `transaction_guards`: transactional batches and markers on the leader.
-//! - `eviction`: frees the memory of producers.
+//! - `eviction`, `page_cache`: free the memory of producers and of old batches.
 //! - `producer_snapshot`: passes producers to a new replica.
 //! - `flush`, `recovery_point`, `clean_mark`: durability.
 //! - `journal_flush`, `deferred_syncs`, `replay`: the log's side of the journal.
@@ -26,6 +26,7 @@ mod index_rebuild;
 mod journal_flush;
 mod log_start;
 mod open;
+mod page_cache;
 mod positions;
 mod producer_snapshot;
 mod ranges;
@@ -57,6 +58,7 @@ pub use open::{
     RecoveryReport,
     intact::{LogFiles, NEW_LOG_FILES},
 };
+pub use page_cache::CacheRelease;
 pub use positions::DurableOffset;
 pub use producer_snapshot::ProducerSnapshot;
 pub use read::{FileRange, ReadPlan, ReadResult, TimestampMatch, TimestampQuery, TimestampSpec};

@@ -49,6 +49,11 @@ impl RecoveryState {
         self.appended_bytes - self.checkpointed_bytes
     }
 
+    /// Returns the bytes that were appended after the end of a checkpoint.
+    pub(super) fn bytes_after(&self, job: &CheckpointJob) -> u64 {
+        self.appended_bytes.saturating_sub(job.prepared.appended_bytes)
+    }
+
     pub(super) fn appended(&mut self, bytes: usize) {
         self.appended_bytes = self.appended_bytes.saturating_add(bytes as u64);
     }

@@ -13,6 +13,7 @@ mod inspect;
 mod intact;
 mod journal;
 mod model;
+mod page_cache;
 mod producer_snapshot;
 mod repair;
 mod segment_age;

@@ -12,6 +12,8 @@
 use std::sync::Arc;
 
 use commit_log::FlushResult;
+use replica::Replica;
+use settings::broker_config;
 
 use super::sync_threads::SyncThreads;
 use crate::partition::{Partition, options::SEGMENTS_PER_PASS, state::PartitionState};
@@ -83,6 +85,18 @@ impl Partition {
         again
     }
 
+    /// Returns how many bytes the log should leave in the page cache, or `None` if it has readers.
+    /// Compaction reads all replicas, and a new coordinator reads its whole log.
+    pub(in crate::partition) fn take_cache_limit(&self, state: &mut PartitionState) -> Option<u64> {
+        let is_read_by_broker =
+            state.desired.config.cleanup_policy.compact || self.name().topic.is_internal();
+        let running = state.running().ok()?;
+        let has_consumers = std::mem::take(&mut running.has_served_consumers)
+            || matches!(running.replica, Replica::Leader(_));
+        (!has_consumers && !is_read_by_broker)
+            .then(|| self.services.config.get(broker_config::FOLLOWER_PAGE_CACHE_BYTES) as u64)
+    }
+
     /// Moves the recovery point if a checkpoint is due. Appends and syncs continue meanwhile.
     /// Returns whether another checkpoint is due immediately. Blocks.
     pub(in crate::partition) fn checkpoint(self: &Arc<Self>) -> bool {
@@ -97,8 +111,14 @@ impl Partition {
             }
         };
         state.checkpoint_queued = true;
+        let release = self
+            .take_cache_limit(&mut state)
+            .and_then(|kept_bytes| Some(state.running().ok()?.log.plan_cache_release(&job, kept_bytes)));
         drop(state);
         let done = job.run();
+        if let Some(release) = release {
+            release.run();
+        }
         let mut state = self.lock();
         state.checkpoint_queued = false;
         let Ok(running) = state.running() else { return false };

@@ -60,7 +60,11 @@ impl Partition {
     /// Makes the next round visit this partition.
     pub(in crate::partition) fn activate(&self, state: &mut PartitionState) {
         if !std::mem::replace(&mut state.is_active, true) {
-            self.services.active.lock().insert(self.name().id());
+            let mut active = self.services.active.lock();
+            active.insert(self.name().id());
+            if let Some(replica) = state.idle.take() {
+                abort_if_poisoned(self.services.idle.lock()).remove(self.name().id(), replica);
+            }
         }
     }
 
@@ -78,7 +82,11 @@ impl Partition {
     /// Ends the visits, unless the partition waits for something.
     pub(super) fn deactivate_if_idle(&self, state: &mut PartitionState) {
         if !state.needs_maintenance() && std::mem::take(&mut state.is_active) {
-            self.services.active.lock().remove(&self.name().id());
+            let replica = self.summarize(state);
+            state.idle = Some(replica);
+            let mut active = self.services.active.lock();
+            active.remove(&self.name().id());
+            abort_if_poisoned(self.services.idle.lock()).insert(self.name().id(), replica);
         }
     }
 }

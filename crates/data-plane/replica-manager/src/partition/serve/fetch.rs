@@ -182,8 +182,9 @@ impl Partition {
             return Err(PartitionError::NotLeader);
         }
         let mut state = self.lock();
-        let Running { log, replica, .. } = state.running()?;
+        let Running { log, replica, has_served_consumers, .. } = state.running()?;
         replica.check_epoch(leader_epoch)?;
+        *has_served_consumers = true;
         let positions = replica.positions(&LogView(log));
         let limit = positions.readable(isolation);
         if from < positions.log_start() || from > positions.log_end() {

@@ -2,4 +2,5 @@
 
 mod data_dir_failure;
 mod extreme_settings;
+mod page_cache;
 mod setting_effects;

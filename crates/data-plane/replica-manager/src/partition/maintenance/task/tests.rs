@@ -11,6 +11,7 @@ use common::{ClusterId, PartitionId, Topic};
 use prometheus_client::{encoding::text::encode, registry::Registry};
 use record_batch::BatchBuilder;
 use replica::Acks;
+use runtime::worst_cases::SERIES_MAX;
 
 use super::*;
 use crate::partition::{
@@ -22,6 +23,10 @@ const PARTITIONS: i32 = 1_200;
 
 /// Returns the task of a broker whose partitions are idle.
 fn idle_broker(disk: &SimDisk) -> MaintenanceTask {
+    idle_broker_with(disk, PARTITIONS)
+}
+
+fn idle_broker_with(disk: &SimDisk, count: i32) -> MaintenanceTask {
     let model = leader(&SimDisk::new(), &[]);
     let (desired, services) = (model.lock().desired.clone(), model.services());
     let partitions = Partitions::new(services.settings, services.config.clone(), Arc::new(disk.clone()));
@@ -31,10 +36,10 @@ fn idle_broker(disk: &SimDisk) -> MaintenanceTask {
         topic_id: model.name().topic_id,
         replication_factor: 1,
         configs: BTreeMap::new(),
-        partitions: (0..PARTITIONS).map(metadata).collect(),
+        partitions: (0..count).map(metadata).collect(),
     };
     let image = Arc::new(MetadataImage::new(ClusterId("test".into())));
-    for id in (0..PARTITIONS).map(PartitionId) {
+    for id in (0..count).map(PartitionId) {
         let dir = PathBuf::from(id.to_string());
         disk.create_dir(&dir).unwrap();
         partitions.add(&image, &topic, &desired.config, id, dir.clone(), commit_log::LogFiles::Unknown);
@@ -46,18 +51,48 @@ fn idle_broker(disk: &SimDisk) -> MaintenanceTask {
 
 /// Appends to the partition that a sweep visits last.
 fn append(task: &MaintenanceTask) -> Arc<Partition> {
-    let partition = task.partitions.all().remove(0);
+    append_to(task.partitions.all().remove(0))
+}
+
+fn append_to(partition: Arc<Partition>) -> Arc<Partition> {
     let batch = BatchBuilder::default().record(1, None, None).build(Offset(0)).unwrap();
     drop(partition.produce(batch.into(), Acks::Leader).unwrap());
     partition
 }
 
+fn scrape(task: &MaintenanceTask) -> String {
+    let (mut registry, mut text) = (Registry::default(), String::new());
+    registry.register_collector(Box::new(PartitionCollector(task.partitions.clone())));
+    encode(&mut text, &registry).unwrap();
+    text
+}
+
+#[test]
+fn metrics_are_the_same_without_visits_to_idle_partitions() {
+    let mut task = idle_broker_with(&SimDisk::new(), 2_300);
+    let visits = |task: &MaintenanceTask| task.partitions.select_for_metrics(SERIES_MAX).0.len();
+    for (count, removed) in [(2_299, 7), (2_298, 2_290)] {
+        task.partitions.all().into_iter().skip(100).for_each(|partition| flush(&append_to(partition)));
+        task = task.run_round(false).run_round(false);
+        let (topic, id) = task.partitions.all()[removed].name().id();
+        task.partitions.remove(topic, id);
+        assert_eq!(visits(&task), SERIES_MAX);
+        let summarized = scrape(&task);
+        task.partitions.all().iter().for_each(|partition| drop(partition.lock()));
+        assert_eq!(visits(&task), count);
+        let sums =
+            |text: &str| text.lines().filter(|line| !line.contains('{')).collect::<Vec<_>>().join("\n");
+        assert_eq!(sums(&summarized), sums(&scrape(&task)));
+        assert!(summarized.contains(&format!("atminisrpartitioncount {count}\n")));
+        assert_eq!(summarized.matches("kafka_log_log_size{").count(), SERIES_MAX);
+        assert!(!summarized.contains("partition=\"50\""), "larger logs have priority");
+    }
+}
+
 #[test]
 fn only_the_sweep_visits_idle_partitions() {
     let mut task = idle_broker(&SimDisk::new());
-    let mut registry = Registry::default();
-    registry.register_collector(Box::new(PartitionCollector(task.partitions.clone())));
-    encode(&mut String::new(), &registry).unwrap();
+    scrape(&task);
     assert_eq!(task.partitions.tier_problem(), None);
     let rounds = [(); 6].map(|()| task.select(false));
     assert!(rounds.iter().all(|ids| ids.len() == 200));
