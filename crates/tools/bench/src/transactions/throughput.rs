@@ -17,7 +17,7 @@ const PARTITIONS: usize = 6;
 /// How long records are added to a transaction.
 const TRANSACTION_TIME: Duration = Duration::from_millis(100);
 
-/// The producers take turns in short rounds, so that fluctuations in machine load affect both.
+/// The producers take turns in short rounds, so that fluctuations in machine load affect all.
 /// The first round is a warm-up.
 const ROUNDS: u32 = 10;
 
