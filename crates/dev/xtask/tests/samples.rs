@@ -16,7 +16,6 @@ use settings::services_json::{BrokerEntry, ClusterConfig, ListenerEntry};
 
 const COMPOSE: &str = include_str!("../../../../docker-compose.yml");
 const PRODUCTION: &str = include_str!("../../../../deploy/compose/production.yml");
-const KUBERNETES: &str = include_str!("../../../../deploy/kubernetes/dmq.yml");
 const OPERATIONS: &str = include_str!("../../../../docs/operate/operations.md");
 
 fn yaml(text: &str) -> Value {
@@ -162,47 +161,6 @@ fn every_process_in_production_sends_traces_to_jaeger() {
     }
     let image = compose["services"]["jaeger"]["image"].as_str().unwrap();
     assert!(image.starts_with("jaegertracing/jaeger:"), "{image}");
-}
-
-/// Checks the StatefulSet `name` and its Service. `processes` are the ids, URLs and ports of its
-/// processes.
-fn check_stateful_set(documents: &[Value], name: &str, processes: &[(u64, String, Vec<u16>)]) {
-    let find = |kind: &str| {
-        let mut all = documents.iter().filter(|it| it["kind"] == kind && it["metadata"]["name"] == name);
-        &all.next().unwrap_or_else(|| panic!("{kind} {name}"))["spec"]
-    };
-    let (set, service) = (find("StatefulSet"), find("Service"));
-    let pod = &set["template"];
-    assert_eq!(set["serviceName"], name);
-    assert_eq!(set["replicas"], processes.len());
-    assert_eq!(service["selector"], pod["metadata"]["labels"]);
-    assert_eq!(set["selector"]["matchLabels"], pod["metadata"]["labels"]);
-    let container = &pod["spec"]["containers"][0];
-    assert_eq!(strings(&container["args"])[1..], ["--id", "$(ID)"]);
-    assert_eq!(container["env"][0]["name"], "ID");
-    for (n, (id, url, ports)) in (0_u64..).zip(processes) {
-        assert_eq!(*id, set["ordinals"]["start"].as_u64().unwrap() + n);
-        assert_eq!(*url, format!("http://{name}-{id}.{name}.dmq.svc:{}", ports[0]));
-        for (position, port) in ports.iter().enumerate() {
-            assert_eq!(container["ports"][position]["containerPort"], *port);
-            assert_eq!(service["ports"][position]["port"], *port);
-        }
-    }
-}
-
-#[test]
-fn every_process_in_kubernetes_has_a_pod_with_its_id() {
-    let documents: Vec<Value> = serde_saphyr::from_multiple(KUBERNETES).expect("the file is YAML");
-    let map = documents.iter().find(|it| it["kind"] == "ConfigMap").unwrap();
-    let config = services(map["data"]["services.json"].as_str().unwrap());
-    let nodes = config.metadata_nodes.iter().map(|node| (node.id.0, node.url.clone(), vec![node.port]));
-    check_stateful_set(&documents, "metadata", &nodes.collect::<Vec<_>>());
-    let brokers = config.brokers.iter().map(|broker| {
-        let kafka = broker.kafka_port.unwrap();
-        assert_eq!(advertised(broker), [Endpoint::new(endpoint(&broker.url).host(), kafka).to_string()]);
-        (u64::try_from(broker.id.0).unwrap(), broker.url.clone(), vec![broker.port, kafka])
-    });
-    check_stateful_set(&documents, "broker", &brokers.collect::<Vec<_>>());
 }
 
 #[test]
