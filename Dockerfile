@@ -1,22 +1,44 @@
-# An image with the binary `dmq`. The command of the container selects the process to run.
-FROM rust:1.95.0-bookworm AS build
+# The image of DistributedMQ. docs/operate/containers.md describes it.
+#
+#   docker build --tag dmq .                               # compiles the program
+#   docker build --tag dmq --build-arg BINARY=prebuilt .   # takes the static program ./dmq
+ARG BINARY=compiled
+
+FROM rust:1.95.0-bookworm AS compiled
 # Use the compiler of this image. Otherwise rustup would also download the components in rust-toolchain.toml.
 ENV RUSTUP_TOOLCHAIN=1.95.0
+RUN apt-get update && apt-get install --yes --no-install-recommends musl-tools && \
+    rustup target add "$(uname -m)-unknown-linux-musl"
 WORKDIR /src
 COPY . .
-# For `dmq version`: docker build --build-arg DMQ_COMMIT=$(git rev-parse --short HEAD) .
+# For `dmq version`: --build-arg DMQ_COMMIT=$(git rev-parse --short HEAD)
 ARG DMQ_COMMIT
 RUN --mount=type=cache,target=/usr/local/cargo/registry \
     --mount=type=cache,target=/src/target \
-    cargo build --release --locked --package cli && strip --strip-debug -o /dmq target/release/dmq
+    target="$(uname -m)-unknown-linux-musl" && \
+    cargo build --release --locked --package cli --target "$target" && \
+    strip --strip-debug -o /dmq "target/$target/release/dmq"
 
-FROM debian:bookworm-slim
-# curl is for health checks and for debugging in the container.
-RUN apt-get update && apt-get install --yes --no-install-recommends curl && rm -rf /var/lib/apt/lists/*
-RUN useradd --uid 10001 --create-home --home-dir /var/lib/dmq dmq
-COPY --from=build /dmq /usr/local/bin/dmq
-USER dmq
+FROM scratch AS prebuilt
+COPY dmq /dmq
+
+FROM ${BINARY} AS binary
+
+# This stage runs on the builder's platform, so a prebuilt program for another one needs no emulator.
+FROM --platform=$BUILDPLATFORM busybox:1.37.0-musl AS files
+ARG TARGETARCH
+ARG BUILDARCH
+COPY deploy/image /image
+COPY --from=binary /dmq /image/dmq
+RUN sh /image/assemble.sh /files
+
+FROM busybox:1.37.0-musl
+LABEL org.opencontainers.image.title="DistributedMQ" \
+      org.opencontainers.image.description="Kafka-compatible message broker"
+COPY --from=files /files /
+USER 10001:10001
 WORKDIR /var/lib/dmq
 VOLUME /var/lib/dmq
-ENTRYPOINT ["dmq"]
-CMD ["--help"]
+EXPOSE 9092
+ENTRYPOINT ["/usr/bin/entrypoint"]
+CMD ["standalone"]
