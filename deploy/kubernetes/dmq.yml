@@ -800,7 +800,6 @@ spec:
                 - --metadata-host=*.dmq.svc.cluster.local
                 - --metadata-host=dmq
                 - --metadata-host=dmq.dmq
-                - --user=admin
 ---
 apiVersion: v1
 kind: ServiceAccount
@@ -919,4 +918,3 @@ spec:
             - --metadata-host=*.dmq.svc.cluster.local
             - --metadata-host=dmq
             - --metadata-host=dmq.dmq
-            - --user=admin

@@ -137,7 +137,7 @@ console:
 # Topics, settings and permissions that a Job applies after each installation and upgrade.
 clusterFile:
   # A file in the format of `dmq cluster export`, as YAML or as text from --set-file.
-  content: ""
+  content: null
   # Also delete the topics, users and ACLs that the file does not list.
   prune: false
 

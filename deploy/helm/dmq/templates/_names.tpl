@@ -66,7 +66,7 @@ and pods independent of the number of brokers.
 {{- uniq $hosts | join "," -}}
 {{- end }}
 
-{{/* The users that get a certificate, separated by spaces. */}}
+{{/* The users that get a certificate, separated by spaces. The first is the administrator. */}}
 {{- define "dmq.certificateUsers" -}}
 admin{{ if .Values.metrics.podMonitor }} prometheus{{ end }}
 {{- end }}

@@ -25,8 +25,8 @@ template:
           - --{{ $role }}-host={{ . }}
           {{- end }}
           {{- end }}
-          {{- range include "dmq.certificateUsers" $root | splitList " " }}
-          - --user={{ . }}
+          {{- range include "dmq.certificateUsers" $root | splitList " " | rest }}
+          - --client={{ . }}
           {{- end }}
 {{- end }}
 
