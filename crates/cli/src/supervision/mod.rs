@@ -20,6 +20,19 @@ pub(crate) use holder::{CommandEnd, REVOCATION_GRACE, SupervisedCommand};
 use serde::{Deserialize, Serialize};
 pub(crate) use supervisor::{is_supervisor, supervise};
 
+use crate::exit::Failure;
+
+/// Refuses to supervise commands on systems without subreapers and `/proc`, where a process could
+/// outlive the lease. Call it before taking a lease.
+pub(crate) fn require_support() -> Result<(), Failure> {
+    if cfg!(target_os = "linux") {
+        return Ok(());
+    }
+    Err(Failure::usage(
+        "this command needs Linux to stop all processes when the lease ends; run it in a container",
+    ))
+}
+
 /// The program name of a supervisor. It lacks `dmq`, so that `pkill dmq` leaves it running.
 const PROGRAM_NAME: &str = "lease-supervisor";
 

@@ -2,7 +2,7 @@
 
 use std::{
     env,
-    ffi::{CString, OsString},
+    ffi::OsString,
     fs::File,
     io,
     os::unix::process::CommandExt as _,
@@ -13,7 +13,6 @@ use std::{
 use nix::{
     errno::Errno,
     sys::{
-        prctl,
         signal::Signal,
         wait::{WaitPidFlag, WaitStatus, waitpid},
     },
@@ -64,8 +63,11 @@ async fn run() -> io::Result<()> {
     let report_pipe = File::options().write(true).open(path(options.report))?;
     close(options.instructions)?;
     close(options.report)?;
-    prctl::set_name(&CString::new(PROGRAM_NAME)?)?;
-    prctl::set_child_subreaper(true)?;
+    #[cfg(target_os = "linux")]
+    {
+        nix::sys::prctl::set_name(&std::ffi::CString::new(PROGRAM_NAME)?)?;
+        nix::sys::prctl::set_child_subreaper(true)?;
+    }
     // systemd sends signals to all processes of a service, and a command can send them to its own
     // process group. The holder decides what follows.
     let ignored =

@@ -162,7 +162,8 @@ impl DiskSpace {
     /// Like [`query`](Self::query). Blocks.
     pub fn read(path: &Path) -> io::Result<Self> {
         let disk = statvfs(path)?;
-        let bytes = |blocks: u64| blocks.saturating_mul(disk.fragment_size());
+        // Numbers of blocks have 32 bits on macOS.
+        let bytes = |blocks| disk.fragment_size().saturating_mul(Into::<u64>::into(blocks));
         let (total_bytes, free_bytes) = (bytes(disk.blocks()), bytes(disk.blocks_available()));
         Ok(Self { total_bytes, free_bytes, device: fs::metadata(path)?.dev() })
     }

@@ -8,6 +8,9 @@ use nix::sys::resource::{Resource, getrlimit, setrlimit};
 /// The largest limit that a Linux system grants by default (`fs.nr_open`).
 const NR_OPEN_DEFAULT: u64 = 1 << 20;
 
+/// `OPEN_MAX` of macOS. Its hard limit is unlimited, but the kernel enforces a lower one.
+const MACOS_OPEN_MAX: u64 = 10_240;
+
 /// The maximum number of descriptors that are reserved for listeners, jobs and connections to other
 /// nodes.
 const RESERVE_MAX: usize = 1_024;
@@ -16,7 +19,8 @@ const RESERVE_MAX: usize = 1_024;
 /// for old programs that use `select`. Child processes inherit the new limit.
 pub fn raise_limit() {
     let Ok((soft, hard)) = getrlimit(Resource::RLIMIT_NOFILE) else { return };
-    if soft >= hard || setrlimit(Resource::RLIMIT_NOFILE, hard, hard).is_ok() {
+    let highest = if cfg!(target_os = "macos") { hard.min(MACOS_OPEN_MAX) } else { hard };
+    if soft >= highest || setrlimit(Resource::RLIMIT_NOFILE, highest, hard).is_ok() {
         return;
     }
     // The kernel refuses an unlimited hard limit that it granted before `fs.nr_open` was lowered.

@@ -7,11 +7,9 @@
 use std::{
     collections::VecDeque,
     fs::File,
-    os::{fd::AsRawFd as _, unix::fs::MetadataExt as _},
+    os::unix::fs::MetadataExt as _,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
-
-use nix::libc;
 
 use crate::disk::DiskFile;
 
@@ -80,8 +78,13 @@ impl RemovedFiles {
 }
 
 /// Whether the file is open nowhere else, in any process. Only then does Linux grant a write lease.
+#[cfg(target_os = "linux")]
 #[expect(unsafe_code, reason = "`nix` has no functions for leases")]
 fn is_only_descriptor(file: &File) -> bool {
+    use std::os::fd::AsRawFd as _;
+
+    use nix::libc;
+
     const F_SETSIG: libc::c_int = 10;
     // SAFETY: The descriptor is open, and these commands take only a number.
     let control = |command, value: libc::c_int| unsafe { libc::fcntl(file.as_raw_fd(), command, value) == 0 };
@@ -89,6 +92,12 @@ fn is_only_descriptor(file: &File) -> bool {
     control(F_SETSIG, libc::SIGURG)
         && control(libc::F_SETLEASE, libc::F_WRLCK)
         && control(libc::F_SETLEASE, libc::F_UNLCK)
+}
+
+/// Without leases, a reader cannot be ruled out. The file is then freed when it is closed.
+#[cfg(not(target_os = "linux"))]
+fn is_only_descriptor(_file: &File) -> bool {
+    false
 }
 
 #[cfg(test)]

@@ -6,12 +6,10 @@
 
 use std::{
     collections::VecDeque,
+    fs::File,
     ops::Range,
-    os::fd::AsRawFd as _,
     sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
 };
-
-use nix::libc;
 
 use crate::disk::DiskFile;
 
@@ -45,23 +43,34 @@ impl WriteBackQueue {
     }
 
     /// Starts to write the oldest range. Blocks while the disk's queue is full.
-    #[expect(unsafe_code, reason = "`nix` has no function for this call")]
     pub fn write_step(&self) {
         let Some((file, position)) = self.lock().pop_front() else { return };
-        let file = file.upgrade();
-        let Some(descriptor) = file.as_ref().and_then(|file| Some(file.as_file()?.as_raw_fd())) else {
-            return;
-        };
-        // The flags that wait would consume a write error, which the next sync must report.
-        let flags = libc::SYNC_FILE_RANGE_WRITE;
-        // SAFETY: `file` keeps the descriptor open, and the call takes only numbers.
-        let _ = unsafe { libc::sync_file_range(descriptor, position.into(), STEP_BYTES.into(), flags) };
+        if let Some(file) = file.upgrade().as_ref().and_then(|file| file.as_file()) {
+            start_write(file, position);
+        }
     }
 
     fn lock(&self) -> MutexGuard<'_, VecDeque<WriteBackStep>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
+
+#[cfg(target_os = "linux")]
+#[expect(unsafe_code, reason = "`nix` has no function for this call")]
+fn start_write(file: &File, position: u32) {
+    use std::os::fd::AsRawFd as _;
+
+    use nix::libc;
+
+    // The flags that wait would consume a write error, which the next sync must report.
+    let flags = libc::SYNC_FILE_RANGE_WRITE;
+    // SAFETY: The descriptor is open, and the call takes only numbers.
+    let _ = unsafe { libc::sync_file_range(file.as_raw_fd(), position.into(), STEP_BYTES.into(), flags) };
+}
+
+/// Other systems have no such hint.
+#[cfg(not(target_os = "linux"))]
+fn start_write(_file: &File, _position: u32) {}
 
 #[cfg(test)]
 mod tests {

@@ -33,7 +33,7 @@ use crate::{
     connection::ConnectionArgs,
     exit::{Exit, Failure},
     output::say,
-    supervision::{CommandEnd, REVOCATION_GRACE, SupervisedCommand},
+    supervision::{CommandEnd, REVOCATION_GRACE, SupervisedCommand, require_support},
 };
 
 /// The environment variables that contain the job id and the attempt number.
@@ -94,6 +94,7 @@ enum AttemptEnd {
 impl WorkArgs {
     /// Runs until Ctrl-C, or until no job is ready.
     pub(super) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
+        require_support()?;
         let tasks = Tasks::new();
         runtime::shutdown::watch_signals(&tasks)?;
         let worker = Worker { args: self, connection, tasks };

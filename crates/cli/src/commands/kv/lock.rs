@@ -25,7 +25,7 @@ use crate::{
     connection::ConnectionArgs,
     exit::Failure,
     output::say,
-    supervision::{CommandEnd, REVOCATION_GRACE, SupervisedCommand},
+    supervision::{CommandEnd, REVOCATION_GRACE, SupervisedCommand, require_support},
 };
 
 /// The environment variable that holds the fencing token.
@@ -171,6 +171,7 @@ impl KeyHolder {
         ttl: Duration,
         command: Vec<OsString>,
     ) -> Result<Self, Failure> {
+        require_support()?;
         let tasks = Tasks::new();
         runtime::shutdown::watch_signals(&tasks)?;
         // The client gives up after its retry time, so requests must not wait longer.

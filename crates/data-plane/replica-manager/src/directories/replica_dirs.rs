@@ -450,7 +450,10 @@ impl ReplicaDirs {
     /// Makes the files of the previous process durable if there are many logs. Returns whether they
     /// are. Otherwise, each log syncs its own files and reports errors.
     pub(super) fn sync_if_many(&self) -> bool {
-        self.replicas.len() > FEW_LOGS && self.roots().all(|root| sync_file_system(root).is_ok())
+        // Only `syncfs` reports the errors of other files.
+        cfg!(target_os = "linux")
+            && self.replicas.len() > FEW_LOGS
+            && self.roots().all(|root| sync_file_system(root).is_ok())
     }
 
     /// Forgets new replicas on a disk that failed before they were durable. They have no records.
@@ -726,7 +729,10 @@ fn rename_durably(from: &Path, to: &Path) -> io::Result<()> {
 
 fn sync_file_system(root: &Path) -> io::Result<()> {
     let file = fs::File::open(root).map_err(|error| with_path(error, root))?;
+    #[cfg(target_os = "linux")]
     nix::unistd::syncfs(&file).map_err(|error| with_path(error.into(), root))?;
+    #[cfg(not(target_os = "linux"))]
+    nix::unistd::sync();
     // Without a journal, ext4 writes its last blocks after it has flushed the device.
     file.sync_all().map_err(|error| with_path(error, root))
 }

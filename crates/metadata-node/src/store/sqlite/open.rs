@@ -134,6 +134,8 @@ fn connect_options(path: &Path) -> SqliteConnectOptions {
         .journal_mode(SqliteJournalMode::Wal)
         .busy_timeout(Duration::from_secs(10))
         .foreign_keys(false)
+        // On macOS, a plain `fsync` leaves the data in the cache of the disk.
+        .pragma("fullfsync", "ON")
         // Disable mmap, because a failing disk would cause a SIGBUS with a mapped file.
         .pragma("mmap_size", "0")
         // Disable automatic checkpoints; the writer schedules them itself.

@@ -39,8 +39,22 @@ pub fn memory_limit() -> usize {
 
 /// Returns the physical memory in bytes, or `usize::MAX` if it is unknown or in a simulation.
 pub fn machine_memory() -> usize {
-    let info = nix::sys::sysinfo::sysinfo().ok().filter(|_| !simulation::is_active());
-    info.and_then(|info| usize::try_from(info.ram_total()).ok()).unwrap_or(usize::MAX)
+    physical_bytes().filter(|_| !simulation::is_active()).unwrap_or(usize::MAX)
+}
+
+#[cfg(target_os = "linux")]
+fn physical_bytes() -> Option<usize> {
+    usize::try_from(nix::sys::sysinfo::sysinfo().ok()?.ram_total()).ok()
+}
+
+#[cfg(not(target_os = "linux"))]
+#[expect(unsafe_code, reason = "`nix` has the number of pages only on Linux")]
+fn physical_bytes() -> Option<usize> {
+    use nix::libc::{_SC_PAGESIZE, _SC_PHYS_PAGES, sysconf};
+
+    // SAFETY: The call takes only a number.
+    let read = |name| usize::try_from(unsafe { sysconf(name) }).ok();
+    read(_SC_PHYS_PAGES)?.checked_mul(read(_SC_PAGESIZE)?)
 }
 
 /// Returns the limit in the environment, or the reason why it is invalid.

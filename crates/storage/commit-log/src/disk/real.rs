@@ -172,6 +172,7 @@ impl DiskFile for RealFile {
         self.0.sync_data()
     }
 
+    #[cfg(target_os = "linux")]
     fn sync_file_system(&self) -> io::Result<()> {
         // The second call flushes the disk's cache after the last writes of the first one, which
         // ext4 omits if it has no journal of its own.
