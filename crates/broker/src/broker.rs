@@ -282,7 +282,9 @@ fn all_metrics(
 fn state_collector(link: &ControllerLink, image: &SharedImage, data_plane: &DataPlane) -> StateCollector {
     let broker_id = data_plane.services.partitions.services().config().broker_id();
     let clock = data_plane.services.partitions.services().wall_clock().clone();
-    StateCollector::new(broker_id, link.clone(), Arc::clone(image), data_plane.directories.clone(), clock)
+    let log_dirs = data_plane.services.partitions.services().log_dirs().clone();
+    let directories = data_plane.directories.clone();
+    StateCollector::new(broker_id, link.clone(), Arc::clone(image), directories, log_dirs, clock)
 }
 
 /// Opens the data directories. If the first disk has no space for the files of a new directory,

@@ -16,7 +16,7 @@ use prometheus_client::{
     encoding::{DescriptorEncoder, EncodeMetric},
     metrics::{MetricType, counter::ConstCounter, gauge::ConstGauge},
 };
-use replica_manager::directories::DirectoryMonitor;
+use replica_manager::directories::{DirectoryMonitor, LogDirs};
 use runtime::{
     metrics::encode_gauge,
     worst_cases::{self, SERIES_MAX, severity},
@@ -29,6 +29,7 @@ pub struct StateCollector {
     link: ControllerLink,
     image: SharedImage,
     directories: DirectoryMonitor,
+    log_dirs: LogDirs,
     clock: WallClock,
 }
 
@@ -38,9 +39,10 @@ impl StateCollector {
         link: ControllerLink,
         image: SharedImage,
         directories: DirectoryMonitor,
+        log_dirs: LogDirs,
         clock: WallClock,
     ) -> Self {
-        Self { broker_id, link, image, directories, clock }
+        Self { broker_id, link, image, directories, log_dirs, clock }
     }
 }
 
@@ -95,6 +97,9 @@ impl Collector for StateCollector {
             let metric = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
             ConstGauge::new(value).encode(metric)?;
         }
+        let offline = self.log_dirs.all().iter().filter(|dir| dir.error.is_some()).count();
+        let help = "Data directories whose disk has failed";
+        encode_gauge(&mut encoder, "kafka_log_logmanager_offlinelogdirectorycount", help, offline)?;
         encode_clock(self.clock.state(), &mut encoder)?;
         encode_cluster(&self.image, self.broker_id, &mut encoder)?;
         let (led, omitted) = led_partitions(&self.image, self.broker_id);
@@ -165,10 +170,15 @@ struct LedPartition {
 /// Computes the value of a metric for a partition.
 type PartitionValue = fn(&LedPartition) -> i64;
 
-/// Encodes metrics for the partitions that this broker leads. They use kafka_exporter's names, so
-/// that its dashboards work.
+/// Encodes metrics for the partitions that this broker leads. They have the names of kafka_exporter
+/// and of Kafka's JMX exporters.
 fn encode_led_partitions(led: &[LedPartition], mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
-    let metrics: [(&str, &str, PartitionValue); 5] = [
+    let metrics: [(&str, &str, PartitionValue); 6] = [
+        (
+            "kafka_cluster_partition_replicascount",
+            "Number of replicas; reported by the leader",
+            |partition| partition.replicas,
+        ),
         ("kafka_topic_partition_leader", "Id of the leader; reported by the leader", |partition| {
             partition.leader
         }),

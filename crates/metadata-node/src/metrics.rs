@@ -1,11 +1,10 @@
 //! The Prometheus metrics of a metadata node. Metrics that Kafka's exporters also provide keep
-//! their names, so that Kafka dashboards work. Other names start with `dmq_`. Units are seconds and
-//! bytes.
+//! their names, labels and meaning. Other names start with `dmq_`. Units are seconds and bytes.
 
 use std::{
     fmt,
     sync::{
-        Arc, OnceLock,
+        Arc, Mutex, OnceLock, PoisonError,
         atomic::{AtomicI64, AtomicU64, Ordering},
     },
     time::Duration,
@@ -103,7 +102,7 @@ struct StateGauges {
     non_preferred_partitions: Gauge,
     metadata_version: Gauge,
     active_controller: Gauge,
-    raft_state: Gauge,
+    raft_state: RaftState,
     raft_leader: Gauge,
     raft_term: Gauge,
     raft_commit_index: Gauge,
@@ -158,6 +157,31 @@ impl Collector for LiveBrokers {
         let help = "Brokers that are not OFFLINE; only the controller exposes this metric";
         let metric = encoder.encode_descriptor("kafka_brokers", help, None, MetricType::Gauge)?;
         ConstGauge::new(count).encode(metric)
+    }
+}
+
+/// The role of the node in the quorum. As in Kafka's JMX exporters, it is a label.
+#[derive(Debug, Clone, Default)]
+struct RaftState(Arc<Mutex<&'static str>>);
+
+impl RaftState {
+    fn set(&self, role: Role) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = match role {
+            Role::Learner => "observer",
+            Role::Follower => "follower",
+            Role::Candidate => "candidate",
+            Role::Leader => "leader",
+        };
+    }
+}
+
+impl Collector for RaftState {
+    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        let labels = [("current_state", *self.0.lock().unwrap_or_else(PoisonError::into_inner))];
+        let name = "kafka_server_raftmetrics_current_state";
+        let help = "Always 1; the label is the role: leader, follower, candidate, or observer for a learner";
+        let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
+        ConstGauge::new(1_i64).encode(family.encode_family(&labels)?)
     }
 }
 
@@ -288,11 +312,6 @@ impl StateGauges {
         );
         gauge("dmq_metadata_version", "Raft index of the last metadata change", &self.metadata_version);
         gauge(
-            "kafka_server_raftmetrics_current_state",
-            "Role in the quorum: 0 learner, 1 follower, 2 candidate, 3 leader",
-            &self.raft_state,
-        );
-        gauge(
             "kafka_server_raftmetrics_current_leader",
             "Node id of the known leader, -1 if none is known",
             &self.raft_leader,
@@ -324,6 +343,7 @@ impl StateGauges {
         self.register_raft_counters(registry);
         self.register_times(registry);
         registry.register_collector(Box::new(self.live_brokers.clone()));
+        registry.register_collector(Box::new(self.raft_state.clone()));
     }
 
     fn register_key_values(&self, registry: &mut Registry) {
@@ -401,12 +421,7 @@ impl StateGauges {
         });
         let status = consensus.status();
         self.active_controller.set(i64::from(leads));
-        self.raft_state.set(match status.role {
-            Role::Learner => 0,
-            Role::Follower => 1,
-            Role::Candidate => 2,
-            Role::Leader => 3,
-        });
+        self.raft_state.set(status.role);
         self.raft_leader.set(status.leader_id.map_or(-1, |id| i64::try_from(id.0).unwrap_or(i64::MAX)));
         set(&self.raft_term, status.current_term.0);
         set(&self.raft_commit_index, status.commit_index);

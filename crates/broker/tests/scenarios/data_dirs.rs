@@ -126,6 +126,9 @@ async fn a_failed_disk_affects_only_its_own_partitions() {
     })
     .await;
     assert_eq!(partition_in(&root.path().join("a"), "orders"), Some(1 - lost), "no empty replica is created");
+    let metrics = broker.get(http_api::paths::METRICS).await;
+    let metrics = std::str::from_utf8(&metrics.body).unwrap();
+    assert!(metrics.contains("\nkafka_log_logmanager_offlinelogdirectorycount 1\n"), "{metrics}");
     broker.stop().await.unwrap();
 
     repair_disk(&failed_dir);

@@ -25,7 +25,7 @@ use common::{
 use kafka_wire::{ErrorCode, messages::FetchRequest};
 use metadata_core::State;
 use replica_manager::{
-    partition::{Partition, PartitionName, Services},
+    partition::{Partition, Services},
     replication::{FollowerHandshake, LeaderHost, serve_follower},
 };
 use runtime::{
@@ -208,9 +208,9 @@ impl LeaderHost for Server {
         self.partitions.get_by_id(topic, partition)
     }
 
-    fn count_sent(&self, partition: &PartitionName, bytes: usize) {
+    fn count_sent(&self, bytes: usize) {
         self.metrics.fetch_requests.inc();
-        self.metrics.bytes_out.add(partition.topic.as_str(), bytes as u64);
+        self.metrics.replication_bytes_out.inc_by(bytes as u64);
     }
 
     fn count_refused(&self) {

@@ -26,6 +26,7 @@ pub(super) struct KafkaMetrics {
     pub(super) messages_in: TopicCounter,
     pub(super) bytes_in: TopicCounter,
     pub(super) bytes_out: TopicCounter,
+    pub(super) replication_bytes_out: Counter,
     pub(super) produce_requests: Counter,
     pub(super) fetch_requests: Counter,
     pub(super) failed_produce: Counter,
@@ -42,6 +43,7 @@ impl KafkaMetrics {
             messages_in: TopicCounter::new(image),
             bytes_in: TopicCounter::new(image),
             bytes_out: TopicCounter::new(image),
+            replication_bytes_out: Counter::default(),
             produce_requests: Counter::default(),
             fetch_requests: Counter::default(),
             failed_produce: Counter::default(),
@@ -80,11 +82,7 @@ impl KafkaMetrics {
         let topic_counter = [
             ("messagesin", "Records appended for producers, by topic", &self.messages_in),
             ("bytesin", "Bytes of record batches appended for producers, by topic", &self.bytes_in),
-            (
-                "bytesout",
-                "Bytes of record batches sent to consumers and followers, by topic",
-                &self.bytes_out,
-            ),
+            ("bytesout", "Bytes of record batches sent to consumers, by topic", &self.bytes_out),
         ];
         for (name, help, counter) in topic_counter {
             registry.register(format!("kafka_server_brokertopicmetrics_{name}"), help, counter.clone());
@@ -93,6 +91,7 @@ impl KafkaMetrics {
             registry.register(format!("dmq_omitted_{name}_topics"), help, counter.omitted.clone());
         }
         let counters = [
+            ("replicationbytesout", "Bytes of record batches sent to followers", &self.replication_bytes_out),
             ("totalproducerequests", "Partitions of produce requests", &self.produce_requests),
             ("totalfetchrequests", "Partitions of fetch requests", &self.fetch_requests),
             ("failedproducerequests", "Partitions of produce requests that failed", &self.failed_produce),

@@ -10,6 +10,7 @@ use std::{
 };
 
 use cluster_link::image::SharedImage;
+use common::{TopicId, TopicName};
 use prometheus_client::{
     encoding::{EncodeMetric, MetricEncoder},
     metrics::{
@@ -72,6 +73,12 @@ impl TopicCounter {
         }
     }
 
+    /// Like [`add`](Self::add), for requests that have only the id of the topic.
+    pub(super) fn add_by_id(&self, topic: TopicId, count: u64) {
+        let name = self.image.read(|state| Some(state.topic_by_id(topic)?.topic_name.clone()));
+        self.add(name.as_ref().map_or("", TopicName::as_str), count);
+    }
+
     fn remove_deleted_topics(&self) {
         // Copy the names, so that counting does not wait for lookups in the metadata image.
         let counted: Vec<Box<str>> =
@@ -114,7 +121,7 @@ impl EncodeMetric for TopicCounter {
 #[cfg(test)]
 mod tests {
     use cluster_link::image::MetadataImage;
-    use common::{ClusterId, Topic, TopicId, TopicName};
+    use common::{ClusterId, Topic};
     use http_api::{ClusterMetadata, Delta, DeltaSet};
     use metadata_core::Event;
     use prometheus_client::{encoding::text::encode, registry::Registry};

@@ -28,7 +28,7 @@ use std::{
 
 use access::{Allowed, operations::Read, quota::QuotaKey};
 use bytes::Bytes;
-use common::{BrokerEpoch, BrokerId, ListenerName, Offset, TopicId, TopicName};
+use common::{BrokerEpoch, BrokerId, ListenerName, Offset, TopicId};
 use kafka_wire::{
     ErrorCode, Records,
     messages::{
@@ -534,13 +534,11 @@ impl Fetch {
             if bytes == 0 {
                 continue;
             }
-            if !topic.topic.is_empty() {
+            if topic.topic.is_empty() {
+                metrics.bytes_out.add_by_id(TopicId(topic.topic_id), bytes);
+            } else {
                 metrics.bytes_out.add(&topic.topic, bytes);
-                continue;
             }
-            let find = |state: &State| Some(state.topic_by_id(TopicId(topic.topic_id))?.topic_name.clone());
-            let name = self.context.server.image.read(find);
-            metrics.bytes_out.add(name.as_ref().map_or("", TopicName::as_str), bytes);
         }
     }
 }

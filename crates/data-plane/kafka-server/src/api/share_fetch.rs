@@ -444,6 +444,9 @@ fn respond(context: &RequestContext, key: &SessionKey, result: FetchResult) -> S
                 LeaderIdAndEpoch { leader_id: hint.leader_id, leader_epoch: hint.leader_epoch };
             nodes.insert(node.id, node);
         }
+        if let bytes @ 1.. = data.records.len() {
+            context.server.metrics.bytes_out.add_by_id(TopicId(topic_id), bytes as u64);
+        }
         topics.entry(topic_id).or_default().push(data);
     }
     let endpoint =

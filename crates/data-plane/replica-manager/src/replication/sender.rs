@@ -444,7 +444,7 @@ impl Sender {
             if status.is_throttled {
                 self.host.services().throttles().leader.spend(bytes, Instant::now());
             }
-            self.host.count_sent(subscription.partition.name(), bytes);
+            self.host.count_sent(bytes);
             if subscription.has_backlog {
                 self.lane(Lane::Changed).add(id);
             }

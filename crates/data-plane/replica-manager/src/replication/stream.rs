@@ -12,7 +12,7 @@ use super::{
     messages::{FollowerMessage, HEAD_BYTES_MAX},
     sender::Sender,
 };
-use crate::partition::{Partition, PartitionName, Services};
+use crate::partition::{Partition, Services};
 
 /// How long new high watermarks wait for records with which they can share a system call. No
 /// producer waits for them.
@@ -38,7 +38,7 @@ pub trait LeaderHost: Send + Sync {
 
     fn replica(&self, topic: TopicId, partition: PartitionId) -> Option<Arc<Partition>>;
 
-    fn count_sent(&self, partition: &PartitionName, bytes: usize);
+    fn count_sent(&self, bytes: usize);
 
     fn count_refused(&self);
 }

@@ -18,7 +18,7 @@ use super::{
     sender::Sender,
 };
 use crate::partition::{
-    Partition, PartitionName, Services,
+    Partition, Services,
     testing::{self, EPOCH, ME, flush},
 };
 
@@ -37,7 +37,7 @@ impl LeaderHost for Vec<Arc<Partition>> {
         self.get(partition.0 as usize).cloned()
     }
 
-    fn count_sent(&self, _: &PartitionName, _: usize) {}
+    fn count_sent(&self, _: usize) {}
 
     fn count_refused(&self) {}
 }

@@ -141,6 +141,8 @@ fn released_records_go_to_another_member_and_accepted_ones_do_not() {
         let mut one = Member::new(&broker, "one").await;
         let mut other = Member::new(&broker, "other").await;
         assert_eq!(one.acquire().await, [0, 1, 2, 3]);
+        let metrics = String::from_utf8(broker.get("/metrics").await.body.to_vec()).unwrap();
+        assert!(metrics.contains("_bytesout_total{topic=\"orders\"} "), "{metrics}");
         assert_eq!(other.acknowledge_before_a_fetch().await, ErrorCode::INVALID_SHARE_SESSION_EPOCH);
         assert_eq!(one.acknowledge(0, 1, ACCEPT).await, ErrorCode::NONE);
         assert_eq!(one.acknowledge(2, 2, RELEASE).await, ErrorCode::NONE);

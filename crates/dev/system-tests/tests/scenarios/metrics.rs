@@ -84,6 +84,9 @@ async fn metrics_follow_the_load_and_are_documented() {
     let urls: Vec<String> = members.filter(|it| it.name.starts_with("broker-")).map(|it| it.url).collect();
     let before = Scrapes::fetch(&http, &urls).await;
     write(&cluster).await;
+    // As in Kafka, the traffic to followers has its own counter.
+    let written = Scrapes::fetch(&http, &urls).await;
+    assert_eq!(written.sum("kafka_server_brokertopicmetrics_bytesout_total{topic=\"measured\"}"), 0.0);
     let records = format!("{}/api/v1/topics/measured/partitions/0/records", urls[0]);
     http.get(records).send().await.unwrap().error_for_status().unwrap();
     let after = Scrapes::fetch(&http, &urls).await;
@@ -92,9 +95,9 @@ async fn metrics_follow_the_load_and_are_documented() {
     assert_eq!(grew("kafka_server_brokertopicmetrics_messagesin_total{topic=\"measured\"}"), RECORDS);
     let moving = [
         "kafka_server_brokertopicmetrics_bytesin_total{topic=\"measured\"}",
-        // Includes the traffic to followers.
         "kafka_server_brokertopicmetrics_bytesout_total{topic=\"measured\"}",
         "kafka_server_brokertopicmetrics_replicationbytesin_total",
+        "kafka_server_brokertopicmetrics_replicationbytesout_total",
         "kafka_server_brokertopicmetrics_totalproducerequests_total",
         "kafka_server_brokertopicmetrics_totalfetchrequests_total",
         "dmq_request_duration_seconds_count{api=\"Produce\"}",
@@ -109,6 +112,8 @@ async fn metrics_follow_the_load_and_are_documented() {
     assert_eq!(after.values(&partition("kafka_topic_partition_current_offset")), [RECORDS]);
     assert_eq!(after.values(&partition("kafka_topic_partition_oldest_offset")), [0.0]);
     assert_eq!(after.values(&partition("kafka_topic_partition_replicas")), [3.0]);
+    assert_eq!(after.values(&partition("kafka_cluster_partition_replicascount")), [3.0]);
+    assert_eq!(after.values("kafka_log_logmanager_offlinelogdirectorycount"), [0.0; 3]);
     assert_eq!(after.values(&partition("kafka_topic_partition_in_sync_replica")), [3.0]);
     assert_eq!(after.sum("kafka_server_replicamanager_underreplicatedpartitions"), 0.0);
     assert_eq!(after.sum("kafka_server_replicamanager_leadercount"), 1.0);

@@ -531,7 +531,7 @@ async fn readiness_has_reasons_and_metrics_have_kafkas_names() {
         "kafka_brokers 3",
         "kafka_controller_kafkacontroller_activecontrollercount 1",
         "kafka_controller_kafkacontroller_offlinepartitionscount 0",
-        "kafka_server_raftmetrics_current_state 3",
+        "kafka_server_raftmetrics_current_state{current_state=\"leader\"} 1",
         "dmq_request_duration_seconds_count{api=\"/api/v1/metadata/brokers\",status=\"2xx\"} 3",
     ] {
         assert!(text.body.lines().any(|found| found == line), "{line} in {}", text.body);

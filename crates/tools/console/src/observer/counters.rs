@@ -9,10 +9,8 @@ pub(super) struct BrokerCounters {
     pub(super) records_in: f64,
     /// Bytes written by producers.
     pub(super) bytes_in: f64,
-    /// Bytes sent to consumers and followers.
+    /// Bytes sent to consumers.
     pub(super) bytes_out: f64,
-    /// Bytes fetched from leaders.
-    pub(super) replicated_bytes: f64,
     /// Size of all logs on the disk.
     pub(super) size_bytes: f64,
     /// Counters by topic, for the partitions that this broker leads.
@@ -32,7 +30,6 @@ pub(super) struct TopicCounters {
 const RECORDS_IN: &str = "kafka_server_brokertopicmetrics_messagesin_total";
 const BYTES_IN: &str = "kafka_server_brokertopicmetrics_bytesin_total";
 const BYTES_OUT: &str = "kafka_server_brokertopicmetrics_bytesout_total";
-const REPLICATED_BYTES: &str = "kafka_server_brokertopicmetrics_replicationbytesin_total";
 const SIZE: &str = "dmq_log_size_bytes";
 const PARTITION_SIZE: &str = "kafka_log_log_size";
 const DURATIONS: &str = "dmq_request_duration_seconds_bucket";
@@ -50,10 +47,7 @@ impl BrokerCounters {
 
     fn add_line(&mut self, line: &str) -> Option<()> {
         let name = line.split(['{', ' ']).next()?;
-        if !matches!(
-            name,
-            RECORDS_IN | BYTES_IN | BYTES_OUT | REPLICATED_BYTES | SIZE | PARTITION_SIZE | DURATIONS
-        ) {
+        if !matches!(name, RECORDS_IN | BYTES_IN | BYTES_OUT | SIZE | PARTITION_SIZE | DURATIONS) {
             return None;
         }
         let value: f64 = line.rsplit(' ').next()?.parse().ok()?;
@@ -62,7 +56,6 @@ impl BrokerCounters {
             (RECORDS_IN, Some(topic)) => self.topic(topic).records_in = value,
             (BYTES_IN, None) => self.bytes_in = value,
             (BYTES_OUT, None) => self.bytes_out = value,
-            (REPLICATED_BYTES, None) => self.replicated_bytes = value,
             (SIZE, None) => self.size_bytes = value,
             (PARTITION_SIZE, Some(topic)) => self.topic(topic).size_bytes += value,
             (DURATIONS, None) if label(line, "api") == Some("Produce") => {
@@ -117,7 +110,7 @@ kafka_server_brokertopicmetrics_messagesin_total 7
 kafka_server_brokertopicmetrics_messagesin_total{topic="orders"} 5
 kafka_server_brokertopicmetrics_bytesin_total 700
 kafka_server_brokertopicmetrics_bytesin_total{topic="orders"} 500
-kafka_server_brokertopicmetrics_replicationbytesin_total 20
+kafka_server_brokertopicmetrics_replicationbytesout_total 20
 dmq_log_size_bytes 4096
 kafka_log_log_size{topic="orders",partition="0"} 1000
 kafka_log_log_size{topic="orders",partition="1"} 24
@@ -133,7 +126,7 @@ kafka_server_brokertopicmetrics_bytesout_total x
     fn known_metrics_are_read_and_all_others_ignored() {
         let counters = BrokerCounters::parse(TEXT);
         assert_eq!((counters.records_in, counters.bytes_in, counters.bytes_out), (7.0, 700.0, 0.0));
-        assert_eq!((counters.replicated_bytes, counters.size_bytes), (20.0, 4096.0));
+        assert_eq!(counters.size_bytes, 4096.0);
         assert_eq!(counters.topics["orders"], TopicCounters { records_in: 5.0, size_bytes: 1024.0 });
         assert_eq!(counters.produce_durations, [(0.001, 1.0), (0.01, 4.0), (f64::INFINITY, 5.0)]);
         assert_eq!(BrokerCounters::parse("a{\n}\u{0}\nkafka_log_log_size{ 1"), BrokerCounters::default());

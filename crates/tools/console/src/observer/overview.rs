@@ -1,6 +1,6 @@
 //! The overview that all pages receive.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::sync::Arc;
 
 use common::{BrokerId, BrokerStatus, NodeId};
 use http_api::{BrokerInfo, RaftState, StorageKind, groups::GroupListEntry, raft::RaftTerm};
@@ -146,20 +146,16 @@ fn of_broker(rates: &BrokerRates) -> Throughput {
 }
 
 /// The combined throughput of all brokers. Values that lack data are `None`.
-pub(super) fn total_throughput<'a>(samples: impl Iterator<Item = &'a BrokerSamples> + Clone) -> Throughput {
-    let starts: BTreeSet<_> = samples.clone().map(BrokerSamples::since).collect();
+pub(super) fn total_throughput<'a>(samples: impl Iterator<Item = &'a BrokerSamples>) -> Throughput {
     let rates: Vec<&BrokerRates> = samples.filter_map(BrokerSamples::rates).collect();
     if rates.is_empty() {
         return Throughput::default();
     }
     let sum = |value: fn(&BrokerRates) -> f64| rates.iter().map(|rates| value(rates)).sum::<f64>();
-    // Subtract replication traffic, which brokers include in their bytes sent. The difference is
-    // inaccurate while a broker that has just rejoined has a shorter history than its leaders.
-    let bytes_out = sum(|rates| rates.bytes_out) - sum(|rates| rates.replicated_bytes);
     Throughput {
         records_in: Some(sum(|rates| rates.records_in)),
         bytes_in: Some(sum(|rates| rates.bytes_in)),
-        bytes_out: (starts.len() == 1).then(|| bytes_out.max(0.0)),
+        bytes_out: Some(sum(|rates| rates.bytes_out)),
         produce_p99_ms: rates.iter().filter_map(|rates| rates.produce_p99_ms).reduce(f64::max),
     }
 }
@@ -185,17 +181,15 @@ mod tests {
     use crate::observer::counters::BrokerCounters;
 
     #[test]
-    fn a_follower_that_catches_up_is_not_a_consumer() {
+    fn the_total_includes_a_broker_with_a_shorter_history() {
         let start = Instant::now();
-        let (mut leader, mut follower) = (BrokerSamples::default(), BrokerSamples::default());
-        leader.add(start, BrokerCounters::default());
-        let mut bytes_out = Vec::new();
-        for seconds in [2, 4, 12] {
-            let now = start + Duration::from_secs(seconds);
-            leader.add(now, BrokerCounters { bytes_out: 1e6, ..BrokerCounters::default() });
-            follower.add(now, BrokerCounters { replicated_bytes: 1e6, ..BrokerCounters::default() });
-            bytes_out.push(total_throughput([&leader, &follower].into_iter()).bytes_out);
+        let (mut old, mut new) = (BrokerSamples::default(), BrokerSamples::default());
+        old.add(start, BrokerCounters::default());
+        new.add(start + Duration::from_secs(2), BrokerCounters::default());
+        for samples in [&mut old, &mut new] {
+            let counters = BrokerCounters { bytes_out: 400.0, ..BrokerCounters::default() };
+            samples.add(start + Duration::from_secs(4), counters);
         }
-        assert_eq!(bytes_out, [None, None, Some(0.0)]);
+        assert_eq!(total_throughput([&old, &new].into_iter()).bytes_out, Some(300.0));
     }
 }

@@ -26,7 +26,6 @@ pub(super) struct BrokerRates {
     pub(super) records_in: f64,
     pub(super) bytes_in: f64,
     pub(super) bytes_out: f64,
-    pub(super) replicated_bytes: f64,
     pub(super) produce_p99_ms: Option<f64>,
     /// Records per second by topic.
     pub(super) topics: BTreeMap<String, f64>,
@@ -59,11 +58,6 @@ impl BrokerSamples {
         self.rates.as_ref()
     }
 
-    /// The start of the averaging window.
-    pub(super) fn since(&self) -> Option<Instant> {
-        self.samples.front().map(|(time, _)| *time)
-    }
-
     fn average(&self) -> Option<BrokerRates> {
         let ((start, first), (end, last)) = (self.samples.front()?, self.samples.back()?);
         let seconds = end.duration_since(*start).as_secs_f64();
@@ -79,7 +73,6 @@ impl BrokerSamples {
             records_in: rate(first.records_in, last.records_in),
             bytes_in: rate(first.bytes_in, last.bytes_in),
             bytes_out: rate(first.bytes_out, last.bytes_out),
-            replicated_bytes: rate(first.replicated_bytes, last.replicated_bytes),
             produce_p99_ms: p99(&first.produce_durations, &last.produce_durations).map(|p99| p99 * 1000.0),
             topics: last.topics.iter().map(topic_rate).collect(),
         })
