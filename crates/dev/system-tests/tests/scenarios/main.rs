@@ -17,7 +17,8 @@
 //! | `clients` | Kafka clients in five languages, and parts of their own test suites |
 //! | `browser` | the web console in Chromium |
 //! | `pages` | every command of the README, the tour, and the pages about keys, groups and jobs |
-//! | `packages` | the Debian package and the image of `deploy/package/build.sh` |
+//! | `packages` | the Debian package and the checks of a release |
+//! | `chart` | the Helm chart renders a valid cluster, and refuses unsafe values |
 //! | `lost_cluster` | a lost cluster is restored from a backup |
 //! | `backups` | a deleted topic and lost metadata are restored |
 //! | `tiered_storage` | records are read from object storage after they left the local disks |
