@@ -8,15 +8,19 @@
     reason = "tests fail by panicking, and clippy only exempts functions with a test attribute"
 )]
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, path::Path};
 
 use common::Endpoint;
 use serde_json::Value;
-use settings::services_json::{BrokerEntry, ClusterConfig, ListenerEntry};
+use settings::services_json::{AuthorizationMode, BrokerEntry, ClusterConfig, ListenerEntry, SecurityMode};
 
 const COMPOSE: &str = include_str!("../../../../docker-compose.yml");
 const PRODUCTION: &str = include_str!("../../../../deploy/compose/production.yml");
+const PRODUCTION_SERVICES: &str = include_str!("../../../../deploy/compose/services.json");
 const OPERATIONS: &str = include_str!("../../../../docs/operate/operations.md");
+
+/// The containers of production.yml that run a command and exit.
+const TASKS: [&str; 3] = ["admin", "certificates", "prometheus-permissions"];
 
 fn yaml(text: &str) -> Value {
     serde_saphyr::from_str(text).expect("the file is YAML")
@@ -62,10 +66,12 @@ fn compose_starts_the_cluster_of_dmq_up_for_clients_on_this_machine() {
     assert_eq!(containers.len(), 1);
     let container = &containers["dmq"];
     let mut ports: Vec<u16> = config.metadata_nodes.iter().map(|node| node.port).collect();
+    ports.push(strings(&container["command"]).last().unwrap().parse().unwrap());
     for (broker, expected) in config.brokers.iter().zip(&local.brokers) {
         assert_eq!((broker.id, &broker.url), (expected.id, &expected.url));
         let addresses = advertised(broker);
-        assert_eq!(addresses[..1], advertised(expected));
+        // `localhost` can resolve to ::1, where the ports are not published.
+        assert_eq!(addresses[0], advertised(expected)[0].replace("localhost", "127.0.0.1"));
         assert!(addresses[1].starts_with("dmq:"), "{addresses:?}");
         ports.extend([broker.port, broker.kafka_listeners()[0].port]);
     }
@@ -79,88 +85,111 @@ fn compose_starts_the_cluster_of_dmq_up_for_clients_on_this_machine() {
     assert!(!COMPOSE.contains("${"), "no variable must be set");
 }
 
+/// The volumes and files of a container, each with its mount point.
+fn mounts(container: &Value) -> Vec<(&str, &str)> {
+    let all = container.get("volumes").map(strings).unwrap_or_default();
+    all.into_iter().map(|it| it.trim_end_matches(":ro").split_once(':').unwrap()).collect()
+}
+
+/// The names of the containers that mount a volume.
+fn users<'a>(compose: &'a Value, volume: &str) -> BTreeSet<&'a str> {
+    let containers = compose["services"].as_object().unwrap().iter();
+    let users = containers.filter(|(_, it)| mounts(it).iter().any(|(source, _)| *source == volume));
+    users.map(|(name, _)| name.as_str()).collect()
+}
+
 #[test]
 fn every_process_in_production_has_a_container() {
-    let compose = yaml(PRODUCTION);
-    let config = services(&inline_config(&compose, "services"));
+    let (compose, config) = (yaml(PRODUCTION), services(PRODUCTION_SERVICES));
     let nodes = config
         .metadata_nodes
         .iter()
-        .map(|node| ("metadata-node", node.id.to_string(), &node.host, &node.url, vec![node.port]));
+        .map(|node| ("metadata-node", node.id.to_string(), &node.url, vec![node.port]));
     let brokers = config.brokers.iter().map(|broker| {
         // The second listener is for clients on the host.
         let external = &broker.kafka_listeners()[1];
-        assert_eq!(external.advertised().host, "localhost");
-        ("broker", broker.id.to_string(), &broker.host, &broker.url, vec![broker.port, external.port])
+        assert_eq!(
+            compose["services"]["certificates"]["environment"]["PUBLIC_HOST"],
+            external.advertised_host
+        );
+        ("broker", broker.id.to_string(), &broker.url, vec![broker.port, external.port])
     });
     let processes: Vec<_> = nodes.chain(brokers).collect();
     assert_eq!(processes.len(), 6);
-    for (command, id, host, url, ports) in processes {
-        let container = &compose["services"][host];
+    for (command, id, url, ports) in processes {
+        let address = endpoint(url);
+        let (host, container) = (address.host(), &compose["services"][address.host()]);
         assert_eq!(strings(&container["command"]), [command, "--id", &id], "{host}");
-        assert_eq!(endpoint(url), Endpoint::new(host, ports[0]));
+        assert_eq!(address.port(), ports[0]);
         let published: Vec<String> = ports.iter().map(|port| format!("127.0.0.1:{port}:{port}")).collect();
         assert_eq!(strings(&container["ports"]), published, "{host}");
-        assert_eq!(container["configs"][0]["target"], container["environment"]["DMQ_SERVICES"]);
-        let ready = format!("{url}/readyz");
-        assert_eq!(strings(&container["healthcheck"]["test"]).last(), Some(&ready.as_str()));
-        assert_eq!(container["build"], "../..");
+        let (environment, tls) = (&container["environment"], format!("{host}-tls"));
+        let files = [
+            ("./services.json", environment["DMQ_SERVICES"].as_str().unwrap()),
+            (tls.as_str(), config.security.directory.as_str()),
+        ];
+        assert_eq!(mounts(container)[..2], files);
+        assert_eq!(users(&compose, &tls), ["certificates", host].into());
+        let own_address = format!("localhost:{}", ports[0]);
+        assert_eq!(strings(&container["healthcheck"]["test"]), ["CMD", "dmq", "health", &own_address]);
+        assert!(environment.get("OTEL_EXPORTER_OTLP_ENDPOINT").is_some(), "{host}");
     }
 }
 
 #[test]
-fn production_has_a_console_for_this_machine() {
+fn production_is_secure_and_no_server_has_the_keys_of_the_administrator() {
+    let (compose, security) = (yaml(PRODUCTION), services(PRODUCTION_SERVICES).security);
+    assert_eq!((security.mode, security.authorization), (SecurityMode::Required, AuthorizationMode::Enforce));
+    assert_eq!(users(&compose, "ca"), ["certificates"].into());
+    assert_eq!(users(&compose, "admin-tls"), TASKS.into());
+    assert_eq!(strings(&compose["services"]["console"]["ports"]), ["127.0.0.1:8080:8080"]);
+}
+
+#[test]
+fn every_container_in_production_has_limits_and_servers_are_restarted() {
     let compose = yaml(PRODUCTION);
-    let console = &compose["services"]["console"];
-    assert_eq!(strings(&console["command"]), ["console", "--host", "0.0.0.0"]);
-    assert_eq!(strings(&console["ports"]), ["127.0.0.1:8080:8080"]);
-    assert_eq!(console["configs"][0]["target"], console["environment"]["DMQ_SERVICES"]);
+    for (name, container) in compose["services"].as_object().unwrap() {
+        assert_eq!(container["read_only"], true, "{name}");
+        assert!(container["mem_limit"].is_string(), "{name}");
+        assert!(container["logging"]["options"]["max-size"].is_string(), "{name}");
+        assert_eq!(container["restart"] == "unless-stopped", !TASKS.contains(&name.as_str()), "{name}");
+        // Concurrent builds of one tag can fail.
+        assert_eq!(container.get("build").is_some(), name == "certificates", "{name}");
+        let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../deploy/compose");
+        for (source, _) in mounts(container) {
+            let is_file = source.starts_with('.') && directory.join(source).exists();
+            assert!(is_file || compose["volumes"].get(source).is_some(), "{name}: {source}");
+        }
+    }
 }
 
 #[test]
 fn every_metadata_node_in_production_has_its_own_database_server() {
     let compose = yaml(PRODUCTION);
-    let config = services(&inline_config(&compose, "services"));
-    let mut servers = BTreeSet::new();
-    for node in &config.metadata_nodes {
-        let database = node.database.expose();
-        assert!(database.contains("${DMQ_DB_PASSWORD}"), "the password comes from the environment");
-        let server = database.rsplit('@').next().and_then(|tail| tail.split('/').next()).unwrap().to_owned();
-        let container = &compose["services"][&node.host];
-        assert!(container["environment"]["DMQ_DB_PASSWORD"].is_string());
-        assert_eq!(container["depends_on"][&server]["condition"], "service_healthy");
+    for node in &services(PRODUCTION_SERVICES).metadata_nodes {
+        let (name, server) = (format!("metadata-{}", node.id), format!("postgres-{}", node.id));
+        let (socket, directory) = mounts(&compose["services"][&name])[2];
+        assert!(node.database.expose().ends_with(&format!("?host={directory}")), "{name}");
+        // The server asks for no password, so no other container must reach it.
+        assert_eq!(users(&compose, socket), [name.as_str(), server.as_str()].into());
+        assert_eq!(compose["services"][&server]["network_mode"], "none");
+        assert_eq!(compose["services"][&name]["depends_on"][&server]["condition"], "service_healthy");
         assert!(compose["services"][&server]["image"].as_str().unwrap().starts_with("postgres:"));
-        let volume = compose["services"][&server]["volumes"][0].as_str().unwrap();
-        assert!(compose["volumes"].as_object().unwrap().contains_key(volume.split(':').next().unwrap()));
-        servers.insert(server);
+        assert_eq!(mounts(&compose["services"][&server])[0], (server.as_str(), "/var/lib/postgresql/data"));
     }
-    assert_eq!(servers.len(), 3, "voters with a shared database server would fail together");
 }
 
 #[test]
 fn prometheus_scrapes_every_process_in_production() {
-    let compose = yaml(PRODUCTION);
-    let config = services(&inline_config(&compose, "services"));
-    let prometheus = yaml(&inline_config(&compose, "prometheus"));
+    let config = services(PRODUCTION_SERVICES);
+    let prometheus = yaml(include_str!("../../../../deploy/compose/prometheus.yml"));
     let jobs = prometheus["scrape_configs"].as_array().unwrap();
+    assert!(jobs.iter().all(|job| job["scheme"] == "https" && job["tls_config"]["key_file"].is_string()));
     let scraped: BTreeSet<&str> =
         jobs.iter().flat_map(|job| strings(&job["static_configs"][0]["targets"])).collect();
     let urls = config.metadata_nodes.iter().map(|node| &node.url);
     let expected = urls.chain(config.brokers.iter().map(|broker| &broker.url));
     assert_eq!(scraped, expected.map(|url| url.trim_start_matches("http://")).collect());
-}
-
-#[test]
-fn every_process_in_production_sends_traces_to_jaeger() {
-    let compose = yaml(PRODUCTION);
-    let config = services(&inline_config(&compose, "services"));
-    let nodes = config.metadata_nodes.iter().map(|node| &node.host);
-    for host in nodes.chain(config.brokers.iter().map(|broker| &broker.host)) {
-        let url = &compose["services"][host]["environment"]["OTEL_EXPORTER_OTLP_ENDPOINT"];
-        assert_eq!(url, "http://jaeger:4318", "{host}");
-    }
-    let image = compose["services"]["jaeger"]["image"].as_str().unwrap();
-    assert!(image.starts_with("jaegertracing/jaeger:"), "{image}");
 }
 
 #[test]
@@ -203,7 +232,8 @@ fn the_image_uses_the_pinned_toolchain() {
         .expect("the toolchain has a channel")
         .trim_matches('"');
     let dockerfile = include_str!("../../../../Dockerfile");
-    for line in [format!("FROM rust:{channel}-bookworm AS build"), format!("ENV RUSTUP_TOOLCHAIN={channel}")]
+    for line in
+        [format!("FROM rust:{channel}-bookworm AS compiled"), format!("ENV RUSTUP_TOOLCHAIN={channel}")]
     {
         assert!(dockerfile.lines().any(|it| it == line), "{line}");
     }

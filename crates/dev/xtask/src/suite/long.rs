@@ -3,11 +3,14 @@
 use clap::ValueEnum;
 
 use super::{
+    build::Build,
     debian, is_ci,
+    lab::{self, LabTests},
     nextest::{Nextest, Profile},
     prepare, process,
-    requirements::{self, Tier, Unmet},
+    requirements::{self, Probe::Program, Tier, Unmet},
     summary::Summary,
+    tools,
 };
 
 /// All tests that use `testkit::simulated_storage`.
@@ -37,6 +40,20 @@ pub enum Part {
     Migration,
     /// `cargo install` and all Linux packages
     Package,
+    /// The image, the Compose files and Testcontainers on a Docker engine; needs root
+    Containers,
+    /// The Helm chart on Kubernetes, with restarts, lost volumes and scaling under load; needs root
+    Kubernetes,
+}
+
+impl Part {
+    fn lab_tests(self) -> Option<&'static LabTests> {
+        match self {
+            Self::Containers => Some(&lab::CONTAINERS),
+            Self::Kubernetes => Some(&lab::KUBERNETES),
+            _ => None,
+        }
+    }
 }
 
 /// Runs these parts, or all if there is none.
@@ -47,6 +64,12 @@ pub fn run(parts: &[Part]) -> Result<(), String> {
     let parts = if parts.is_empty() { Part::value_variants() } else { parts };
     let needs_clients = parts.iter().any(|part| matches!(part, Part::S3 | Part::Suites | Part::Migration));
     Summary::run(is_ci(), |summary| {
+        // A lab needs only `dmq`, so these parts do not wait for the build of all tests.
+        if let Some(labs) = parts.iter().map(|part| part.lab_tests()).collect::<Option<Vec<_>>>() {
+            let dmq = summary.phase("build", Build::of_programs)?.directory.join("dmq");
+            labs.into_iter().for_each(|tests| tests.run(summary, &dmq));
+            return Ok(());
+        }
         let (mut nextest, unmet) = prepare(summary, if needs_clients { Tier::Full } else { Tier::Standard })?;
         nextest.profile = Profile::Long;
         parts.iter().for_each(|part| run_part(*part, summary, &nextest, &unmet));
@@ -84,6 +107,8 @@ fn run_part(part: Part, summary: &Summary, nextest: &Nextest, unmet: &[Unmet]) {
             )
         }),
         Part::Package => summary.check("packages", test_packages),
+        Part::Containers => lab::CONTAINERS.run(summary, &build.directory.join("dmq")),
+        Part::Kubernetes => lab::KUBERNETES.run(summary, &build.directory.join("dmq")),
     }
 }
 
@@ -100,11 +125,13 @@ pub(super) fn test_on_s3(summary: &Summary, nextest: &Nextest, tests: &str, unme
 
 /// Installs `dmq` with cargo, builds all packages, and starts servers from the Debian package.
 fn test_packages() -> Result<(), String> {
-    if process::find("musl-gcc").is_none() {
-        debian::install(&["musl-tools"])?;
+    let missing = requirements::missing(&[("musl-tools", Program("musl-gcc")), ("file", Program("file"))]);
+    if !missing.is_empty() {
+        debian::install(&missing)?;
     }
+    tools::GORELEASER.install()?;
     process::run(&mut process::cargo("install --locked --path crates/cli --root target/install"))?;
     let script = "target/install/bin/dmq --version && rm -rf target/package && deploy/package/build.sh && \
                   deploy/package/test.sh target/package/*.deb";
-    process::run(process::command("sh").args(["-c", script]))
+    process::run(process::command("sh").args(["-c", script]).env("PATH", requirements::path()))
 }

@@ -9,10 +9,12 @@
 //! | `summary` | durations, skips and failures of a run |
 //! | `verify` | the tier of CI |
 //! | [`long`] | tests that take too long for CI |
+//! | `lab` | its parts that need Docker or Kubernetes |
 //! | `process` | runs other programs |
 
 mod build;
 mod debian;
+mod lab;
 pub mod long;
 mod nextest;
 mod process;

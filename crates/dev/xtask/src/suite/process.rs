@@ -2,7 +2,7 @@
 
 use std::{
     env,
-    ffi::OsStr,
+    ffi::{OsStr, OsString},
     io::{self, Read as _},
     path::{Path, PathBuf},
     process::{Command, ExitStatus, Stdio},
@@ -47,6 +47,12 @@ pub(super) fn with_rustc_wrapper(command: &mut Command) -> &mut Command {
 pub(super) fn find(program: &str) -> Option<PathBuf> {
     let directories = env::var_os("PATH")?;
     env::split_paths(&directories).map(|directory| directory.join(program)).find(|path| path.is_file())
+}
+
+/// Returns `PATH` with these directories at its start.
+pub(super) fn path_with(directories: impl IntoIterator<Item = PathBuf>) -> OsString {
+    let path = env::var_os("PATH").unwrap_or_default();
+    env::join_paths(directories.into_iter().chain(env::split_paths(&path))).unwrap_or(path)
 }
 
 /// Runs a command with the output of this process.

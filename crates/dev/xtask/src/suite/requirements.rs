@@ -36,14 +36,16 @@ struct Requirement {
     tier: Tier,
     /// A filterset of nextest.
     tests: &'static str,
-    /// The Debian packages, each with a function that finds it also on other systems.
-    packages: &'static [(&'static str, Probe)],
+    packages: &'static [Package],
     /// Installs and checks what the packages do not cover.
     prepare: fn() -> Result<(), String>,
 }
 
+/// A Debian package, with a function that finds it also on other systems.
+pub(super) type Package = (&'static str, Probe);
+
 #[derive(Clone, Copy)]
-enum Probe {
+pub(super) enum Probe {
     /// A program in the directories of `PATH`.
     Program(&'static str),
     Function(fn() -> bool),
@@ -74,13 +76,6 @@ const REQUIREMENTS: &[Requirement] = &[
             ("sqlite3", Program("sqlite3")),
             ("procps", Program("kill")),
         ],
-        prepare: || Ok(()),
-    },
-    Requirement {
-        name: "Debian's tools for packages",
-        tier: Tier::Standard,
-        tests: "package(=system-tests) & test(/^packages::/)",
-        packages: &[("dpkg", Program("dpkg-deb")), ("binutils", Program("strip"))],
         prepare: || Ok(()),
     },
     Requirement {
@@ -126,6 +121,34 @@ const REQUIREMENTS: &[Requirement] = &[
         tests: S3_TESTS,
         packages: &[],
         prepare: || if process::find("minio").is_some() { Ok(()) } else { tools::MINIO.install().map(drop) },
+    },
+    Requirement {
+        name: "the tools for packages",
+        tier: Tier::Full,
+        tests: "package(=system-tests) & test(/^packages::/)",
+        packages: &[("dpkg", Program("dpkg-deb")), ("binutils", Program("strip")), ("file", Program("file"))],
+        prepare: || tools::GORELEASER.install().map(drop),
+    },
+    Requirement {
+        name: "actionlint",
+        tier: Tier::Full,
+        tests: "test(/_with_actionlint$/)",
+        packages: &[("shellcheck", Program("shellcheck"))],
+        prepare: || tools::ACTIONLINT.install().map(drop),
+    },
+    Requirement {
+        name: "Helm",
+        tier: Tier::Full,
+        tests: "test(/_with_helm$/)",
+        packages: &[],
+        prepare: || tools::HELM.install().map(drop),
+    },
+    Requirement {
+        name: "Docker Compose",
+        tier: Tier::Full,
+        tests: "test(/_with_compose$/)",
+        packages: &[],
+        prepare: || tools::COMPOSE.install().map(drop),
     },
     Requirement {
         name: "Node.js",
@@ -196,12 +219,12 @@ pub(super) struct Unmet {
 /// Installs what the tests of a tier need. Returns what is still missing.
 pub(super) fn install(tier: Tier) -> Vec<Unmet> {
     let needed = || REQUIREMENTS.iter().filter(move |requirement| requirement.tier <= tier);
-    let mut packages: Vec<&str> = needed().flat_map(Requirement::missing_packages).collect();
+    let mut packages = missing(needed().flat_map(|requirement| requirement.packages));
     packages.sort_unstable();
     packages.dedup();
     let installed = if packages.is_empty() { Ok(()) } else { debian::install(&packages) };
     let unmet = |requirement: &Requirement| {
-        let missing = requirement.missing_packages().join(", ");
+        let missing = missing(requirement.packages).join(", ");
         let problem = match &installed {
             _ if missing.is_empty() => (requirement.prepare)().err()?,
             Ok(()) => format!("{missing} cannot be found after the installation"),
@@ -214,22 +237,21 @@ pub(super) fn install(tier: Tier) -> Vec<Unmet> {
     needed().filter_map(unmet).collect()
 }
 
-impl Requirement {
-    fn missing_packages(&self) -> Vec<&'static str> {
-        let is_present = |package: &str, probe: Probe| match probe {
-            Program(program) => process::find(program).is_some(),
-            Function(is_present) => is_present(),
-            Dpkg => debian::has_package(package),
-        };
-        let missing = self.packages.iter().filter(|(package, probe)| !is_present(package, *probe));
-        missing.map(|(package, _)| *package).collect()
-    }
+/// Returns the names of the packages that are not installed.
+pub(super) fn missing(packages: impl IntoIterator<Item = &'static Package>) -> Vec<&'static str> {
+    let is_present = |package: &str, probe: Probe| match probe {
+        Program(program) => process::find(program).is_some(),
+        Function(is_present) => is_present(),
+        Dpkg => debian::has_package(package),
+    };
+    let missing = packages.into_iter().filter(|(package, probe)| !is_present(package, *probe));
+    missing.map(|(package, _)| *package).collect()
 }
 
 /// Returns `PATH` with the programs that were installed for the scripts.
 pub(super) fn path() -> std::ffi::OsString {
-    let path = env::var_os("PATH").unwrap_or_default();
-    env::join_paths([tools::GO.directory()].into_iter().chain(env::split_paths(&path))).unwrap_or(path)
+    let tools = [tools::GO, tools::GORELEASER, tools::ACTIONLINT, tools::HELM, tools::COMPOSE];
+    process::path_with(tools.map(|tool| tool.directory()))
 }
 
 fn run_script(line: &str) -> Result<(), String> {
@@ -268,7 +290,7 @@ fn has_faketime() -> bool {
     is_in_a_subdirectory("/usr/lib", "faketime/libfaketimeMT.so.1")
 }
 
-fn has_venv() -> bool {
+pub(super) fn has_venv() -> bool {
     process::run_quietly(process::command("python3").args(["-c", "import ensurepip"])).is_ok()
 }
 

@@ -25,15 +25,30 @@ pub(super) const DENY: Tool = Tool::of_crate("cargo-deny", "0.19.0");
 pub(super) const MACHETE: Tool = Tool::of_crate("cargo-machete", "0.9.1");
 
 /// The S3 server. `testkit` knows its directory.
-pub(super) const MINIO: Tool =
-    Tool { program: "minio", package: "minio-server", version: "2025.01.20.14.49.07", is_crate: false };
+pub(super) const MINIO: Tool = Tool::of_conda("minio", "minio-server", "2025.01.20.14.49.07");
 
 /// Debian's version is too old for franz-go.
-pub(super) const GO: Tool = Tool { program: "go", package: "go-nocgo", version: "1.26", is_crate: false };
+pub(super) const GO: Tool = Tool::of_conda("go", "go-nocgo", "1.26");
+
+pub(super) const ACTIONLINT: Tool = Tool::of_conda("actionlint", "actionlint", "1.7.12");
+pub(super) const GORELEASER: Tool = Tool::of_conda("goreleaser", "goreleaser", "2.11.2");
+pub(super) const COMPOSE: Tool = Tool::of_conda("docker-compose", "docker-compose", "5.5.1");
+pub(super) const BUILDX: Tool = Tool::of_conda("docker-buildx", "docker-buildx", "0.34.1");
+pub(super) const HELM: Tool = Tool::of_conda("helm", "kubernetes-helm", "4.2.0");
+
+/// Also contains the scheduler, the controller manager, the kubelet and kube-proxy.
+pub(super) const KUBERNETES: Tool = Tool::of_conda("kube-apiserver", "kubernetes-server", "1.34.3");
+pub(super) const KUBECTL: Tool = Tool::of_conda("kubectl", "kubernetes-client", "1.34.3");
+pub(super) const ETCD: Tool = Tool::of_conda("etcd", "etcd", "3.4.16");
+pub(super) const COREDNS: Tool = Tool::of_conda("coredns", "coredns", "1.8.4");
 
 impl Tool {
     const fn of_crate(name: &'static str, version: &'static str) -> Self {
         Self { program: name, package: name, version, is_crate: true }
+    }
+
+    const fn of_conda(program: &'static str, package: &'static str, version: &'static str) -> Self {
+        Self { program, package, version, is_crate: false }
     }
 
     fn prefix(&self) -> PathBuf {

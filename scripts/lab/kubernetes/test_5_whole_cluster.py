@@ -1,0 +1,46 @@
+"""Stopping and starting all processes."""
+
+import json
+
+from cluster import BROKERS, dmq, install, output, pods, run, wait_until, wait_until_healthy
+from load import Load
+
+# The shutdown itself may take 30 s. A broker that waited for the others would need 270 s.
+STOP_SECONDS = 45
+
+
+def test_stopping_all_brokers_does_not_wait_for_the_deadline(release):
+    with Load() as load:
+        old = {pod.uid for pod in pods(BROKERS).values()}
+    run(f"kubectl delete pods --selector {BROKERS} --wait=false")
+    wait_until("all have stopped", lambda: not old & {pod.uid for pod in pods().values()}, STOP_SECONDS)
+    wait_until_healthy()
+    load.check_records()
+
+
+def test_uninstalling_does_not_wait_for_the_deadline_and_keeps_the_data(release):
+    with Load() as load:
+        pass
+    run("helm uninstall dmq")
+    wait_until("all pods have stopped", lambda: not pods(), STOP_SECONDS)
+    install()
+    load.check_records()
+
+
+def test_the_plain_manifest_starts(empty_namespace):
+    parse = "kubectl create --dry-run=client --output json --filename deploy/kubernetes/dmq.yml"
+    items = json.loads(output("jq --slurp .", output(parse)))
+    # The lab has one small node, and no registry.
+    for item in items:
+        if item["kind"] == "StatefulSet":
+            pod = item["spec"]["template"]["spec"]
+            del pod["affinity"]["podAntiAffinity"]
+            pod["containers"][0]["resources"]["requests"] = {"cpu": "100m", "memory": "64Mi"}
+            image = pod["containers"][0]["image"]
+            output(f"ctr --namespace k8s.io images tag --force docker.io/library/dmq:latest docker.io/library/{image}")
+
+    run("kubectl apply --filename -", json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
+    wait_until_healthy()
+    dmq("topic create orders")
+    dmq("produce orders", "hello\n")
+    assert "hello" in dmq("consume orders")
