@@ -62,7 +62,7 @@ pub use model::{
     TierRecovery, Topic,
 };
 pub use mutant::Mutant;
-pub use node_name::{ClusterMember, NodeName};
+pub use node_name::{CertificateHolder, CertificateName, ClusterMember, NodeName};
 pub use offset::Offset;
 pub use principal::{Principal, PrincipalName};
 pub use process_secret::{ProcessSecret, SecretDigest};

@@ -25,7 +25,23 @@ pub enum ClusterMember {
     Broker(BrokerId),
 }
 
-/// The text is not a [`NodeName`].
+/// The URI in a node certificate: a [`NodeName`], or `dmq://orders/broker/*` for a role.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CertificateName {
+    pub cluster_id: ClusterId,
+    pub holder: CertificateHolder,
+}
+
+/// The processes that may use a node certificate. All pods of a StatefulSet mount the same Secret,
+/// so they need a certificate for their role.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CertificateHolder {
+    Member(ClusterMember),
+    AnyMetadataNode,
+    AnyBroker,
+}
+
+/// The text is not a [`CertificateName`].
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error(
     "`{0}` is not a node name; use `dmq://<cluster id>/broker/<id>` or `dmq://<cluster id>/metadata/<id>`"
@@ -36,6 +52,11 @@ pub struct InvalidNodeName(String);
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("`{0}` is not a process; use `broker-<id>` or `metadata-<id>`")]
 pub struct InvalidClusterMember(String);
+
+/// The text is not a [`CertificateHolder`].
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
+#[error("`{0}` is not a process or a role; use `broker-<id>`, `metadata-<id>`, `broker-*` or `metadata-*`")]
+pub struct InvalidCertificateHolder(String);
 
 impl ClusterMember {
     fn parts(self) -> (&'static str, u64) {
@@ -77,21 +98,88 @@ impl FromStr for ClusterMember {
 
 impl fmt::Display for NodeName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (role, id) = self.member.parts();
-        write!(f, "{SCHEME}{}/{role}/{id}", self.cluster_id)
+        CertificateName::from(self).fmt(f)
     }
 }
 
-impl FromStr for NodeName {
+impl CertificateHolder {
+    /// Whether `member` may use the certificate.
+    pub fn includes(self, member: ClusterMember) -> bool {
+        match self {
+            Self::Member(holder) => holder == member,
+            Self::AnyMetadataNode => matches!(member, ClusterMember::MetadataNode(_)),
+            Self::AnyBroker => matches!(member, ClusterMember::Broker(_)),
+        }
+    }
+
+    /// Whether only brokers may use the certificate.
+    pub fn is_broker(self) -> bool {
+        matches!(self, Self::AnyBroker | Self::Member(ClusterMember::Broker(_)))
+    }
+
+    fn write(self, f: &mut fmt::Formatter<'_>, separator: char) -> fmt::Result {
+        match self {
+            Self::Member(member) => {
+                let (role, id) = member.parts();
+                write!(f, "{role}{separator}{id}")
+            }
+            Self::AnyMetadataNode => write!(f, "metadata{separator}*"),
+            Self::AnyBroker => write!(f, "broker{separator}*"),
+        }
+    }
+
+    fn parse(text: &str, separator: char) -> Option<Self> {
+        match text.split_once(separator)? {
+            ("metadata", "*") => Some(Self::AnyMetadataNode),
+            ("broker", "*") => Some(Self::AnyBroker),
+            (role, id) => ClusterMember::from_parts(role, id).map(Self::Member),
+        }
+    }
+}
+
+/// Writes `broker-101` or `broker-*`.
+impl fmt::Display for CertificateHolder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.write(f, '-')
+    }
+}
+
+impl FromStr for CertificateHolder {
+    type Err = InvalidCertificateHolder;
+
+    fn from_str(text: &str) -> Result<Self, InvalidCertificateHolder> {
+        Self::parse(text, '-').ok_or_else(|| InvalidCertificateHolder(text.to_owned()))
+    }
+}
+
+impl CertificateName {
+    /// Whether the process `name` may use the certificate.
+    pub fn includes(&self, name: &NodeName) -> bool {
+        self.cluster_id == name.cluster_id && self.holder.includes(name.member)
+    }
+}
+
+impl From<&NodeName> for CertificateName {
+    fn from(name: &NodeName) -> Self {
+        Self { cluster_id: name.cluster_id.clone(), holder: CertificateHolder::Member(name.member) }
+    }
+}
+
+impl fmt::Display for CertificateName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{SCHEME}{}/", self.cluster_id)?;
+        self.holder.write(f, '/')
+    }
+}
+
+impl FromStr for CertificateName {
     type Err = InvalidNodeName;
 
     fn from_str(text: &str) -> Result<Self, InvalidNodeName> {
         let parse = || {
-            let mut parts = text.strip_prefix(SCHEME)?.split('/');
-            let (cluster_id, role, id) = (parts.next()?, parts.next()?, parts.next()?);
-            let member = ClusterMember::from_parts(role, id)?;
-            let is_complete = !cluster_id.is_empty() && parts.next().is_none();
-            is_complete.then(|| Self { cluster_id: ClusterId(cluster_id.to_owned()), member })
+            let (cluster_id, holder) = text.strip_prefix(SCHEME)?.split_once('/')?;
+            let holder = CertificateHolder::parse(holder, '/')?;
+            (!cluster_id.is_empty()).then(|| Self { cluster_id: ClusterId(cluster_id.to_owned()), holder })
         };
         parse().ok_or_else(|| InvalidNodeName(text.to_owned()))
     }
@@ -109,8 +197,24 @@ mod tests {
             ("dmq://orders/metadata/1", "metadata-1", ClusterMember::MetadataNode(NodeId(1))),
         ] {
             let name = NodeName { cluster_id: cluster_id.clone(), member };
-            assert_eq!((name.to_string().as_str(), text.parse()), (text, Ok(name)));
+            assert_eq!((name.to_string().as_str(), text.parse()), (text, Ok(CertificateName::from(&name))));
             assert_eq!((member.to_string().as_str(), file.parse()), (file, Ok(member)));
+        }
+    }
+
+    #[test]
+    fn a_role_includes_only_its_own_processes_in_its_own_cluster() {
+        let (broker, node) = (ClusterMember::Broker(BrokerId(1)), ClusterMember::MetadataNode(NodeId(1)));
+        let name = |cluster: &str, member| NodeName { cluster_id: ClusterId(cluster.to_owned()), member };
+        for (uri, short, own, other) in [
+            ("dmq://orders/broker/*", "broker-*", broker, node),
+            ("dmq://orders/metadata/*", "metadata-*", node, broker),
+        ] {
+            let role: CertificateName = uri.parse().unwrap();
+            assert_eq!((role.to_string().as_str(), short.parse()), (uri, Ok(role.holder)));
+            assert!(role.includes(&name("orders", own)));
+            assert!(!role.includes(&name("orders", other)));
+            assert!(!role.includes(&name("billing", own)));
         }
     }
 
@@ -129,8 +233,11 @@ mod tests {
             "DMQ://orders/broker/1",
             "https://orders/broker/1",
             "dmq://orders/broker/99999999999",
+            "dmq://orders/broker/1*",
+            "dmq://orders/broker/*/1",
+            "dmq://orders/*/*",
         ] {
-            assert_eq!(text.parse::<NodeName>(), Err(InvalidNodeName(text.to_owned())), "{text}");
+            assert_eq!(text.parse::<CertificateName>(), Err(InvalidNodeName(text.to_owned())), "{text}");
         }
     }
 }

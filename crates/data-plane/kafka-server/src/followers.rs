@@ -19,8 +19,8 @@ use std::{
 
 use cluster_link::{controller_link::ControllerLink, image::SharedImage};
 use common::{
-    Audience, BrokerEpoch, BrokerId, BrokerProof, BrokerPublicKey, ClusterMember, NodeName, PartitionId,
-    TopicId, VerifiedProofs,
+    Audience, BrokerEpoch, BrokerId, BrokerProof, BrokerPublicKey, CertificateHolder, CertificateName,
+    ClusterMember, PartitionId, TopicId, VerifiedProofs,
 };
 use kafka_wire::{ErrorCode, messages::FetchRequest};
 use metadata_core::State;
@@ -84,7 +84,7 @@ impl FollowerCheck {
     pub(super) async fn identify(
         &self,
         request: &FetchRequest,
-        sender: Option<&NodeName>,
+        sender: Option<&CertificateName>,
     ) -> Result<Option<(BrokerId, BrokerEpoch)>, ErrorCode> {
         let state = &request.replica_state;
         let (id, epoch) = match state.replica_id {
@@ -124,9 +124,9 @@ impl FollowerCheck {
     pub(super) async fn identify_marker_origin(
         &self,
         proof: &[u8],
-        certificate: Option<&NodeName>,
+        certificate: Option<&CertificateName>,
     ) -> Result<MarkerOrigin, ErrorCode> {
-        if matches!(transport::member(certificate), Some(ClusterMember::Broker(_))) {
+        if transport::holder(certificate).is_some_and(CertificateHolder::is_broker) {
             return Ok(MarkerOrigin::Broker);
         }
         let may_be_sender = |id| transport::may_be(certificate, ClusterMember::Broker(id));

@@ -7,6 +7,7 @@
 mod binary;
 pub mod cluster;
 pub mod identity_provider;
+pub mod kubernetes_api;
 mod paused_clock;
 pub mod postgres;
 pub mod s3_server;

@@ -10,7 +10,10 @@ use std::{
 };
 
 use access::{CertificateNames, RoleName, WorkOwner, distinguished_name};
-use common::{BrokerId, ClusterMember, ListenerName, Principal, PrincipalName, ProvenBroker, pool::Owner};
+use common::{
+    BrokerId, CertificateHolder, ClusterMember, ListenerName, Principal, PrincipalName, ProvenBroker,
+    pool::Owner,
+};
 use http_api::ForwardedUser;
 use runtime::security::CREDENTIAL_CHECK_INTERVAL;
 use transport::{PeerCertificate, Stream};
@@ -25,8 +28,8 @@ const SOFTWARE_CHARS_MAX: usize = 100;
 #[derive(Debug, Clone, Default)]
 pub struct ConnectionIdentity {
     is_encrypted: bool,
-    /// The cluster member named in the certificate.
-    node: Option<ClusterMember>,
+    /// The process or role named in the certificate.
+    node: Option<CertificateHolder>,
     /// The user certificate's subject, formatted as in Kafka. Empty if it cannot be parsed.
     certificate: Option<Arc<str>>,
     /// The certificate of the node or user.
@@ -39,7 +42,7 @@ impl ConnectionIdentity {
         let subject = |name| distinguished_name::format_parts(name).unwrap_or_default();
         Self {
             is_encrypted: stream.is_encrypted(),
-            node: transport::member(stream.peer_name()),
+            node: transport::holder(stream.peer_name()),
             certificate: stream.peer_user().map(|name| subject(name).into()),
             peer_certificate: stream.peer_certificate().cloned(),
         }
@@ -139,6 +142,12 @@ impl ClientSession {
     /// Returns a session for a user whose request was forwarded by `broker`. The connection's
     /// certificate must identify that broker.
     pub fn forwarded_by_node(&self, broker: BrokerId, user: ForwardedUser) -> Self {
+        Self { via: Some(broker), ..self.forwarded_by_metadata_node(user) }
+    }
+
+    /// Returns a session for a user whose request was forwarded by the metadata node in the
+    /// connection's certificate. Quotas and the audit log treat the request as a direct one.
+    pub fn forwarded_by_metadata_node(&self, user: ForwardedUser) -> Self {
         Self {
             listener: self.listener.clone(),
             connection: ConnectionIdentity::default(),
@@ -148,7 +157,7 @@ impl ClientSession {
             principal: Principal::authenticated(user.principal),
             roles: user.roles.into(),
             has_stored_login: user.has_stored_login,
-            via: Some(broker),
+            via: None,
             software: OnceLock::new(),
         }
     }
@@ -184,8 +193,8 @@ impl ClientSession {
         self.is_encrypted() || self.peer.ip().to_canonical().is_loopback()
     }
 
-    /// Returns the cluster member named in the connection's certificate.
-    pub fn node(&self) -> Option<ClusterMember> {
+    /// Returns the process or role named in the connection's certificate.
+    pub fn node(&self) -> Option<CertificateHolder> {
         self.connection.node
     }
 
@@ -264,11 +273,14 @@ impl ClientSession {
 }
 
 /// Formats the client as the author of a change: `User:alice at 10.0.0.7 via broker 101`, or
-/// `broker:101` for a broker that acts on its own behalf.
+/// `broker:101` for a broker that acts on its own behalf. With the certificate of its role, a broker
+/// is `broker:* at 10.0.0.1`.
 impl fmt::Display for ClientSession {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if let (Some(ClusterMember::Broker(id)), None) = (self.node(), &self.login) {
-            return write!(f, "broker:{id}");
+        match self.node().filter(|_| self.login.is_none()) {
+            Some(CertificateHolder::Member(ClusterMember::Broker(id))) => return write!(f, "broker:{id}"),
+            Some(CertificateHolder::AnyBroker) => return write!(f, "broker:* at {}", self.address),
+            _ => {}
         }
         write!(f, "{} at {}", self.principal.name(), self.address)?;
         self.via.map_or(Ok(()), |broker| write!(f, " via broker {broker}"))
@@ -312,7 +324,9 @@ mod tests {
     #[test]
     fn a_broker_is_the_author_of_its_own_changes() {
         let mut broker = session("10.0.0.1:5000");
-        broker.connection.node = Some(ClusterMember::Broker(BrokerId(101)));
+        broker.connection.node = Some(CertificateHolder::AnyBroker);
+        assert_eq!(broker.to_string(), "broker:* at 10.0.0.1");
+        broker.connection.node = Some(CertificateHolder::Member(ClusterMember::Broker(BrokerId(101))));
         assert_eq!(broker.to_string(), "broker:101");
         let user = ForwardedUser::parse(b"10.0.0.7 User:alice").unwrap();
         let forwarded = broker.forwarded_by_node(BrokerId(101), user);

@@ -7,7 +7,7 @@ use std::{
 };
 
 use access::distinguished_name::format_parts;
-use common::NodeName;
+use common::CertificateName;
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer,
     KeyPair, KeyUsagePurpose, PublicKeyData as _, SanType, SerialNumber,
@@ -32,13 +32,16 @@ const USERS_CA_KEY: &str = "users-ca.key";
 /// The name of the certificate and key with which programs on this machine log in.
 pub const CLIENT_NAME: &str = "client";
 
+/// The name of the certificate and key in a Kubernetes Secret, and of those of a role.
+pub const SECRET_NAME: &str = "tls";
+
 /// A kind of CA.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct AuthorityKind {
     /// The prefix of the common name. A new CA's name also includes part of its key, because nodes
     /// look up revocation lists by CA name.
     name: &'static str,
-    certificate: &'static str,
+    pub(crate) certificate: &'static str,
     pub(crate) key: &'static str,
 }
 
@@ -79,7 +82,7 @@ impl CertificateAuthority {
         Self::create_kind(NODES, valid_for)
     }
 
-    fn create_kind(kind: AuthorityKind, valid_for: Duration) -> Result<Self, CertificateError> {
+    pub(crate) fn create_kind(kind: AuthorityKind, valid_for: Duration) -> Result<Self, CertificateError> {
         let key = KeyPair::generate()?;
         let id = CertificateParams::default().key_identifier(&key);
         let id = format!("{:.8}", hex::encode(id));
@@ -134,7 +137,17 @@ impl CertificateAuthority {
             let path = directory.join(name);
             fs::read_to_string(&path).map_err(|source| CertificateError::File { path, source })
         };
-        let (certificate, key) = (read(kind.certificate)?, KeyPair::from_pem(&read(kind.key)?)?);
+        Self::from_pem(kind, read(kind.certificate)?, &read(kind.key)?, directory)
+    }
+
+    /// `directory` is the origin of both texts, for errors.
+    pub(crate) fn from_pem(
+        kind: AuthorityKind,
+        certificate: String,
+        key: &str,
+        directory: &Path,
+    ) -> Result<Self, CertificateError> {
+        let key = KeyPair::from_pem(key)?;
         let name = common_name(kind, &certificate, &key);
         let name = name.ok_or_else(|| CertificateError::ForeignKey {
             key: directory.join(kind.key),
@@ -154,14 +167,14 @@ impl CertificateAuthority {
     /// Returns an error if a host is invalid.
     pub fn issue(
         &self,
-        name: &NodeName,
+        name: impl Into<CertificateName>,
         hosts: &[String],
         valid_for: Duration,
     ) -> Result<IssuedCertificate, CertificateError> {
-        let key = KeyPair::generate()?;
+        let (name, key) = (name.into(), KeyPair::generate()?);
         let mut params = CertificateParams::new(hosts.to_vec())?;
         params.subject_alt_names.push(SanType::URI(name.to_string().try_into()?));
-        params.distinguished_name = distinguished_name(&name.member.to_string());
+        params.distinguished_name = distinguished_name(&name.holder.to_string());
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         // Nodes are servers for their clients, and clients of other nodes.
         params.extended_key_usages =

@@ -19,7 +19,7 @@ use axum::{
     response::{IntoResponse as _, Response},
 };
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use common::{ClusterMember, PrincipalName};
+use common::{BrokerId, CertificateHolder, ClusterMember, PrincipalName};
 use futures_util::future::BoxFuture;
 use http_api::{
     ErrorCode, ForwardedUser, Problem, headers, paths,
@@ -166,6 +166,15 @@ async fn identify(
     headers: &mut HeaderMap,
 ) -> Result<Arc<ClientSession>, Problem> {
     if let Some(node) = session.node() {
+        if let Some(user) =
+            headers.get(headers::ON_BEHALF_OF).filter(|_| headers.contains_key(headers::FORWARD_TO))
+        {
+            // The request must never run with the permissions of the node.
+            let user = ForwardedUser::parse(user.as_bytes()).ok_or_else(|| {
+                Problem::new(ErrorCode::NotAuthenticated, "the user of the forwarded request is invalid")
+            })?;
+            return Ok(Arc::new(session.forwarded_by_metadata_node(user)));
+        }
         return Ok(forwarded_session(session, node, headers).unwrap_or_else(|| Arc::clone(session)));
     }
     let is_off = authorizer.mode() == AuthorizationMode::Off;
@@ -200,12 +209,22 @@ async fn identify(
 /// Returns the session of a user whose request another broker has forwarded.
 fn forwarded_session(
     session: &ClientSession,
-    node: ClusterMember,
+    node: CertificateHolder,
     headers: &HeaderMap,
 ) -> Option<Arc<ClientSession>> {
-    let ClusterMember::Broker(broker) = node else { return None };
     // Requests to controllers lack this header. The broker has already checked the permission.
-    headers.get(headers::FORWARDED_BY)?;
+    let sender = headers.get(headers::FORWARDED_BY)?;
+    let broker = match node {
+        CertificateHolder::Member(ClusterMember::Broker(broker)) => broker,
+        // The id only appears in logs. Without a valid one, the user must still not get the
+        // permissions of the broker.
+        CertificateHolder::AnyBroker => {
+            BrokerId(sender.to_str().ok().and_then(|id| id.parse().ok()).unwrap_or(-1))
+        }
+        CertificateHolder::Member(ClusterMember::MetadataNode(_)) | CertificateHolder::AnyMetadataNode => {
+            return None;
+        }
+    };
     let user = ForwardedUser::parse(headers.get(headers::ON_BEHALF_OF)?.as_bytes())?;
     Some(Arc::new(session.forwarded_by_node(broker, user)))
 }

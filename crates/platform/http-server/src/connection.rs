@@ -23,7 +23,7 @@ use std::{
 use auth::{ClientSession, ConnectionIdentity};
 use axum::{Router, body::Body, response::IntoResponse as _};
 use common::{
-    ListenerName, NodeName, client_network,
+    CertificateName, ListenerName, client_network,
     pool::{Class, Owner},
 };
 use futures_util::FutureExt as _;
@@ -100,7 +100,7 @@ pub(super) async fn serve(
             return;
         }
     };
-    let name = stream.peer_name().map(|name: &NodeName| Arc::new(name.clone()));
+    let name = stream.peer_name().map(|name: &CertificateName| Arc::new(name.clone()));
     let client = Client {
         address: peer,
         name: PeerName(name),

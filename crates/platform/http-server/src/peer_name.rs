@@ -3,11 +3,11 @@
 use std::{convert::Infallible, sync::Arc};
 
 use axum::{extract::FromRequestParts, http::request::Parts};
-use common::{ClusterMember, NodeName};
+use common::{CertificateName, ClusterMember};
 
 /// The node named in the client certificate, if any. Most clients are not nodes.
 #[derive(Debug, Clone, Default)]
-pub struct PeerName(pub(super) Option<Arc<NodeName>>);
+pub struct PeerName(pub(super) Option<Arc<CertificateName>>);
 
 impl PeerName {
     /// Whether the request could have come from the cluster member `member`.

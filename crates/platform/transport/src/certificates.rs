@@ -7,7 +7,7 @@ use std::{
     sync::Arc,
 };
 
-use common::{ListenerName, NodeName};
+use common::{CertificateName, ListenerName, NodeName};
 use rustls::{
     ClientConfig, ServerConfig,
     client::Resumption,
@@ -41,6 +41,10 @@ const REVOKED_FILE: &str = "revoked.crl";
 /// as `broker-101.crt`, take precedence.
 const OWN_FILE: &str = "node";
 
+/// The base name of the certificate and key in a Kubernetes Secret. It is used if the directory has
+/// none of the other names.
+const SECRET_FILE: &str = "tls";
+
 /// The extensions of a certificate, its key, and the password of an encrypted key.
 const IDENTITY_EXTENSIONS: [&str; 3] = ["crt", "key", "password"];
 
@@ -69,8 +73,9 @@ pub struct CertificateExpiry {
 #[derive(PartialEq, Eq)]
 pub(crate) struct CertificateFiles {
     directory: PathBuf,
-    /// The name of this process's certificate and key, without extension.
-    own: Option<String>,
+    /// The name of this process's certificate and key, without extension. They are optional for a
+    /// client.
+    own: String,
     contents: BTreeMap<String, Vec<u8>>,
 }
 
@@ -100,24 +105,26 @@ impl CertificateFiles {
         own: Option<&NodeName>,
         listeners: &[ListenerEntry],
     ) -> Result<Self, CertificateError> {
-        let own = own.map(|name| {
-            let specific = name.member.to_string();
-            let exists = |base: &str, extension: &str| directory.join(format!("{base}.{extension}")).exists();
-            let has_only_store =
-                || !exists(OWN_FILE, "crt") && STORE_EXTENSIONS.iter().any(|it| exists(&specific, it));
-            if exists(&specific, "crt") || has_only_store() { specific } else { OWN_FILE.to_owned() }
-        });
-        let mut files = Self { directory: directory.to_owned(), own: own.clone(), contents: BTreeMap::new() };
+        let base = own_base_name(directory, own);
+        let mut files =
+            Self { directory: directory.to_owned(), own: base.clone(), contents: BTreeMap::new() };
         files.add(CA_FILE, true)?;
         files.add(USERS_CA_FILE, false)?;
         files.add(REVOKED_FILE, false)?;
         let of_listeners = listeners.iter().filter_map(|listener| listener.certificate.as_deref());
-        for base in std::iter::once(own.as_deref().unwrap_or(CLIENT_FILE)).chain(of_listeners) {
+        for base in std::iter::once(base.as_str()).chain(of_listeners) {
             for extension in IDENTITY_EXTENSIONS {
                 files.add(&format!("{base}.{extension}"), own.is_some() && extension != "password")?;
             }
         }
-        Ok(files)
+        // A command in the container of a server must not gain the permissions of a node.
+        let is_foreign = own.is_none() && base == SECRET_FILE && files.has_node_certificate();
+        Ok(if is_foreign { files.without_user() } else { files })
+    }
+
+    fn has_node_certificate(&self) -> bool {
+        let chain = self.decode(&format!("{}.crt", self.own), file_formats::certificates);
+        chain.is_ok_and(|chain| chain.first().and_then(node_name).is_some())
     }
 
     fn add(&mut self, name: &str, is_required: bool) -> Result<(), CertificateError> {
@@ -148,7 +155,7 @@ impl CertificateFiles {
     /// Removes the certificate with which a program logs in as a user.
     pub(crate) fn without_user(mut self) -> Self {
         for extension in IDENTITY_EXTENSIONS {
-            self.contents.remove(&format!("{CLIENT_FILE}.{extension}"));
+            self.contents.remove(&format!("{}.{extension}", self.own));
         }
         self
     }
@@ -210,7 +217,7 @@ impl CertificateFiles {
             return Err(invalid(ChainError(error).to_string()));
         }
         match node_name(certificate) {
-            Some(found) if found == *name => {}
+            Some(found) if found.includes(name) => {}
             Some(found) => return Err(invalid(format!("the certificate belongs to {found}, not to {name}"))),
             None => {
                 return Err(invalid(format!(
@@ -225,6 +232,17 @@ impl CertificateFiles {
         }
         Ok(own)
     }
+}
+
+/// Selects the certificate of a server with this name, or of a client. If none exists, the result
+/// is the name that errors report.
+fn own_base_name(directory: &Path, name: Option<&NodeName>) -> String {
+    let exists = |base: &str, extension: &str| directory.join(format!("{base}.{extension}")).exists();
+    let specific = name.map(|name| name.member.to_string());
+    let general = if name.is_some() { OWN_FILE } else { CLIENT_FILE };
+    let candidates = || specific.as_deref().into_iter().chain([general, SECRET_FILE]);
+    let store = || candidates().find(|base| STORE_EXTENSIONS.iter().any(|it| exists(base, it)));
+    candidates().find(|base| exists(base, "crt")).or_else(store).unwrap_or(general).to_owned()
 }
 
 impl Credentials {
@@ -242,12 +260,12 @@ impl Credentials {
         let users =
             files.contents.contains_key(USERS_CA_FILE).then(|| authorities(USERS_CA_FILE)).transpose()?;
         let clients = Arc::new(ClientVerifier::new(Arc::clone(&nodes), users));
-        let own = match (&files.own, name) {
-            (Some(own), Some(name)) => Some(files.node_identity(own, name, &nodes)?),
-            _ if files.contents.contains_key(&format!("{CLIENT_FILE}.key")) => {
-                Some(files.identity(CLIENT_FILE)?)
+        let own = match name {
+            Some(name) => Some(files.node_identity(&files.own, name, &nodes)?),
+            None if files.contents.contains_key(&format!("{}.key", files.own)) => {
+                Some(files.identity(&files.own)?)
             }
-            _ => None,
+            None => None,
         };
         let unusable = |error| files.invalid("", error);
         let servers = ServerVerifier { nodes, cluster_id: name.map(|name| name.cluster_id.clone()) };
@@ -278,7 +296,7 @@ impl Credentials {
     }
 
     /// Returns the node that this certificate chain identifies, if the node CA signed it.
-    pub(crate) fn identify(&self, certificates: &[CertificateDer<'_>]) -> Option<NodeName> {
+    pub(crate) fn identify(&self, certificates: &[CertificateDer<'_>]) -> Option<CertificateName> {
         let (own, intermediates) = certificates.split_first()?;
         let name = node_name(own)?;
         self.clients.nodes.verify(own, intermediates, KeyUsage::client_auth(), UnixTime::now()).ok()?;

@@ -35,7 +35,7 @@ pub use listener::{Listener, ReservedPort, Socket};
 pub use login::{PasswordLogin, UnencryptedLogin, log_in_as, login_at, login_user};
 pub use peer_certificate::PeerCertificate;
 pub use process::{
-    accept, accept_on, client_url, connect, connect_plain, install, installed, is_valid, may_be, member,
+    accept, accept_on, client_url, connect, connect_plain, holder, install, installed, is_valid, may_be,
 };
 pub use session::TlsStream;
 pub use stream::{ReadHalf, Stream, WriteHalf};

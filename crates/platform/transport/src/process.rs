@@ -11,7 +11,7 @@ use std::{
     time::Duration,
 };
 
-use common::{ClusterMember, ListenerName, NodeName};
+use common::{CertificateHolder, CertificateName, ClusterMember, ListenerName};
 use settings::services_json::SecurityMode;
 
 use crate::{
@@ -73,13 +73,13 @@ pub async fn connect_plain(host: &str, port: u16) -> io::Result<Stream> {
 
 /// Whether a peer whose certificate names `peer` could be the cluster member `member`. For a peer
 /// without a certificate, this is true only if TLS is not required.
-pub fn may_be(peer: Option<&NodeName>, member: ClusterMember) -> bool {
+pub fn may_be(peer: Option<&CertificateName>, member: ClusterMember) -> bool {
     installed().is_none_or(|tls| tls.may_be(peer, member))
 }
 
-/// Returns the cluster member named in a connection's certificate.
-pub fn member(peer: Option<&NodeName>) -> Option<ClusterMember> {
-    installed()?.member(peer?)
+/// Returns the process or role named in a connection's certificate, if it is of this cluster.
+pub fn holder(peer: Option<&CertificateName>) -> Option<CertificateHolder> {
+    installed()?.holder(peer?)
 }
 
 /// Whether a client's certificate has neither expired nor been revoked.

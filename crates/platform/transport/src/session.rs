@@ -13,7 +13,7 @@ use std::{
 };
 
 use bytes::{Buf as _, BufMut, BytesMut};
-use common::NodeName;
+use common::CertificateName;
 use rustls::{Connection, pki_types::CertificateDer};
 use tokio::{io::ReadBuf, net::TcpStream, sync::Semaphore};
 
@@ -41,7 +41,7 @@ const READ_MAX: usize = 256 * 1024;
 pub struct TlsStream {
     socket: TcpStream,
     session: Mutex<Session>,
-    peer_name: Option<NodeName>,
+    peer_name: Option<CertificateName>,
     peer_user: Option<Vec<u8>>,
     peer_certificate: Option<Arc<PeerCertificate>>,
 }
@@ -110,11 +110,11 @@ impl TlsStream {
         self.session().connection.peer_certificates().map(<[_]>::to_vec).unwrap_or_default()
     }
 
-    pub(crate) fn set_peer_name(&mut self, name: Option<NodeName>) {
+    pub(crate) fn set_peer_name(&mut self, name: Option<CertificateName>) {
         self.peer_name = name;
     }
 
-    pub(crate) fn peer_name(&self) -> Option<&NodeName> {
+    pub(crate) fn peer_name(&self) -> Option<&CertificateName> {
         self.peer_name.as_ref()
     }
 

@@ -11,7 +11,7 @@ use std::{
 };
 
 use bytes::BufMut;
-use common::NodeName;
+use common::CertificateName;
 use hyper_util::client::legacy::connect::{Connected, Connection};
 use tokio::{
     io::{AsyncRead, AsyncWrite, ReadBuf},
@@ -32,7 +32,7 @@ pub enum Stream {
 
 impl Stream {
     /// The process at the other end, if it has proven its identity with a node certificate.
-    pub fn peer_name(&self) -> Option<&NodeName> {
+    pub fn peer_name(&self) -> Option<&CertificateName> {
         match self {
             Self::Plain(_) | Self::Simulated(_) => None,
             Self::Tls(stream) => stream.peer_name(),

@@ -1,6 +1,7 @@
 //! Tests with real sockets and new certificates.
 
 mod company_files;
+mod secrets;
 
 use std::{io::IoSlice, path::Path, sync::Arc, time::Duration};
 
@@ -82,7 +83,10 @@ async fn both_ends_know_the_node_at_the_other_end() {
     let server = load(SecurityMode::Required, directory.path(), Some(broker()));
     let client = load(SecurityMode::Required, directory.path(), Some(node()));
     let (mut client, mut accepted) = connected(&client, &server).await;
-    assert_eq!((client.peer_name(), accepted.peer_name()), (Some(&broker()), Some(&node())));
+    assert_eq!(
+        (client.peer_name(), accepted.peer_name()),
+        (Some(&(&broker()).into()), Some(&(&node()).into()))
+    );
     exchange(&mut client, &mut accepted).await;
     assert!(server.may_be(accepted.peer_name(), node().member));
     assert!(!server.may_be(accepted.peer_name(), broker().member));

@@ -12,7 +12,7 @@ use std::{
     time::Duration,
 };
 
-use common::{ClusterMember, ListenerName, NodeName};
+use common::{CertificateHolder, CertificateName, ClusterMember, ListenerName, NodeName};
 use rustls::{
     ClientConnection, ServerConnection,
     pki_types::{ServerName, UnixTime},
@@ -202,18 +202,18 @@ impl Tls {
     }
 
     /// Whether a peer whose certificate names `peer` could be the cluster member `member`.
-    pub fn may_be(&self, peer: Option<&NodeName>, member: ClusterMember) -> bool {
+    pub fn may_be(&self, peer: Option<&CertificateName>, member: ClusterMember) -> bool {
         match (peer, &self.name) {
-            (Some(peer), Some(own)) => peer.cluster_id == own.cluster_id && peer.member == member,
-            (Some(peer), None) => peer.member == member,
+            (Some(peer), Some(own)) => peer.cluster_id == own.cluster_id && peer.holder.includes(member),
+            (Some(peer), None) => peer.holder.includes(member),
             (None, _) => self.mode != SecurityMode::Required,
         }
     }
 
-    /// Returns the member named in a certificate, if it belongs to this cluster.
-    pub fn member(&self, peer: &NodeName) -> Option<ClusterMember> {
+    /// Returns the process or role named in a certificate, if it belongs to this cluster.
+    pub fn holder(&self, peer: &CertificateName) -> Option<CertificateHolder> {
         let own = self.name.as_ref()?;
-        (peer.cluster_id == own.cluster_id).then_some(peer.member)
+        (peer.cluster_id == own.cluster_id).then_some(peer.holder)
     }
 
     /// Whether a client's certificate has neither expired nor been revoked.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use common::{ClusterId, NodeName};
+use common::{CertificateName, ClusterId};
 use rustls::{
     DigitallySignedStruct, DistinguishedName, Error, OtherError, SignatureScheme,
     client::{
@@ -23,8 +23,8 @@ use crate::{
     x509::UpgradedCertificate,
 };
 
-/// Returns the process that a certificate names. Verify the certificate first.
-pub(crate) fn node_name(certificate: &CertificateDer<'_>) -> Option<NodeName> {
+/// Returns the process or role that a certificate names. Verify the certificate first.
+pub(crate) fn node_name(certificate: &CertificateDer<'_>) -> Option<CertificateName> {
     let certificate = webpki::EndEntityCert::try_from(certificate).ok()?;
     certificate.valid_uri_names().find_map(|uri| uri.parse().ok())
 }
@@ -137,7 +137,7 @@ pub(crate) struct ServerVerifier {
 /// The peer belongs to another cluster. This is possible because one CA can serve several clusters.
 #[derive(Debug, thiserror::Error)]
 #[error("the certificate belongs to {0}, which is in another cluster")]
-struct ForeignNode(NodeName);
+struct ForeignNode(CertificateName);
 
 impl ServerCertVerifier for ServerVerifier {
     fn verify_server_cert(

@@ -8,7 +8,7 @@ use std::{
 use access::quota::QuotaKey;
 use auth::{ClientSession, Permissions};
 use bytes::Bytes;
-use common::{ListenerName, NodeName};
+use common::{CertificateName, ListenerName};
 use kafka_wire::{
     EncodeError, RequestHeader, encode_response,
     frame::{Frame, Piece},
@@ -37,7 +37,7 @@ pub(crate) const METADATA_WAIT: Duration = Duration::from_secs(5);
 pub(crate) struct Client {
     pub(crate) session: Arc<ClientSession>,
     /// The node named by the connection's certificate.
-    pub(crate) name: Option<Arc<NodeName>>,
+    pub(crate) name: Option<Arc<CertificateName>>,
     pub(crate) permissions: Permissions,
     /// The writer identity, cached with the client id of the connection's first batch.
     pub(crate) writer: OnceLock<Arc<ClientIdentity>>,

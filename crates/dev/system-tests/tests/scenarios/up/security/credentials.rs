@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use common::NodeName;
+use common::{CertificateName, NodeName};
 use settings::services_json::SecurityMode;
 use testkit::wait_until;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -145,7 +145,8 @@ async fn revoked_certificates_are_refused_without_a_restart() {
     let cluster = SecureCluster::start().await;
     cluster.admin(&["cert", "user", "carol", "--out", "carol"]).await;
     let node = ["cert", "node", "broker-103", "--host", "localhost", "--out", "broker-103"];
-    let name: NodeName = cluster.admin(&node).await["name"].as_str().unwrap().parse().unwrap();
+    let issued: CertificateName = cluster.admin(&node).await["name"].as_str().unwrap().parse().unwrap();
+    let name = NodeName { cluster_id: issued.cluster_id, member: "broker-103".parse().unwrap() };
     let load = |directory: &str, name: Option<NodeName>| {
         Tls::load(SecurityMode::Required, &cluster.directory.path().join(directory), name).unwrap()
     };

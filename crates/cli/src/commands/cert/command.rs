@@ -1,4 +1,4 @@
-//! `dmq cert`: create and revoke the certificates of nodes and users.
+//! The commands of `dmq cert` that work on files.
 
 use std::{
     collections::BTreeSet,
@@ -8,14 +8,16 @@ use std::{
 };
 
 use certificates::{
-    CA_CERTIFICATE, CLIENT_NAME, CertificateAuthority, DAY, REVOKED_CERTIFICATES, USERS_CA_CERTIFICATE,
+    CA_CERTIFICATE, CLIENT_NAME, CertificateAuthority, DAY, REVOKED_CERTIFICATES, SECRET_NAME,
+    USERS_CA_CERTIFICATE,
 };
 use clap::{Args, Subcommand};
-use common::{ClusterId, ClusterMember, NodeName, PrincipalName, endpoint::check_host};
+use common::{CertificateHolder, CertificateName, ClusterId, PrincipalName, endpoint::check_host};
 use local_cluster::certificates::CA_VALIDITY;
 use serde::Serialize;
 use settings::services_json::{ClusterConfig, SecurityConfig};
 
+use super::kubernetes::KubernetesCommand;
 use crate::{
     connection::ConnectionArgs,
     exit::Failure,
@@ -32,26 +34,48 @@ pub(crate) enum CertCommand {
     User(UserCommand),
     /// Revoke certificates, so that nodes refuse them
     Revoke(RevokeCommand),
+    /// Create and renew the certificates of a cluster in Kubernetes Secrets
+    ///
+    /// Run it in a pod whose service account may create, get and update the Secrets PREFIX-ca,
+    /// PREFIX-broker-tls, PREFIX-metadata-tls and PREFIX-admin-tls. A certificate is renewed if it
+    /// lacks a host, or if less than a sixth of its validity period remains.
+    Kubernetes(KubernetesCommand),
 }
 
 /// The arguments of `dmq cert node`.
 #[derive(Debug, Args)]
 pub(crate) struct NodeCommand {
-    /// The process, such as `broker-103` or `metadata-2`
-    member: ClusterMember,
-    /// Host name or IP address that clients use to reach the node; can be repeated
-    #[arg(long = "host", value_name = "HOST", required = true, value_parser = check_host)]
+    /// The process, such as `broker-103` or `metadata-2`. With `broker-*` or `metadata-*`, all
+    /// processes of this role share the certificate
+    member: CertificateHolder,
+    /// Host name or IP address that clients use to reach the node, or a wildcard such as
+    /// `*.example.com`; can be repeated
+    #[arg(long = "host", value_name = "HOST", required = true, value_parser = check_certificate_host)]
     hosts: Vec<String>,
     /// Directory of the CA [default: `security.directory` in services.json, else data/security]
     #[arg(long, value_name = "DIR")]
     ca: Option<PathBuf>,
     /// Directory to create for the node's files. Copy it to the node's machine [default: the name
-    /// of the process]
+    /// of the process or role]
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
     /// Validity period, in days
     #[arg(long, value_name = "DAYS", default_value_t = 365, value_parser = clap::value_parser!(u32).range(1..=3650))]
     days: u32,
+}
+
+/// Accepts a host name, an address, or a wildcard for the first label of a name.
+pub(super) fn check_certificate_host(host: &str) -> Result<String, String> {
+    match host.strip_prefix("*.") {
+        // Clients ignore a wildcard that covers a whole top-level domain.
+        Some(domain) if !domain.contains('.') || domain.parse::<std::net::IpAddr>().is_ok() => {
+            Err("a wildcard needs a domain with at least two labels, as in `*.example.com`".to_owned())
+        }
+        Some(domain) => {
+            check_host(domain).map(|domain| format!("*.{domain}")).map_err(|error| error.to_string())
+        }
+        None => check_host(host).map_err(|error| error.to_string()),
+    }
 }
 
 /// The created files.
@@ -70,6 +94,7 @@ impl CertCommand {
             Self::Node(command) => command.run(connection),
             Self::User(command) => command.run(connection),
             Self::Revoke(command) => command.run(connection),
+            Self::Kubernetes(command) => command.run(connection),
         }
     }
 }
@@ -200,6 +225,16 @@ fn check_same_authority(ca: &Path, out: &Path, name: &str) -> Result<(), Failure
     )))
 }
 
+/// Refuses an output directory with the certificate of another role, which has the same file name.
+fn check_same_role(out: &Path, role: CertificateHolder) -> Result<(), Failure> {
+    let path = out.join(format!("{SECRET_NAME}.crt"));
+    let Some(pem) = read(&path)? else { return Ok(()) };
+    if certificates::name_in(pem.as_bytes()).is_some_and(|name| name.holder == role) {
+        return Ok(());
+    }
+    Err(Failure::usage(format!("{} does not belong to {role}; use another --out", path.display())))
+}
+
 /// Copies a file with CAs, unless the output directory already trusts all of them.
 fn copy_authorities(ca: &Path, out: &Path, name: &str) -> Result<(), Failure> {
     if authorities(&ca.join(name))?.is_subset(&authorities(&out.join(name))?) {
@@ -222,17 +257,25 @@ impl NodeCommand {
         let cluster_id = cluster_id.map_or_else(|| ClusterConfig::local(0, 0).cluster_id, ClusterId);
         let security = file.map_or_else(SecurityConfig::default, |file| file.security());
         let ca = self.ca.unwrap_or_else(|| PathBuf::from(security.directory));
-        let directory = self.out.unwrap_or_else(|| PathBuf::from(self.member.to_string()));
+        let (default_directory, file) = match self.member {
+            CertificateHolder::Member(member) => (member.to_string(), member.to_string()),
+            CertificateHolder::AnyMetadataNode => ("metadata".to_owned(), SECRET_NAME.to_owned()),
+            CertificateHolder::AnyBroker => ("broker".to_owned(), SECRET_NAME.to_owned()),
+        };
+        let directory = self.out.unwrap_or_else(|| PathBuf::from(default_directory));
+        if file == SECRET_NAME {
+            check_same_role(&directory, self.member)?;
+        }
         for name in [CA_CERTIFICATE, USERS_CA_CERTIFICATE] {
             check_same_authority(&ca, &directory, name)?;
         }
         announce_new_authority(&ca, CA_CERTIFICATE);
         let authority = CertificateAuthority::open_or_create(&ca, CA_VALIDITY).map_err(Failure::failed)?;
-        let name = NodeName { cluster_id, member: self.member };
+        let name = CertificateName { cluster_id, holder: self.member };
         let valid_for = Duration::from_secs(u64::from(self.days) * DAY.as_secs());
         authority
-            .issue(&name, &self.hosts, valid_for)
-            .and_then(|issued| issued.write(&directory, &self.member.to_string()))
+            .issue(name.clone(), &self.hosts, valid_for)
+            .and_then(|issued| issued.write(&directory, &file))
             .map_err(Failure::failed)?;
         copy_authorities(&ca, &directory, CA_CERTIFICATE)?;
         // The node accepts user certificates only if this file exists.
@@ -280,6 +323,16 @@ impl Render for NodeFiles {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_wildcard_covers_one_label_of_a_domain() {
+        for host in ["*.dmq.svc", "dmq", "10.0.0.1"] {
+            assert_eq!(check_certificate_host(host).as_deref(), Ok(host));
+        }
+        for host in ["*", "*.svc", "*.*.svc", "broker-*.dmq.svc", "*.10.0.0.1"] {
+            assert!(check_certificate_host(host).is_err(), "{host}");
+        }
+    }
 
     #[test]
     fn a_missing_certificate_does_not_hide_the_revocation_of_others() {

@@ -1,0 +1,7 @@
+//! `dmq cert`: create, renew and revoke the certificates of nodes and users.
+
+mod command;
+mod kubernetes;
+mod secrets_api;
+
+pub(crate) use command::CertCommand;
