@@ -54,8 +54,7 @@ macro_rules! uuid_id {
 }
 
 number_id!(
-    /// The id of a metadata node. IDs are never reused: a node that has lost its disk needs a new
-    /// id.
+    /// The id of a metadata node, as in `services.json`. The id of a removed node is never reused.
     NodeId(u64)
 );
 number_id!(

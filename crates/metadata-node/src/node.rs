@@ -16,7 +16,7 @@ use futures_util::future::BoxFuture;
 use http_api::{Livez, ProcessRole};
 use http_server::{HttpLimits, HttpServer, KnownHosts};
 use metadata_core::{State, command::FEATURE_LEVEL_MAX, kv::KeyValueStore};
-use runtime::{StartError, TaskKind, Tasks, budget::PoolCollector, clock, open_files};
+use runtime::{ShutdownReason, StartError, TaskKind, Tasks, budget::PoolCollector, clock, open_files};
 use settings::services_json::{BrokerEntry, ClusterConfig, DatabaseUrl, SecurityConfig};
 use tokio::time::Instant;
 use uuid::Uuid;
@@ -28,7 +28,7 @@ use crate::{
     leadership::{Controller, ControllerConfig},
     metrics::Metrics,
     raft::{
-        AdmissionError, Consensus, ConsensusConfig, ConsensusError,
+        Admission, AdmissionError, Consensus, ConsensusConfig, ConsensusError,
         config::Timings,
         recovery::{self, RecoveryError, StoredMetadata},
         term_reset::{self, ResetError, TermChange},
@@ -76,7 +76,7 @@ impl From<AdmissionError> for StartError {
     fn from(error: AdmissionError) -> Self {
         match error {
             AdmissionError::Stopped(_) => Self::Failed(error.to_string()),
-            AdmissionError::LostDisk { .. }
+            AdmissionError::Replaced { .. }
             | AdmissionError::OlderCopy { .. }
             | AdmissionError::Removed { .. }
             | AdmissionError::OtherFounders { .. } => Self::Refused(error.to_string()),
@@ -198,14 +198,28 @@ async fn run_node(options: Options) -> Result<(), StartError> {
     runtime::spans::start(&name, &tasks);
     runtime::security::start(&config.security, name, &[], &tasks)
         .map_err(|error| StartError::Configuration(error.to_string()))?;
-    let node = match start_when_disk_has_space(config, &tasks).await {
-        Ok(node) => node,
+    let mut ended = run_until_restart(config.clone(), &tasks).await;
+    while matches!(ended, Ok(Admission::Restart)) && !tasks.shutdown().is_requested() {
+        ended = run_until_restart(config.clone(), &tasks).await;
+    }
+    tasks.drain(DRAIN_GRACE).await;
+    ended.map(drop)
+}
+
+/// Runs the node on tasks of its own, so that it can restart while the tasks of `process` continue.
+async fn run_until_restart(config: NodeConfig, process: &Tasks) -> Result<Admission, StartError> {
+    let tasks = Tasks::new();
+    let (signal, shutdown) = (process.shutdown().clone(), tasks.shutdown().clone());
+    tasks.spawn(TaskKind::Observer, "node.shutdown", |_stop| async move {
+        shutdown.request(signal.requested().await.clone());
+    });
+    match start_when_disk_has_space(config, &tasks).await {
+        Ok(node) => node.serve(&tasks).await,
         Err(error) => {
             tasks.drain(DRAIN_GRACE).await;
-            return Err(error);
+            Err(error)
         }
-    };
-    node.serve(&tasks).await
+    }
 }
 
 /// Resets the Raft term in a stopped node's database, so that elections are possible again. Use it
@@ -376,17 +390,18 @@ impl Node {
     }
 
     /// Participates in the quorum until a shutdown is requested. Then transfers leadership and ends
-    /// all tasks.
-    async fn serve(self, tasks: &Tasks) -> Result<(), StartError> {
+    /// all tasks. If the node must restart or is refused, ends all tasks at once.
+    async fn serve(self, tasks: &Tasks) -> Result<Admission, StartError> {
         let shutdown = tasks.shutdown().clone();
         let admitted = tokio::select! {
             admitted = self.consensus.admit() => admitted,
-            _ = shutdown.requested() => Ok(()),
+            _ = shutdown.requested() => Ok(Admission::Participate),
         };
-        if let Err(error) = admitted {
+        if admitted != Ok(Admission::Participate) {
+            shutdown.request(ShutdownReason::Requested("the node was not admitted".to_owned()));
             drop(self);
             tasks.drain(DRAIN_GRACE).await;
-            return Err(error.into());
+            return Ok(admitted?);
         }
         let reason = shutdown.requested().await;
         if !reason.is_failure() {
@@ -394,7 +409,8 @@ impl Node {
         }
         // The writer ends after all stores have been dropped.
         drop(self);
-        tasks.supervise(DRAIN_GRACE).await.map_err(|error| StartError::Failed(error.to_string()))
+        tasks.supervise(DRAIN_GRACE).await.map_err(|error| StartError::Failed(error.to_string()))?;
+        Ok(Admission::Participate)
     }
 }
 
@@ -408,7 +424,7 @@ fn http_limits() -> HttpLimits {
 fn start_writer(store: &Store, writer: StoreWriter, tasks: &Tasks) {
     let mut full = store.watch_full();
     let shutdown = tasks.shutdown().clone();
-    tasks.spawn(TaskKind::Storage, "store.writer", |_stop| async move {
+    tasks.spawn(TaskKind::Storage, "store.writer", |stop| async move {
         // On a full disk, the writer would never end. Its remaining operations were not
         // acknowledged.
         let no_space = async {
@@ -418,9 +434,14 @@ fn start_writer(store: &Store, writer: StoreWriter, tasks: &Tasks) {
                 std::future::pending().await
             }
         };
-        tokio::select! {
+        let written = tokio::select! {
             written = writer.run() => written,
             () = no_space => Ok(()),
+        };
+        // A failed start drops the store before the tasks are stopped. That is no second failure.
+        if written.is_ok() {
+            stop.requested().await;
         }
+        written
     });
 }

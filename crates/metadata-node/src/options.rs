@@ -9,7 +9,7 @@ use http_server::HostPattern;
 /// take precedence over `services.json`.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Options {
-    /// ID of this node, as in `services.json`. Never reuse the id of a node that lost its disk.
+    /// ID of this node, as in `services.json`. A node keeps its id if it loses its database.
     #[arg(long, env = "DMQ_NODE_ID")]
     pub id: NodeId,
     /// Cluster configuration file.

@@ -49,7 +49,7 @@ pub(crate) enum RaftCommand {
         #[arg(long, value_name = "ID")]
         node: Option<NodeId>,
     },
-    /// List, add and remove members; transfer leadership
+    /// List, add, remove and replace members; transfer leadership
     #[command(subcommand)]
     Members(MembersCommand),
     /// Reset the Raft term of stopped nodes if it is too high for further elections
@@ -139,6 +139,14 @@ pub(crate) enum MembersCommand {
         /// ID of the node to remove
         id: NodeId,
     },
+    /// Make a node that has lost its database a voter again
+    ///
+    /// Start the node first, with its usual id and an empty database. A majority of the voters must
+    /// be running. The previous database can never be used again. If the command fails, repeat it.
+    Replace {
+        /// ID of the node with the empty database
+        id: NodeId,
+    },
     /// Transfer leadership
     Transfer {
         /// ID of the new leader [default: the voter with the most complete log]
@@ -193,6 +201,7 @@ impl MembersCommand {
                 client.call(&api::add_member(&request)).await?.members
             }
             Self::Remove { id } => client.call(&api::remove_member(id)).await?.members,
+            Self::Replace { id } => client.call(&api::replace_member(id)).await?.members,
             Self::Transfer { id } => {
                 let request = TransferLeaderRequest { node_id: id };
                 let transfer = client.call(&api::transfer_leader(&request)).await?;
@@ -269,11 +278,17 @@ impl QuorumView {
         nodes.collect()
     }
 
-    /// Problems of the nodes that responded.
+    /// Problems that the nodes report about themselves, or that the leader reports about them.
     pub(crate) fn problems(&self) -> impl Iterator<Item = String> {
-        let statuses = self.0.iter().filter_map(|node| node.status.as_ref());
-        statuses.filter_map(|status| {
-            Some(format!("metadata node {}: {}", status.node_id, status.problem.as_ref()?))
+        self.0.iter().filter_map(|node| {
+            let id = node.node_id?;
+            let reported = node.status.as_ref().and_then(|status| status.problem.clone());
+            // An empty node knows no users, so it may have refused the request.
+            let lost = || {
+                let is_lost = self.leader()?.lost_databases.contains(&id);
+                is_lost.then(|| format!("its database was lost; run `dmq raft members replace {id}`"))
+            };
+            Some(format!("metadata node {id}: {}", reported.or_else(lost)?))
         })
     }
 

@@ -516,6 +516,11 @@ pub fn remove_member(id: NodeId) -> Call<MembersResponse> {
     Call::write(Method::DELETE, paths::raft_member(id))
 }
 
+/// Makes a member that has lost its database a voter again. Can be retried.
+pub fn replace_member(id: NodeId) -> Call<MembersResponse> {
+    Call::write(Method::POST, paths::raft_member_replace(id))
+}
+
 /// Transfers leadership to another node.
 pub fn transfer_leader(request: &TransferLeaderRequest) -> Call<TransferLeaderResponse> {
     Call::leader(Method::POST, paths::RAFT_TRANSFER_LEADER).json(request)

@@ -29,6 +29,10 @@ pub(crate) fn problems(nodes: &[ObservedNode<'_>]) -> Vec<Problem> {
     let only_leader = leader.filter(|_| separate.is_none());
     problems.extend(separate);
     for node in nodes {
+        if let Some(problem) = lost_database(node, leader) {
+            problems.push(problem);
+            continue;
+        }
         match node.response {
             Ok(status) => {
                 problems.extend(impaired(node, status));
@@ -126,6 +130,16 @@ pub(crate) fn responds_to(leader: &RaftStatus, id: NodeId) -> bool {
     let now_ms = leader.contacts.values().map(|contact| contact.last_answer).max().unwrap_or(0);
     let contact = leader.contacts.get(&id);
     contact.is_some_and(|contact| now_ms.saturating_sub(contact.last_answer) <= CONTACT_AGE_MAX_MS)
+}
+
+/// Reports a node that waits to be replaced. If logins are required, only the leader can report it,
+/// because an empty node knows no users.
+fn lost_database(node: &ObservedNode<'_>, leader: Option<&RaftStatus>) -> Option<Problem> {
+    let (name, id) = (name(node), node.id?);
+    node.response.ok().into_iter().chain(leader).find(|status| status.lost_databases.contains(&id))?;
+    let text = format!("{name} has lost its database, and does not vote until it is replaced");
+    let problem = Problem::new(ProblemKind::MetadataNodeImpaired, name, text);
+    Some(problem.with_commands([format!("dmq raft members replace {id}")]))
 }
 
 fn impaired(node: &ObservedNode<'_>, status: &RaftStatus) -> Option<Problem> {

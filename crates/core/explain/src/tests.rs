@@ -377,6 +377,19 @@ fn a_quorum_without_a_majority_has_no_controller() {
     assert_eq!(impaired.texts(), ["metadata node 3: the disk is full"]);
 }
 
+#[test]
+fn node_with_a_lost_database_is_reported_once_with_its_command() {
+    let mut cluster = TestCluster::healthy();
+    let statuses = cluster.nodes.iter_mut().filter_map(|node| node.1.as_mut().ok());
+    statuses.filter(|status| status.is_leader).for_each(|status| status.lost_databases = vec![NodeId(3)]);
+    cluster.nodes[2].1 = Err("the login failed".to_owned());
+    assert_eq!(
+        cluster.texts(),
+        ["metadata node 3 has lost its database, and does not vote until it is replaced"]
+    );
+    assert_eq!(cluster.problems()[0].commands, ["dmq raft members replace 3"]);
+}
+
 /// A group with one member that is 2 minutes behind in `orders:0`.
 fn slow_group(committed_ms_ago: u64) -> GroupInfo {
     serde_json::from_value(json!({

@@ -84,6 +84,33 @@ pub(super) async fn remove(
     Ok(Json(MembersResponse { members: members(status) }))
 }
 
+/// Replace the lost database of a member
+///
+/// The node must be running at its address with an empty database. The quorum retires the previous
+/// database, and the node catches up as a learner. The response is sent once it is a voter. The
+/// request can be repeated.
+#[utoipa::path(
+    post, operation_id = "replaceMember", path = paths::RAFT_MEMBER_REPLACE, tag = "raft",
+    params(WriteQuery, ("id" = NodeId, Path)),
+    responses(
+        (status = 200, body = MembersResponse),
+        (status = 404, description = "Not a member",
+         body = Problem, content_type = "application/problem+json"),
+        (status = 409, description = "Another change is in progress",
+         body = Problem, content_type = "application/problem+json"),
+        WriteProblems,
+    )
+)]
+pub(super) async fn replace(
+    State(api): State<Arc<Api>>,
+    _leader: RequireLeader,
+    PathParams(id): PathParams<NodeId>,
+) -> ApiResult<Json<MembersResponse>> {
+    let replaced = api.consensus.replace_member(id).await;
+    let status = replaced.map_err(|error| ProblemResponse::from_membership_error(api.node_id, &error))?;
+    Ok(Json(MembersResponse { members: members(status) }))
+}
+
 /// Transfer leadership
 ///
 /// The new leader is the node named in the body or, by default, the voter with the most complete

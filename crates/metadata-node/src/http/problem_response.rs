@@ -104,6 +104,7 @@ impl ProblemResponse {
             MembershipError::AlreadyMember(_)
             | MembershipError::IdUsed(_)
             | MembershipError::LastVoter(_)
+            | MembershipError::NothingToReplace(_)
             | MembershipError::CannotLead { .. }
             | MembershipError::Unusable { .. } => ErrorCode::InvalidMembership,
             MembershipError::InProgress => ErrorCode::MembershipChangeInProgress,

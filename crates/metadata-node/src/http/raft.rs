@@ -127,6 +127,7 @@ fn raft_status(status: raft::RaftStatus) -> RaftStatus {
         contacts: status.contacts,
         storage: if status.storage == "postgres" { StorageKind::Postgres } else { StorageKind::Sqlite },
         problem: status.problem,
+        lost_databases: status.lost_databases,
         state_digest: format!("{:016x}", status.state_digest.0),
         state_digest_index: status.state_digest.1,
     }

@@ -143,9 +143,11 @@ where
         Ok(request) => request,
         Err(error) => return problem(ErrorCode::InvalidRequest, error.to_string()),
     };
-    if !head.sender.may_be(ClusterMember::MetadataNode(header.from)) {
-        let detail =
-            format!("the certificate of this connection does not belong to metadata node {}", header.from);
+    if !head.sender.may_be(ClusterMember::MetadataNode(header.from.node())) {
+        let detail = format!(
+            "the certificate of this connection does not belong to metadata node {}",
+            header.from.node()
+        );
         return problem(ErrorCode::InvalidMembership, detail);
     }
     header.proof = head.headers.get(PROOF_HEADER).and_then(|proof| proof.to_str().ok()?.parse().ok());

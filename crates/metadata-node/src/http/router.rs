@@ -192,6 +192,7 @@ fn table(metrics: &Metrics, cluster_id: ClusterId) -> OpenApiRouter<Arc<Api>> {
         .routes(guarded(routes!(raft::terms)))
         .routes(guarded(routes!(members::list, members::add)))
         .routes(guarded(routes!(members::remove)))
+        .routes(guarded(routes!(members::replace)))
         .routes(guarded(routes!(members::transfer)))
         .routes(routes!(health::readyz))
         .routes(routes!(health::metrics));

@@ -59,8 +59,8 @@ impl NodeProbe {
 }
 
 impl SimulatedNode {
-    /// Runs the node until the shutdown of `tasks` is requested. Passes a probe to `observe` after
-    /// the start.
+    /// Runs the node until the shutdown of `tasks` is requested, or until its database replaces a
+    /// lost one and it must be started again. Passes a probe to `observe` after the start.
     pub fn run(
         self,
         tasks: Tasks,
@@ -72,7 +72,7 @@ impl SimulatedNode {
             let open = |config, observer| async move { database.open(config, observer).await };
             let node = Node::start(config, open, &tasks).await?;
             observe(NodeProbe(node.consensus.clone()));
-            node.serve(&tasks).await
+            node.serve(&tasks).await.map(drop)
         })
     }
 

@@ -2,13 +2,14 @@
 //!
 //! A database can be empty for three reasons: the cluster is new, this node is new, or this node
 //! has lost its disk. In the last case, the node has lost its votes and acknowledged entries. If it
-//! participated under its old id, writes that the cluster has acknowledged could be lost
+//! participated under its old Raft id, writes that the cluster has acknowledged could be lost
 //! (openraft's FAQ, etcd's "data-dir" rule). So a node with an empty database first asks the other
 //! nodes. Until it knows the reason, it responds to no RPCs of Raft:
 //!
 //! - Each database gets a random *storage id* when it is created. The leader records the storage id
 //!   of each member in the membership. A member that returns with another storage id does not
-//!   participate, and the other nodes refuse its requests.
+//!   participate, and the other nodes refuse its requests. It waits until an operator replaces it
+//!   ([`Consensus::replace_member`]), which records its database under a new [`RaftId`].
 //! - A node without a recorded storage id waits for the record before it votes or acknowledges
 //!   entries.
 //! - A cluster is formed only if `n - quorum + 1` of the other nodes say that they are also new:
@@ -37,10 +38,10 @@ use uuid::Uuid;
 
 use super::{
     consensus::{Consensus, ConsensusInner},
-    types::Member,
+    types::{Member, RaftId},
     wire::{DatabaseFacts, Hello, MemberStatus},
 };
-use crate::store::OpenedDatabase;
+use crate::store::{OpenedDatabase, WriteOp};
 
 /// The timeout for a hello request to another node.
 const HELLO_TIMEOUT: Duration = Duration::from_millis(500);
@@ -61,29 +62,39 @@ const FORM_PAUSE: Duration = Duration::from_millis(5);
 /// How often a wait is logged.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
+/// How a node continues after its admission.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Admission {
+    Participate,
+    /// The database has received a new Raft id. openraft cannot change the id of a running core.
+    Restart,
+}
+
+/// Describes a node that waits to be replaced.
+pub(super) fn describe_lost_database(id: NodeId) -> String {
+    format!(
+        "this node has lost its database, and with it its votes and acknowledged entries. Run `dmq raft \
+         members replace {id}` to make it a voter again, or start it with its previous database"
+    )
+}
+
 /// Why this node must not participate.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum AdmissionError {
     #[error(
-        "node {id} has an empty database, but node {reporter} has recorded another one ({known}): this node \
-         has lost its disk, and with it its votes and acknowledged entries. It must not return under its old \
-         id. Remove it (DELETE /api/v1/raft/members/{id} at the leader, or `dmq raft members remove {id}`), \
-         give it an id that was never used, and add it (POST /api/v1/raft/members). If its old database \
-         still exists, start it with that"
+        "the database of node {id} has been replaced, according to node {reporter}, and cannot be used \
+         again. Start the node with its newest database. If that is lost, start it with an empty one, and \
+         run `dmq raft members replace {id}`"
     )]
-    LostDisk {
+    Replaced {
         id: NodeId,
-        /// The node that has recorded a different database.
+        /// The node that knows about the replacement.
         reporter: NodeId,
-        /// The storage id of the recorded database.
-        known: Uuid,
     },
     #[error(
         "the database of node {id} is an older copy (a restored volume or snapshot): {evidence}, according \
-         to node {reporter}. This node has lost votes and acknowledged entries, and must not return under \
-         its old id. Start it with its newest database. If that is lost, remove the node (DELETE \
-         /api/v1/raft/members/{id} at the leader, or `dmq raft members remove {id}`), give it an empty \
-         database and an id that was never used, and add it (POST /api/v1/raft/members)"
+         to node {reporter}. The copy lacks votes and acknowledged entries. Start the node with its newest \
+         database. If that is lost, start it with an empty one, and run `dmq raft members replace {id}`"
     )]
     OlderCopy {
         id: NodeId,
@@ -160,8 +171,10 @@ impl DatabaseAge {
 #[derive(Debug, PartialEq, Eq)]
 enum Decision {
     Form,
-    /// Join the cluster: the membership records this database.
-    Join,
+    /// Join the cluster: the membership records this database under this id.
+    Join(RaftId),
+    /// Wait for a replacement: the membership records another database.
+    LostDatabase,
     /// Ask again later, for the given reason.
     Wait(String),
 }
@@ -169,24 +182,34 @@ enum Decision {
 /// Decides how to proceed, based on the other nodes' responses. This is a pure function. `founders`
 /// includes this node.
 fn decide(
-    id: NodeId,
+    raft_id: RaftId,
     storage_id: Uuid,
     founders: &BTreeMap<NodeId, String>,
     answers: &[Hello],
 ) -> Result<Decision, AdmissionError> {
-    for hello in answers {
-        let reporter = hello.node_id;
-        let recorded = match hello.committed {
-            MemberStatus::Removed => return Err(AdmissionError::Removed { id, reporter }),
-            MemberStatus::Member { storage_id } => storage_id,
-            MemberStatus::Unknown => None,
-        };
-        if let Some(known) = recorded.or(hello.in_log).filter(|known| *known != storage_id) {
-            return Err(AdmissionError::LostDisk { id, reporter, known });
+    let id = raft_id.node();
+    if let Some(hello) = answers.iter().find(|hello| hello.committed == MemberStatus::Removed) {
+        return Err(AdmissionError::Removed { id, reporter: hello.node_id });
+    }
+    let records = answers.iter().filter_map(|hello| match hello.committed {
+        MemberStatus::Member { storage_id, generation } => Some((RaftId::new(id, generation), storage_id?)),
+        MemberStatus::Unknown | MemberStatus::Removed => None,
+    });
+    // A node that is behind still reports an earlier generation.
+    match records.max() {
+        Some((newest, known)) if newest >= raft_id && known == storage_id => {
+            return Ok(Decision::Join(newest));
         }
-        if recorded.is_some() {
-            return Ok(Decision::Join);
+        Some((newest, _)) if newest >= raft_id => return Ok(Decision::LostDatabase),
+        _ if raft_id.generation() > 0 => {
+            return Ok(Decision::Wait(
+                "no node that knows about the replacement has responded yet".to_owned(),
+            ));
         }
+        _ => {}
+    }
+    if answers.iter().any(|hello| hello.in_log.is_some_and(|known| known != storage_id)) {
+        return Ok(Decision::LostDatabase);
     }
     let running = answers.iter().find(|hello| hello.initialized && !hello.forming);
     if let Some(hello) = running {
@@ -197,6 +220,12 @@ fn decide(
             ),
             _ => "the leader has not recorded this node's database yet".to_owned(),
         }));
+    }
+    if let Some(hello) = answers.iter().find(|hello| hello.has_lost_database) {
+        return Ok(Decision::Wait(format!(
+            "the cluster exists according to node {}, but no node with its database has responded",
+            hello.node_id
+        )));
     }
     let voters = founders.len();
     if !founders.contains_key(&id) {
@@ -234,67 +263,90 @@ fn confirmations_needed(voters: usize) -> usize {
 
 impl Consensus {
     /// Waits until it is clear whether this node may participate, and admits it if so.
-    pub(crate) async fn admit(&self) -> Result<(), AdmissionError> {
+    pub(crate) async fn admit(&self) -> Result<Admission, AdmissionError> {
         let inner = &*self.inner;
         if inner.has_history {
             inner.check_age().await?;
-        } else {
-            inner.wait_for_admission().await?;
+        } else if inner.wait_for_admission().await? == Admission::Restart {
+            return Ok(Admission::Restart);
         }
         inner.participate();
         inner.warn_of_shared_servers().await;
-        Ok(())
+        Ok(Admission::Participate)
     }
 }
 
 impl ConsensusInner {
     /// Lets this node respond to RPCs and stand for election from now on.
     fn participate(&self) {
+        self.has_lost_database.store(false, Ordering::Relaxed);
         self.admitted.send_replace(true);
         self.raft.runtime_config().elect(!self.store.is_full());
     }
 
-    /// Refuses an older copy of the database. The wait is limited, because a majority must be able
-    /// to start while the host of another node is down.
+    /// Refuses a replaced database or an older copy. The wait is limited, because a majority must
+    /// be able to start while the host of another node is down.
     async fn check_age(&self) -> Result<(), AdmissionError> {
         for card in self.fetch_cards(AGE_CHECK_TIMEOUT).await {
+            let (id, reporter) = (self.identity.node_id(), card.node_id);
+            if card.is_replaced {
+                return Err(AdmissionError::Replaced { id, reporter });
+            }
             if let Some(evidence) = self.age.missing_fact(&card.remembered) {
-                let (id, reporter) = (self.identity.node_id(), card.node_id);
                 return Err(AdmissionError::OlderCopy { id, reporter, evidence });
             }
         }
         Ok(())
     }
 
-    async fn wait_for_admission(&self) -> Result<(), AdmissionError> {
-        let id = self.identity.node_id();
+    async fn wait_for_admission(&self) -> Result<Admission, AdmissionError> {
+        let id = self.identity.raft_id();
         let started = Instant::now();
         let mut logged: Option<Instant> = None;
         loop {
             let is_slow = started.elapsed() > SLOW_AFTER;
             let answers = self.query_founders(if is_slow { SLOW_HELLO_TIMEOUT } else { HELLO_TIMEOUT }).await;
-            match decide(id, self.identity.storage_id(), &self.founders, &answers)? {
-                Decision::Join => {
+            let reason = match decide(id, self.identity.storage_id(), &self.founders, &answers)? {
+                Decision::Join(recorded) if recorded != id => return self.store_raft_id(recorded).await,
+                Decision::Join(_) => {
                     tracing::info!(event = "raft.admitted", "this node is joining the existing quorum");
-                    return Ok(());
+                    return Ok(Admission::Participate);
                 }
-                Decision::Form => {
+                // A node that has seen the cluster never forms another one.
+                Decision::Form if !self.has_lost_database() => {
                     self.has_formed_cluster.store(true, Ordering::Relaxed);
-                    return self.form_cluster().await;
+                    return self.form_cluster().await.map(|()| Admission::Participate);
                 }
-                Decision::Wait(reason) => {
-                    if is_slow && logged.is_none_or(|logged| logged.elapsed() > LOG_INTERVAL) {
-                        logged = Some(Instant::now());
-                        tracing::warn!(
-                            event = "raft.admission_waits",
-                            %reason,
-                            "this node is not participating in the quorum yet"
-                        );
+                Decision::Wait(reason) if !self.has_lost_database() => reason,
+                Decision::LostDatabase | Decision::Form | Decision::Wait(_) => {
+                    if !self.has_lost_database.swap(true, Ordering::Relaxed) {
+                        logged = None;
                     }
-                    tokio::time::sleep(if is_slow { SLOW_RETRY_PAUSE } else { RETRY_PAUSE }).await;
+                    describe_lost_database(id.node())
                 }
+            };
+            if (is_slow || self.has_lost_database()) && logged.is_none_or(|at| at.elapsed() > LOG_INTERVAL) {
+                logged = Some(Instant::now());
+                tracing::warn!(
+                    event = "raft.admission_waits",
+                    %reason,
+                    "this node is not participating in the quorum yet"
+                );
             }
+            tokio::time::sleep(if is_slow { SLOW_RETRY_PAUSE } else { RETRY_PAUSE }).await;
         }
+    }
+
+    /// Stores the id that a replacement has given this database, before its first vote or entry.
+    async fn store_raft_id(&self, id: RaftId) -> Result<Admission, AdmissionError> {
+        let stored = self.store.execute(|done| WriteOp::SetRaftId(id, done)).await;
+        stored.map_err(|error| AdmissionError::Stopped(error.to_string()))?;
+        tracing::info!(
+            event = "raft.database_accepted",
+            generation = id.generation(),
+            "the quorum has accepted this database in place of the lost one"
+        );
+        Ok(Admission::Restart)
     }
 
     /// Warns if other voters use the same database server. They are then only as available and
@@ -319,7 +371,7 @@ impl ConsensusInner {
         let others = self.founders.iter().filter(|(id, _)| **id != self.identity.node_id());
         let requests = others.map(|(id, url)| async move {
             let member = Member::at(url);
-            match self.peers.client(*id, member).hello(timeout).await {
+            match self.peers.client(self.raft_id_of(*id), member).hello(timeout).await {
                 Ok(hello) => Some(hello),
                 Err(error) => {
                     tracing::debug!(event = "raft.hello_failed", node = %id, %error);
@@ -353,8 +405,8 @@ impl ConsensusInner {
             }
             tokio::time::sleep(FORM_PAUSE).await;
         }
-        let members: BTreeMap<NodeId, Member> =
-            self.founders.iter().map(|(id, url)| (*id, Member::at(url))).collect();
+        let members: BTreeMap<RaftId, Member> =
+            self.founders.iter().map(|(id, url)| (RaftId::first(*id), Member::at(url))).collect();
         match self.raft.initialize(members).await {
             Ok(()) => {
                 let voters = self.founders.len();
@@ -374,8 +426,17 @@ impl ConsensusInner {
     pub(super) async fn wait_for_recovery(&self) {
         let mut metrics = self.raft.metrics();
         let target = loop {
-            let Some(last) = self.last_log_at_start else { break 0 };
             let committed = metrics.borrow_and_update().cluster_committed;
+            let last = match self.last_log_at_start {
+                Some(last) => last,
+                // The previous database may have served everything that is committed.
+                None if self.identity.raft_id().generation() > 0 => match committed {
+                    Some(committed) => break committed.index,
+                    None if metrics.changed().await.is_ok() => continue,
+                    None => return,
+                },
+                None => break 0,
+            };
             // Once an entry from a later term is committed, no further entry of the old log can be.
             // Waiting for the old length is not an option, because an idle cluster may never reach
             // it again.
@@ -415,6 +476,8 @@ mod tests {
             initialized: false,
             admitted: false,
             forming: false,
+            has_lost_database: false,
+            is_replacement: false,
             server_id: None,
             founders: founders.clone(),
             committed: MemberStatus::Unknown,
@@ -430,7 +493,7 @@ mod tests {
             let founders = founders(count);
             let mut answers = Vec::new();
             for others in 0..=needed {
-                let decision = decide(NodeId(1), MINE, &founders, &answers).unwrap();
+                let decision = decide(RaftId(1), MINE, &founders, &answers).unwrap();
                 if others == needed {
                     assert_eq!(decision, Decision::Form, "{others} of {count}");
                 } else {
@@ -445,7 +508,7 @@ mod tests {
     fn founders_that_have_already_formed_the_cluster_count() {
         let founders = founders(3);
         let begun = Hello { initialized: true, forming: true, ..hello(2, &founders) };
-        let decision = decide(NodeId(1), MINE, &founders, &[begun, hello(3, &founders)]);
+        let decision = decide(RaftId(1), MINE, &founders, &[begun, hello(3, &founders)]);
         assert_eq!(decision, Ok(Decision::Form));
     }
 
@@ -455,15 +518,18 @@ mod tests {
         let running = Hello { initialized: true, ..hello(2, &founders) };
         let known = Uuid::from_u128(7);
         for reporter in [
-            Hello { committed: MemberStatus::Member { storage_id: Some(known) }, ..running.clone() },
+            Hello {
+                committed: MemberStatus::Member { storage_id: Some(known), generation: 0 },
+                ..running.clone()
+            },
             Hello { in_log: Some(known), ..running.clone() },
         ] {
-            let decision = decide(NodeId(1), MINE, &founders, &[hello(3, &founders), reporter]);
-            assert_eq!(decision, Err(AdmissionError::LostDisk { id: NodeId(1), reporter: NodeId(2), known }));
+            let decision = decide(RaftId(1), MINE, &founders, &[hello(3, &founders), reporter]);
+            assert_eq!(decision, Ok(Decision::LostDatabase));
         }
         let removed = Hello { committed: MemberStatus::Removed, ..running };
         assert!(matches!(
-            decide(NodeId(1), MINE, &founders, &[removed]),
+            decide(RaftId(1), MINE, &founders, &[removed]),
             Err(AdmissionError::Removed { .. })
         ));
     }
@@ -496,27 +562,45 @@ mod tests {
     fn late_founder_waits_until_its_database_is_recorded() {
         let founders = founders(3);
         let running = Hello { initialized: true, ..hello(2, &founders) };
-        for standing in [MemberStatus::Unknown, MemberStatus::Member { storage_id: None }] {
+        for standing in [MemberStatus::Unknown, MemberStatus::Member { storage_id: None, generation: 0 }] {
             let reporter = Hello { committed: standing, ..running.clone() };
-            let decision = decide(NodeId(1), MINE, &founders, &[reporter]).unwrap();
+            let decision = decide(RaftId(1), MINE, &founders, &[reporter]).unwrap();
             assert!(matches!(decision, Decision::Wait(_)), "{standing:?}");
         }
         // The database is in the log, but not committed yet.
         let reporter = Hello { in_log: Some(MINE), ..running.clone() };
-        assert!(matches!(decide(NodeId(1), MINE, &founders, &[reporter]), Ok(Decision::Wait(_))));
-        let reporter = Hello { committed: MemberStatus::Member { storage_id: Some(MINE) }, ..running };
-        assert_eq!(decide(NodeId(1), MINE, &founders, &[reporter]), Ok(Decision::Join));
+        assert!(matches!(decide(RaftId(1), MINE, &founders, &[reporter]), Ok(Decision::Wait(_))));
+        let reporter =
+            Hello { committed: MemberStatus::Member { storage_id: Some(MINE), generation: 0 }, ..running };
+        assert_eq!(decide(RaftId(1), MINE, &founders, &[reporter]), Ok(Decision::Join(RaftId(1))));
+    }
+
+    #[test]
+    fn newest_generation_decides_whether_a_database_was_accepted() {
+        let founders = founders(3);
+        let record = |generation, storage_id| Hello {
+            initialized: true,
+            committed: MemberStatus::Member { storage_id: Some(storage_id), generation },
+            ..hello(2, &founders)
+        };
+        let (other, second) = (Uuid::from_u128(100), RaftId(1).successor());
+        let decide = |id, answers: &[Hello]| decide(id, MINE, &founders, answers).unwrap();
+        assert_eq!(decide(RaftId(1), &[record(0, other), record(1, MINE)]), Decision::Join(second));
+        assert_eq!(decide(second, &[record(1, MINE), record(2, other)]), Decision::LostDatabase);
+        assert!(matches!(decide(second, &[record(0, other)]), Decision::Wait(_)));
+        assert!(matches!(decide(second, &[hello(2, &founders), hello(3, &founders)]), Decision::Wait(_)));
     }
 
     #[test]
     fn new_node_waits_until_it_is_added() {
         let founders = founders(3);
-        assert!(matches!(decide(NodeId(4), MINE, &founders, &[]), Ok(Decision::Wait(_))));
+        assert!(matches!(decide(RaftId(4), MINE, &founders, &[]), Ok(Decision::Wait(_))));
         let running = Hello { initialized: true, ..hello(2, &founders) };
-        let waits = decide(NodeId(4), MINE, &founders, std::slice::from_ref(&running)).unwrap();
+        let waits = decide(RaftId(4), MINE, &founders, std::slice::from_ref(&running)).unwrap();
         assert!(matches!(waits, Decision::Wait(reason) if reason.contains("POST /api/v1/raft/members")));
-        let added = Hello { committed: MemberStatus::Member { storage_id: Some(MINE) }, ..running };
-        assert_eq!(decide(NodeId(4), MINE, &founders, &[added]), Ok(Decision::Join));
+        let added =
+            Hello { committed: MemberStatus::Member { storage_id: Some(MINE), generation: 0 }, ..running };
+        assert_eq!(decide(RaftId(4), MINE, &founders, &[added]), Ok(Decision::Join(RaftId(4))));
     }
 
     #[test]
@@ -526,7 +610,7 @@ mod tests {
         theirs.insert(NodeId(3), "http://elsewhere:3".into());
         let answers = [hello(2, &theirs), hello(3, &ours)];
         assert!(matches!(
-            decide(NodeId(1), MINE, &ours, &answers),
+            decide(RaftId(1), MINE, &ours, &answers),
             Err(AdmissionError::OtherFounders { .. })
         ));
     }
@@ -537,7 +621,7 @@ mod tests {
         let theirs = founders(3);
         let mut ours = founders(4);
         ours.remove(&NodeId(3));
-        let decision = decide(NodeId(4), MINE, &ours, &[hello(1, &theirs)]).unwrap();
+        let decision = decide(RaftId(4), MINE, &ours, &[hello(1, &theirs)]).unwrap();
         assert!(matches!(decision, Decision::Wait(reason) if reason.contains("node 1 would form")));
     }
 }

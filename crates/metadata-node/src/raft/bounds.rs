@@ -100,13 +100,12 @@ pub(crate) fn check_append(known: &KnownTerm, request: &AppendEntries) -> Result
 
 #[cfg(test)]
 mod tests {
-    use common::NodeId;
 
     use super::*;
     use crate::raft::wire::{WireEntry, WireKind};
 
     fn vote(term: u64, committed: bool) -> WireVote {
-        WireVote { term, node: NodeId(1), committed }
+        WireVote { term, node: crate::store::RaftId(1), committed }
     }
 
     #[test]

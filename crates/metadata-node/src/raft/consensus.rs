@@ -24,7 +24,7 @@ use tokio::sync::watch;
 
 use super::{
     LeaderHint, LogEntryView, RaftStatus, ReadError, Role, STORAGE_FULL,
-    admission::DatabaseAge,
+    admission::{DatabaseAge, describe_lost_database},
     bounds::KnownTerm,
     elections::ElectionLog,
     identity::NodeIdentity,
@@ -34,7 +34,7 @@ use super::{
     progress::{MemberProgress, ProgressTracker},
     senders::Senders,
     timers::{AdaptiveTimers, RaftInstant, SessionClock},
-    types::TypeConfig,
+    types::{RaftId, StoredMembership, TypeConfig, find_member},
 };
 use crate::store::{Backend, HistoryEntry, HistoryQuery, LogPosition, Store};
 
@@ -58,6 +58,8 @@ pub(super) struct ConsensusInner {
     pub(super) server_id: Option<u64>,
     /// Whether the database contained a vote or log entries at startup.
     pub(super) has_history: bool,
+    /// Whether the database is empty, and the quorum has recorded another one for this node.
+    pub(super) has_lost_database: AtomicBool,
     /// The age of the database at startup.
     pub(super) age: DatabaseAge,
     /// The highest stored term.
@@ -189,7 +191,7 @@ impl Consensus {
     /// Until then, its state may be older than what a client has already seen, so it serves no
     /// reads. etcd and openraft have both had this bug.
     pub(crate) fn is_recovered(&self) -> bool {
-        *self.inner.recovered.borrow()
+        *self.inner.recovered.borrow() && !self.inner.has_lost_database()
     }
 
     /// Whether the Raft core is running. It stops permanently if its database fails, and the node
@@ -208,15 +210,13 @@ impl Consensus {
         let metrics = self.inner.raft.metrics();
         let metrics = metrics.borrow_watched();
         let membership = metrics.membership_config.membership();
-        let voters: std::collections::BTreeSet<NodeId> = membership.voter_ids().collect();
-        let members = membership
-            .nodes()
-            .map(|(id, member)| RaftMember {
-                node_id: *id,
-                url: member.url.clone(),
-                voter: voters.contains(id),
-            })
-            .collect();
+        let voters: std::collections::BTreeSet<RaftId> = membership.voter_ids().collect();
+        // During a replacement, the newer generation of a node overwrites the older one.
+        let members = membership.nodes().map(|(id, member)| {
+            let (node_id, url) = (id.node(), member.url.clone());
+            (node_id, RaftMember { node_id, url, voter: voters.contains(id) })
+        });
+        let members: Vec<RaftMember> = members.collect::<BTreeMap<_, _>>().into_values().collect();
         let role = match metrics.state {
             openraft::ServerState::Leader => Role::Leader,
             openraft::ServerState::Candidate => Role::Candidate,
@@ -237,8 +237,9 @@ impl Consensus {
             last_log_index: metrics.last_log_index.unwrap_or(0),
             snapshot_index: index(&metrics.snapshot),
             purged_index: index(&metrics.purged),
+            lost_databases: self.lost_databases(&members),
             members,
-            replication: replication.map(|(id, matched)| (*id, index(matched))).collect(),
+            replication: replication.map(|(id, matched)| (id.node(), index(matched))).collect(),
             contacts,
             storage: self.inner.backend.name(),
             problem: self.problem(),
@@ -256,8 +257,19 @@ impl Consensus {
 
     /// The reason why this node is currently not operational, if any.
     fn problem(&self) -> Option<String> {
+        if self.inner.has_lost_database() {
+            return Some(describe_lost_database(self.node_id()));
+        }
         let reason = self.inner.store.watch_full().borrow().clone()?;
         Some(format!("{STORAGE_FULL} ({reason})"))
+    }
+
+    fn lost_databases(&self, members: &[RaftMember]) -> Vec<NodeId> {
+        if !self.inner.hint.borrow().is_self {
+            return self.inner.has_lost_database().then(|| self.node_id()).into_iter().collect();
+        }
+        let ids = members.iter().map(|member| member.node_id);
+        ids.filter(|id| self.inner.peers.has_other_database(*id)).collect()
     }
 
     /// On the leader: the time of the last response from each member. This node's own entry holds
@@ -321,6 +333,25 @@ impl Consensus {
 }
 
 impl ConsensusInner {
+    /// The newest membership in the log, which may not be committed yet.
+    pub(super) fn membership(&self) -> Arc<StoredMembership> {
+        Arc::clone(&self.raft.server_metrics().borrow_watched().membership_config)
+    }
+
+    /// The newest generation of `node` that this node knows.
+    pub(super) fn raft_id_of(&self, node: NodeId) -> RaftId {
+        find_member(self.membership().membership(), node).map_or_else(|| RaftId::first(node), |(id, _)| id)
+    }
+
+    pub(super) fn has_lost_database(&self) -> bool {
+        self.has_lost_database.load(Ordering::Relaxed)
+    }
+
+    /// Whether this process has started with an empty database that replaces a lost one.
+    pub(super) fn is_replacement(&self) -> bool {
+        !self.has_history && self.identity.raft_id().generation() > 0
+    }
+
     /// On a follower: whether the leader has sent a message within the last two election timeouts.
     fn is_leader_responsive(&self) -> bool {
         let silence_max = self.timers.configured().election_max * 2;

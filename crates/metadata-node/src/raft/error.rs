@@ -55,12 +55,16 @@ pub(crate) enum MembershipError {
     UnknownMember(NodeId),
     #[error("node {0} is already a member")]
     AlreadyMember(NodeId),
-    /// IDs are never reused, because a node with an empty database could vote for a candidate that
-    /// lacks entries it had acknowledged.
+    /// The id of a removed node is never reused, so that the node cannot return.
     #[error("node id {0} belonged to a former member and cannot be reused; give the node a new id")]
     IdUsed(NodeId),
     #[error("node {0} is the last voter and cannot be removed; add another voter first")]
     LastVoter(NodeId),
+    #[error(
+        "node {0} has its database, so there is nothing to replace. To discard that database, start the \
+         node with an empty one first"
+    )]
+    NothingToReplace(NodeId),
     /// Only a voter that is caught up can become the leader.
     #[error("node {id} cannot become the leader: {reason}")]
     CannotLead { id: NodeId, reason: String },

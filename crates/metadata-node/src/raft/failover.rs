@@ -25,7 +25,11 @@ use metadata_client::{PeerLost, PeerWatch, PeerWatchOptions};
 use openraft::{async_runtime::watch::WatchReceiver as _, raft::TransferLeaderRequest};
 use runtime::StopSignal;
 
-use super::{LeaderAddress, LeaderHint, consensus::Consensus, types::TypeConfig};
+use super::{
+    LeaderAddress, LeaderHint,
+    consensus::Consensus,
+    types::{RaftId, TypeConfig},
+};
 
 /// Followers start their elections one after another in the order of their ids, so that they do not
 /// split the vote. This pause is enough for a pre-vote, a vote and its commit to disk on a busy
@@ -95,16 +99,17 @@ async fn elect_early(consensus: &Consensus, hint: &LeaderHint, leader: &LeaderAd
         let metrics = raft.server_metrics();
         let metrics = metrics.borrow_watched();
         let membership = metrics.membership_config.membership();
-        let voters: Vec<NodeId> = membership.voter_ids().filter(|voter| *voter != leader.id).collect();
+        let voters: Vec<NodeId> =
+            membership.voter_ids().map(RaftId::node).filter(|voter| *voter != leader.id).collect();
         let rank = voters.iter().position(|voter| *voter == consensus.node_id());
         (metrics.vote, rank)
     };
-    if !vote.committed || vote.leader_id.voted_for != leader.id || vote.leader_id.term != hint.term.0 {
+    if !vote.committed || vote.leader_id.voted_for.node() != leader.id || vote.leader_id.term != hint.term.0 {
         return;
     }
     // The transfer target is the dead leader itself, so the request's only effect on this node is
     // to end the lease.
-    let end_lease = TransferLeaderRequest::<TypeConfig>::new(vote, leader.id, None);
+    let end_lease = TransferLeaderRequest::<TypeConfig>::new(vote, vote.leader_id.voted_for, None);
     if raft.handle_transfer_leader(end_lease).await.is_err() {
         return;
     }

@@ -14,7 +14,8 @@ impl Consensus {
         command: &ForwardedCommand,
         timeout: Duration,
     ) -> ForwardedResult {
-        let mut client = self.inner.peers.client(leader.id, Member::at(leader.url.as_ref()));
+        let mut client =
+            self.inner.peers.client(self.inner.raft_id_of(leader.id), Member::at(leader.url.as_ref()));
         // The leader may have received the command on a connection that broke afterwards.
         client.key_value(command, timeout).await.unwrap_or(ForwardedResult::Unknown)
     }

@@ -5,7 +5,10 @@ use std::sync::Arc;
 use common::{ClusterId, NodeId, ProcessSecret, SecretDigest};
 use uuid::Uuid;
 
-use super::wire::{Header, WIRE_VERSION};
+use super::{
+    types::RaftId,
+    wire::{Header, WIRE_VERSION},
+};
 
 /// The sender information in every RPC. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -14,7 +17,7 @@ pub(crate) struct NodeIdentity(Arc<Fields>);
 #[derive(Debug)]
 struct Fields {
     cluster_id: ClusterId,
-    node_id: NodeId,
+    raft_id: RaftId,
     storage_id: Uuid,
     /// The secret with which this process authenticates its requests to other members.
     secret: ProcessSecret,
@@ -28,18 +31,18 @@ pub(crate) enum MisdirectedRequest {
     #[error("the request is from cluster `{sender}`; this node belongs to `{own}`")]
     Cluster { sender: ClusterId, own: ClusterId },
     #[error("the request is for node {recipient}; this is node {own}")]
-    Node { recipient: NodeId, own: NodeId },
+    Node { recipient: RaftId, own: RaftId },
 }
 
 impl NodeIdentity {
-    pub(crate) fn new(cluster_id: ClusterId, node_id: NodeId, storage_id: Uuid) -> Self {
+    pub(crate) fn new(cluster_id: ClusterId, raft_id: RaftId, storage_id: Uuid) -> Self {
         // Each UUID has 122 random bits from the operating system.
         let mut random = [0; 32];
         let (first, second) = random.split_at_mut(16);
         first.copy_from_slice(Uuid::new_v4().as_bytes());
         second.copy_from_slice(Uuid::new_v4().as_bytes());
         let secret = ProcessSecret::new(random);
-        Self(Arc::new(Fields { cluster_id, node_id, storage_id, secret }))
+        Self(Arc::new(Fields { cluster_id, raft_id, storage_id, secret }))
     }
 
     /// The proof for `recipient` that a request comes from this process.
@@ -57,18 +60,22 @@ impl NodeIdentity {
     }
 
     pub(crate) fn node_id(&self) -> NodeId {
-        self.0.node_id
+        self.0.raft_id.node()
+    }
+
+    pub(crate) fn raft_id(&self) -> RaftId {
+        self.0.raft_id
     }
 
     pub(crate) fn storage_id(&self) -> Uuid {
         self.0.storage_id
     }
 
-    pub(crate) fn header_to(&self, to: NodeId) -> Header {
+    pub(crate) fn header_to(&self, to: RaftId) -> Header {
         Header {
             version: WIRE_VERSION,
             cluster_id: self.0.cluster_id.clone(),
-            from: self.0.node_id,
+            from: self.0.raft_id,
             storage_id: self.0.storage_id,
             to,
             proof: None,
@@ -87,8 +94,17 @@ impl NodeIdentity {
                 own: self.0.cluster_id.clone(),
             });
         }
-        if header.to != self.0.node_id {
-            return Err(MisdirectedRequest::Node { recipient: header.to, own: self.0.node_id });
+        if header.to.node() != self.node_id() {
+            return Err(MisdirectedRequest::Node { recipient: header.to, own: self.0.raft_id });
+        }
+        Ok(())
+    }
+
+    /// Checks that an RPC of Raft is meant for this database. A node that is behind may still ask
+    /// an earlier generation for its vote.
+    pub(crate) fn check_generation(&self, header: &Header) -> Result<(), MisdirectedRequest> {
+        if header.to != self.0.raft_id {
+            return Err(MisdirectedRequest::Node { recipient: header.to, own: self.0.raft_id });
         }
         Ok(())
     }
@@ -101,15 +117,15 @@ mod tests {
     #[test]
     fn requests_for_another_node_or_cluster_are_refused() {
         let of =
-            |cluster: &str, node| NodeIdentity::new(ClusterId(cluster.into()), NodeId(node), Uuid::nil());
+            |cluster: &str, node| NodeIdentity::new(ClusterId(cluster.into()), RaftId(node), Uuid::nil());
         let own = of("a", 1);
-        assert_eq!(own.check(&of("a", 2).header_to(NodeId(1))), Ok(()));
+        assert_eq!(own.check(&of("a", 2).header_to(RaftId(1))), Ok(()));
         assert!(matches!(
-            own.check(&of("b", 2).header_to(NodeId(1))),
+            own.check(&of("b", 2).header_to(RaftId(1))),
             Err(MisdirectedRequest::Cluster { .. })
         ));
-        assert!(matches!(own.check(&of("a", 2).header_to(NodeId(3))), Err(MisdirectedRequest::Node { .. })));
-        let mut old = of("a", 2).header_to(NodeId(1));
+        assert!(matches!(own.check(&of("a", 2).header_to(RaftId(3))), Err(MisdirectedRequest::Node { .. })));
+        let mut old = of("a", 2).header_to(RaftId(1));
         old.version += 1;
         assert!(matches!(own.check(&old), Err(MisdirectedRequest::Version { .. })));
     }

@@ -15,7 +15,7 @@ use super::{
     consensus::{Consensus, ConsensusInner},
     identity::MisdirectedRequest,
     machine::SnapshotData,
-    types::{LogId, TypeConfig, Vote},
+    types::{LogId, RaftId, TypeConfig, Vote, find_member},
     wire::{
         AppendEntries, AppendResponse, CardRequest, DatabaseFacts, Header, Hello, InstallSnapshot,
         MemberStatus, NodeCard, ReadIndexResponse, SnapshotResponse, TransferLeader, TransferResponse,
@@ -29,13 +29,13 @@ pub(crate) enum RpcRefusal {
     /// The request is addressed to a different node.
     #[error(transparent)]
     Misdirected(#[from] MisdirectedRequest),
-    /// The sender was removed from the quorum, and its id cannot become a member again.
-    #[error("node {0} was removed from the quorum")]
-    Removed(NodeId),
+    /// The sender was removed or replaced, and its Raft id cannot become a member again.
+    #[error("node {0} was removed from the quorum, or its database was replaced")]
+    Removed(RaftId),
     /// The sender's database differs from the recorded one.
     #[error(
         "node {id} uses database {found}, but the quorum has recorded {known}: the node has lost its votes \
-         and acknowledged entries. Remove it, and add the node again under a new id"
+         and acknowledged entries. Give it an empty database, and run `dmq raft members replace {id}`"
     )]
     ForeignStorage {
         id: NodeId,
@@ -88,7 +88,7 @@ impl Consensus {
     /// [`super::senders`].
     pub(crate) fn card(&self, header: &Header, request: &CardRequest) -> Result<NodeCard, RpcRefusal> {
         self.inner.identity.check(header)?;
-        self.inner.senders.record_digest(header.from, request.proof_digest);
+        self.inner.senders.record_digest(header.from.node(), request.proof_digest);
         let metrics = self.inner.raft.metrics();
         let metrics = metrics.borrow_watched();
         let matched = metrics.replication.as_ref().and_then(|matched| *matched.get(&header.from)?);
@@ -96,13 +96,13 @@ impl Consensus {
         Ok(NodeCard {
             cluster_id: self.cluster_id().clone(),
             node_id: self.node_id(),
-            proof_digest: self.inner.identity.proof_digest_for(header.from),
+            proof_digest: self.inner.identity.proof_digest_for(header.from.node()),
             is_writable: !self.inner.store.is_full(),
             members: metrics
                 .membership_config
                 .membership()
                 .nodes()
-                .map(|(id, member)| (*id, member.url.clone()))
+                .map(|(id, member)| (id.node(), member.url.clone()))
                 .collect(),
             remembered: DatabaseFacts {
                 term: self.inner.senders.term_of(header.from),
@@ -110,6 +110,10 @@ impl Consensus {
                     .map(|matched| WireLogId { term: metrics.current_term, index: matched.index }),
                 starts,
             },
+            is_replaced: self
+                .inner
+                .applied
+                .read(|applied| applied.used_ids.contains(&header.from.successor())),
         })
     }
 
@@ -120,6 +124,7 @@ impl Consensus {
         let metrics = self.inner.raft.metrics();
         let metrics = metrics.borrow_watched();
         let effective = metrics.membership_config.membership();
+        let node = header.from.node();
         let has_log = metrics.last_log_index.is_some();
         Ok(Hello {
             version: WIRE_VERSION,
@@ -129,14 +134,20 @@ impl Consensus {
             initialized: has_log || metrics.current_term > 0,
             admitted: *self.inner.admitted.borrow(),
             forming: metrics.last_log_index == Some(0),
+            has_lost_database: self.inner.has_lost_database(),
+            is_replacement: self.inner.is_replacement(),
             server_id: self.inner.server_id,
             founders: self.inner.founders.clone(),
-            committed: self.inner.applied.read(|applied| match applied.membership.get_node(&header.from) {
-                Some(member) => MemberStatus::Member { storage_id: member.storage_id },
-                None if applied.used_ids.contains(&header.from) => MemberStatus::Removed,
-                None => MemberStatus::Unknown,
+            committed: self.inner.applied.read(|applied| {
+                match find_member(applied.membership.membership(), node) {
+                    Some((id, member)) => {
+                        MemberStatus::Member { storage_id: member.storage_id, generation: id.generation() }
+                    }
+                    None if applied.has_used(node) => MemberStatus::Removed,
+                    None => MemberStatus::Unknown,
+                }
             }),
-            in_log: effective.get_node(&header.from).and_then(|member| member.storage_id),
+            in_log: find_member(effective, node).and_then(|(_, member)| member.storage_id),
         })
     }
 
@@ -188,7 +199,7 @@ impl Consensus {
         self.inner.timers.record_candidate(header.slowdown.unwrap_or(1));
         let answer = self.inner.raft.vote(vote_request(&body)).await.map_err(|_| RpcRefusal::Stopped)?;
         let kind = if answer.vote_granted { RaftEventKind::VoteGranted } else { RaftEventKind::VoteRejected };
-        self.inner.elections.record(kind, Term(body.vote.term), Some(header.from), None);
+        self.inner.elections.record(kind, Term(body.vote.term), Some(header.from.node()), None);
         Ok(vote_response(&answer))
     }
 
@@ -203,7 +214,7 @@ impl Consensus {
         let answer = self.inner.raft.pre_vote(vote_request(&body)).await.map_err(|_| RpcRefusal::Stopped)?;
         let granted = answer.vote_granted;
         let kind = if granted { RaftEventKind::PreVoteGranted } else { RaftEventKind::PreVoteRejected };
-        self.inner.elections.record(kind, Term(body.vote.term), Some(header.from), None);
+        self.inner.elections.record(kind, Term(body.vote.term), Some(header.from.node()), None);
         Ok(vote_response(&answer))
     }
 
@@ -253,7 +264,7 @@ impl Consensus {
         self.inner.raft_metrics.add_snapshots_installed(1);
         tracing::info!(
             event = "raft.snapshot_installed",
-            leader = %header.from,
+            leader = %header.from.node(),
             index,
             "installed a snapshot from the leader"
         );
@@ -301,6 +312,7 @@ impl ConsensusInner {
         numbers: Result<(), OutOfBounds>,
     ) -> Result<(), RpcRefusal> {
         self.check_membership(header)?;
+        self.identity.check_generation(header)?;
         if vote.node != header.from {
             return Err(OutOfBounds::Inconsistent("the vote names a node that is not the sender").into());
         }
@@ -319,9 +331,11 @@ impl ConsensusInner {
         }
         self.applied.read(|applied| match applied.membership.get_node(&header.from) {
             Some(member) => match member.storage_id {
-                Some(known) if known != header.storage_id => {
-                    Err(RpcRefusal::ForeignStorage { id: header.from, known, found: header.storage_id })
-                }
+                Some(known) if known != header.storage_id => Err(RpcRefusal::ForeignStorage {
+                    id: header.from.node(),
+                    known,
+                    found: header.storage_id,
+                }),
                 _ => Ok(()),
             },
             None if applied.used_ids.contains(&header.from) => Err(RpcRefusal::Removed(header.from)),

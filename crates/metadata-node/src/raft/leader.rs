@@ -14,12 +14,12 @@ use super::{
     metrics::RaftMetrics,
     progress::{MemberProgress, ProgressTracker},
     timers::AdaptiveTimers,
-    types::TypeConfig,
+    types::{RaftId, TypeConfig},
 };
 
 /// The inputs of the task that watches the leader.
 pub(super) struct LeaderWatcher {
-    pub(super) id: NodeId,
+    pub(super) id: RaftId,
     pub(super) raft: openraft::Raft<TypeConfig, StateMachine>,
     pub(super) applied: Arc<StateHandle>,
     /// The URLs in `services.json`. They take precedence over the URLs in the membership.
@@ -58,8 +58,8 @@ async fn run(watcher: LeaderWatcher, hints: watch::Sender<LeaderHint>, stop: Sto
             let leader = metrics.current_leader.filter(|leader| *leader != id || is_self);
             let address = leader.and_then(|leader| {
                 let recorded = || Some(&metrics.membership_config.membership().get_node(&leader)?.url);
-                let url = founders.get(&leader).or_else(recorded)?;
-                Some(LeaderAddress { id: leader, url: url.as_str().into() })
+                let url = founders.get(&leader.node()).or_else(recorded)?;
+                Some(LeaderAddress { id: leader.node(), url: url.as_str().into() })
             });
             (LeaderHint { leader: address, term: Term(term), is_self }, leads)
         };
@@ -113,7 +113,7 @@ pub(super) fn member_progress(
     let data = raft.data_metrics();
     let data = data.borrow_watched();
     let last_index = data.last_log.as_ref().map_or(0, |last| last.index);
-    let matched = |id: &NodeId| {
+    let matched = |id: &RaftId| {
         let matched = data.replication.as_ref().and_then(|replication| replication.get(id));
         matched.and_then(Option::as_ref).map_or(0, |matched| matched.index)
     };
@@ -121,7 +121,7 @@ pub(super) fn member_progress(
     let members: BTreeMap<NodeId, MemberProgress> = answered
         .map(|(id, at)| {
             let answered_ms = now_ms.saturating_sub(clock::as_ms(at.real().elapsed()));
-            (*id, MemberProgress { matched: matched(id), answered_ms })
+            (id.node(), MemberProgress { matched: matched(id), answered_ms })
         })
         .collect();
     let caught_up = progress.update(now_ms, last_index, &members);

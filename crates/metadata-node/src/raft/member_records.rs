@@ -3,21 +3,28 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use common::NodeId;
 use openraft::{ChangeMembers, Precondition, async_runtime::watch::WatchReceiver as _};
 use runtime::StopSignal;
 use tokio::sync::mpsc;
 use uuid::Uuid;
 
-use super::{consensus::Consensus, members::KEEP_REMOVED_VOTERS, net::PeerReport, types::Member};
+use super::{
+    consensus::Consensus,
+    members::KEEP_REMOVED_VOTERS,
+    net::PeerReport,
+    types::{Member, RaftId},
+};
 
 /// How long to collect reports, so that one entry can record several members.
 const COLLECT_TIME: Duration = Duration::from_millis(30);
 
 /// Records the reports of peers until the node stops.
 pub(super) async fn run(consensus: Consensus, mut reports: mpsc::Receiver<PeerReport>, stop: StopSignal) {
-    let mut reported: BTreeMap<NodeId, (Uuid, Option<u64>)> = BTreeMap::new();
-    reported.insert(consensus.node_id(), (consensus.storage_id(), Some(consensus.inner.age.starts)));
+    let mut reported: BTreeMap<RaftId, (Uuid, Option<u64>)> = BTreeMap::new();
+    reported.insert(
+        consensus.inner.identity.raft_id(),
+        (consensus.storage_id(), Some(consensus.inner.age.starts)),
+    );
     let mut hints = consensus.watch_leader();
     loop {
         let next = async {
@@ -45,7 +52,7 @@ pub(super) async fn run(consensus: Consensus, mut reports: mpsc::Receiver<PeerRe
             continue;
         }
         let unchanged = Precondition::LastMembershipLogId { last_membership_log_id: based_on };
-        let ids: Vec<u64> = members.keys().map(|id| id.0).collect();
+        let ids: Vec<u64> = members.keys().map(|id| id.node().0).collect();
         // If the change fails because leadership was lost or another change is in progress, the
         // next RPC repeats the report.
         let change = ChangeMembers::SetNodes(members);
@@ -65,8 +72,8 @@ pub(super) async fn run(consensus: Consensus, mut reports: mpsc::Receiver<PeerRe
 /// On the leader: the members whose reports are newer than their membership records.
 fn unrecorded(
     consensus: &Consensus,
-    reported: &BTreeMap<NodeId, (Uuid, Option<u64>)>,
-) -> BTreeMap<NodeId, Member> {
+    reported: &BTreeMap<RaftId, (Uuid, Option<u64>)>,
+) -> BTreeMap<RaftId, Member> {
     if !consensus.leader().is_self {
         return BTreeMap::new();
     }
@@ -75,7 +82,7 @@ fn unrecorded(
     let members = metrics.membership_config.membership().nodes();
     members
         .filter_map(|(id, recorded)| {
-            let url = consensus.inner.founders.get(id).unwrap_or(&recorded.url).clone();
+            let url = consensus.inner.founders.get(&id.node()).unwrap_or(&recorded.url).clone();
             let (reported_id, reported_starts) = reported.get(id).copied().unzip();
             let storage_id = recorded.storage_id.or(reported_id);
             // A start count is valid only for the database that reported it.

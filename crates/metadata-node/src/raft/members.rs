@@ -1,4 +1,4 @@
-//! Membership changes: adding and removing nodes, and transferring leadership.
+//! Membership changes: adding, removing and replacing nodes, and transferring leadership.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -7,7 +7,7 @@ use std::{
 
 use common::NodeId;
 use openraft::{
-    ChangeMembers,
+    ChangeMembers, Precondition,
     async_runtime::watch::WatchReceiver as _,
     errors::{ChangeMembershipError, ClientWriteError, RaftError},
 };
@@ -17,7 +17,7 @@ use tokio::time::{Instant, timeout};
 use super::{
     LeaderHint, MembershipError, RaftStatus,
     consensus::Consensus,
-    types::{Member, TypeConfig},
+    types::{Member, Membership, RaftId, TypeConfig, find_member},
     wire::MemberStatus,
 };
 
@@ -43,27 +43,26 @@ impl Consensus {
     ) -> Result<RaftStatus, MembershipError> {
         self.ensure_leader()?;
         let url = url.trim_end_matches('/').to_owned();
-        let known = self.inner.raft.server_metrics();
-        let member = known.borrow_watched().membership_config.membership().get_node(&id).cloned();
-        let is_voter = known.borrow_watched().membership_config.voter_ids().any(|voter| voter == id);
-        match member {
-            // Either a learner is being promoted to voter, or an earlier attempt is being retried.
-            Some(member) if member.url == url && (voter || !is_voter) => {
-                self.check_member(id, member).await?
+        let known = self.inner.membership();
+        let raft_id = match find_member(known.membership(), id) {
+            Some((raft_id, member)) => {
+                if member.url != url || (!voter && known.voter_ids().any(|it| it == raft_id)) {
+                    return Err(MembershipError::AlreadyMember(id));
+                }
+                // Either a learner is being promoted, or an earlier attempt is being retried.
+                self.check_member(raft_id, member.clone()).await?;
+                raft_id
             }
-            Some(_) => return Err(MembershipError::AlreadyMember(id)),
             None => {
                 let member = self.check_new_member(id, &url).await?;
-                let change = ChangeMembers::AddNodes(BTreeMap::from([(id, member)]));
-                self.change_membership(change).await?;
+                let change = ChangeMembers::AddNodes(BTreeMap::from([(RaftId::first(id), member)]));
+                self.change_membership(change, None).await?;
+                RaftId::first(id)
             }
-        }
-        if id != self.node_id() {
-            self.wait_until_caught_up(id, &url).await?;
-        }
+        };
+        self.wait_until_caught_up(raft_id, &url).await?;
         if voter {
-            // An earlier attempt may not be committed yet, so this is also necessary for a voter.
-            self.change_membership(ChangeMembers::AddVoterIds(BTreeSet::from([id]))).await?;
+            self.promote(raft_id).await?;
         }
         tracing::info!(event = "raft.member_added", node = %id, %url, voter, "added a node to the quorum");
         Ok(self.status())
@@ -73,26 +72,68 @@ impl Consensus {
     /// leadership. Repeating the request is safe.
     pub(crate) async fn remove_member(&self, id: NodeId) -> Result<RaftStatus, MembershipError> {
         self.ensure_leader()?;
-        let known = self.inner.raft.server_metrics();
-        let membership = known.borrow_watched().membership_config.membership().clone();
-        if membership.get_node(&id).is_none() {
-            return match (self.is_used(id), self.is_committed_member(id)) {
+        let known = self.inner.membership();
+        let Some((raft_id, _)) = find_member(known.membership(), id) else {
+            let is_committed =
+                self.inner.applied.read(|applied| find_member(applied.membership.membership(), id).is_some());
+            return match (self.is_used(id), is_committed) {
                 (false, _) => Err(MembershipError::UnknownMember(id)),
                 (true, true) => Err(MembershipError::InProgress),
                 (true, false) => Ok(self.status()),
             };
-        }
-        let voters: BTreeSet<NodeId> = membership.voter_ids().collect();
-        if voters.len() == 1 && voters.contains(&id) {
+        };
+        if known.voter_ids().eq([raft_id]) {
             return Err(MembershipError::LastVoter(id));
         }
-        if voters.contains(&id) {
-            self.change_membership(ChangeMembers::RemoveVoters(BTreeSet::from([id]))).await?;
-        } else {
-            self.change_membership(ChangeMembers::RemoveNodes(BTreeSet::from([id]))).await?;
-        }
+        self.change_membership(removal(known.membership(), raft_id), None).await?;
         tracing::info!(event = "raft.member_removed", node = %id, "removed a node from the quorum");
         Ok(self.status())
+    }
+
+    /// Makes a member that runs with an empty database a voter again, as the next generation of its
+    /// [`RaftId`]. Repeating the request is safe: it continues after the last completed step.
+    pub(crate) async fn replace_member(&self, id: NodeId) -> Result<RaftStatus, MembershipError> {
+        self.ensure_leader()?;
+        let known = self.inner.membership();
+        let (mut raft_id, member) =
+            find_member(known.membership(), id).ok_or(MembershipError::UnknownMember(id))?;
+        let url = self.inner.founders.get(&id).unwrap_or(&member.url);
+        let unusable = |reason: String| MembershipError::Unusable { id, url: url.clone(), reason };
+        // The next generation has no recorded database, so the client accepts any.
+        let hello = self.inner.peers.client(raft_id.successor(), Member::at(url)).hello(HELLO_TIMEOUT).await;
+        let hello = hello
+            .map_err(|error| unusable(format!("{error}; start the node with an empty database first")))?;
+        if member.storage_id.is_some_and(|recorded| recorded != hello.storage_id) {
+            if hello.initialized {
+                return Err(unusable("its database is not empty; start it with an empty one".to_owned()));
+            }
+            let successor = Member { storage_id: Some(hello.storage_id), ..Member::at(url) };
+            // With one change for both generations, the node is a member at all times.
+            let change = ChangeMembers::Batch(vec![
+                ChangeMembers::AddNodes(BTreeMap::from([(raft_id.successor(), successor)])),
+                removal(known.membership(), raft_id),
+            ]);
+            // A delayed request must not add a generation that has been retired in the meantime.
+            let unchanged = Precondition::LastMembershipLogId { last_membership_log_id: *known.log_id() };
+            self.change_membership(change, Some(unchanged)).await?;
+            raft_id = raft_id.successor();
+        } else {
+            let is_interrupted = raft_id.generation() > 0 && known.voter_ids().all(|it| it != raft_id);
+            if !is_interrupted && !hello.is_replacement {
+                return Err(MembershipError::NothingToReplace(id));
+            }
+        }
+        self.wait_until_caught_up(raft_id, url).await?;
+        self.promote(raft_id).await?;
+        let generation = raft_id.generation();
+        tracing::info!(event = "raft.member_replaced", node = %id, generation, "replaced the database of a node");
+        Ok(self.status())
+    }
+
+    /// Makes a learner a voter. This is also necessary for a voter, because an earlier attempt may
+    /// not be committed yet.
+    async fn promote(&self, id: RaftId) -> Result<(), MembershipError> {
+        self.change_membership(ChangeMembers::AddVoterIds(BTreeSet::from([id])), None).await
     }
 
     /// Transfers leadership to `to`, or to the voter with the most complete log, and waits until
@@ -101,7 +142,10 @@ impl Consensus {
         self.ensure_leader()?;
         let to = self.choose_successor(to)?;
         let raft = &self.inner.raft;
-        raft.trigger().transfer_leader(to).await.map_err(|_| MembershipError::ShuttingDown)?;
+        raft.trigger()
+            .transfer_leader(self.inner.raft_id_of(to))
+            .await
+            .map_err(|_| MembershipError::ShuttingDown)?;
         let mut hints = self.watch_leader();
         let time_limit = (self.election_timeout() * 4).min(self.wait_max());
         let transferred = hints.wait_for(|hint| hint.is(to));
@@ -173,26 +217,23 @@ impl Consensus {
 
     /// Whether this id is unavailable for new nodes.
     fn is_used(&self, id: NodeId) -> bool {
-        self.inner.applied.read(|applied| applied.used_ids.contains(&id))
-    }
-
-    fn is_committed_member(&self, id: NodeId) -> bool {
-        self.inner.applied.read(|applied| applied.membership.get_node(&id).is_some())
+        self.inner.applied.read(|applied| applied.has_used(id))
     }
 
     /// Checks that a node that is added again is a committed member, and still has its database.
-    async fn check_member(&self, id: NodeId, member: Member) -> Result<(), MembershipError> {
-        if !self.is_committed_member(id) {
+    async fn check_member(&self, raft_id: RaftId, member: Member) -> Result<(), MembershipError> {
+        let id = raft_id.node();
+        if self.inner.applied.read(|applied| applied.membership.get_node(&raft_id).is_none()) {
             return Err(MembershipError::InProgress);
         }
         if id == self.node_id() {
             return Ok(());
         }
         let (url, recorded) = (member.url.clone(), member.storage_id);
-        let hello = self.inner.peers.client(id, member).hello(HELLO_TIMEOUT).await;
+        let hello = self.inner.peers.client(raft_id, member).hello(HELLO_TIMEOUT).await;
         let reason = match hello {
             Ok(hello) if recorded.is_none_or(|recorded| recorded == hello.storage_id) => return Ok(()),
-            Ok(_) => "it has lost its database; remove it, and add it with a new id".to_owned(),
+            Ok(_) => format!("it has lost its database; run `dmq raft members replace {id}`"),
             Err(error) => error.to_string(),
         };
         Err(MembershipError::Unusable { id, url, reason })
@@ -205,7 +246,7 @@ impl Consensus {
         }
         let unusable = |reason: String| MembershipError::Unusable { id, url: url.to_owned(), reason };
         let member = Member::at(url);
-        let hello = self.inner.peers.client(id, member).hello(HELLO_TIMEOUT).await;
+        let hello = self.inner.peers.client(RaftId::first(id), member).hello(HELLO_TIMEOUT).await;
         let hello = hello.map_err(|error| unusable(error.to_string()))?;
         if hello.node_id != id || hello.cluster_id != *self.cluster_id() {
             return Err(unusable(format!(
@@ -219,7 +260,10 @@ impl Consensus {
         Ok(Member { storage_id: Some(hello.storage_id), ..Member::at(url) })
     }
 
-    async fn wait_until_caught_up(&self, id: NodeId, url: &str) -> Result<(), MembershipError> {
+    async fn wait_until_caught_up(&self, id: RaftId, url: &str) -> Result<(), MembershipError> {
+        if id == self.inner.identity.raft_id() {
+            return Ok(());
+        }
         let mut metrics = self.inner.raft.data_metrics();
         let target = metrics.borrow_watched().last_log.map_or(0, |last| last.index);
         let caught_up = async {
@@ -237,7 +281,7 @@ impl Consensus {
         };
         timeout(CATCH_UP_TIMEOUT, caught_up).await.unwrap_or_else(|_| {
             Err(MembershipError::Unusable {
-                id,
+                id: id.node(),
                 url: url.to_owned(),
                 reason: format!(
                     "it did not catch up within {} s; repeat the request",
@@ -247,7 +291,11 @@ impl Consensus {
         })
     }
 
-    async fn change_membership(&self, change: ChangeMembers<NodeId, Member>) -> Result<(), MembershipError> {
+    async fn change_membership(
+        &self,
+        change: ChangeMembers<RaftId, Member>,
+        precondition: Option<Precondition<TypeConfig>>,
+    ) -> Result<(), MembershipError> {
         if self.inner.store.is_full() {
             return Err(MembershipError::StorageFull);
         }
@@ -260,7 +308,7 @@ impl Consensus {
         let Ok(_one_by_one) = timeout(time_limit, self.inner.membership_lock.lock()).await else {
             return Err(MembershipError::InProgress);
         };
-        let changed = self.inner.raft.change_membership(change, KEEP_REMOVED_VOTERS);
+        let changed = self.inner.raft.change_membership_if(change, KEEP_REMOVED_VOTERS, precondition);
         let Ok(changed) = timeout(time_limit, changed).await else {
             return Err(unknown());
         };
@@ -279,7 +327,7 @@ impl Consensus {
                 Some(MembershipError::NotController(self.inner.other_leader()))
             }
             ClientWriteError::ChangeMembershipError(ChangeMembershipError::LearnerNotFound(missing)) => {
-                Some(MembershipError::UnknownMember(missing.node_id))
+                Some(MembershipError::UnknownMember(missing.node_id.node()))
             }
             ClientWriteError::ChangeMembershipError(ChangeMembershipError::EmptyMembership(_)) => {
                 Some(MembershipError::LastVoter(self.node_id()))
@@ -287,5 +335,15 @@ impl Consensus {
             ClientWriteError::ChangeMembershipError(_) => Some(MembershipError::InProgress),
             ClientWriteError::LogEntryDiscarded(_) | ClientWriteError::PreconditionFailed(_) => None,
         }
+    }
+}
+
+/// Returns the change that removes a voter or a learner.
+fn removal(membership: &Membership, id: RaftId) -> ChangeMembers<RaftId, Member> {
+    let ids = BTreeSet::from([id]);
+    if membership.voter_ids().any(|voter| voter == id) {
+        ChangeMembers::RemoveVoters(ids)
+    } else {
+        ChangeMembers::RemoveNodes(ids)
     }
 }

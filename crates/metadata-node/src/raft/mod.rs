@@ -5,7 +5,7 @@
 //! |---|---|
 //! | `consensus`, `propose`, `propose_kv`, `read`, `members` | the facade |
 //! | `start`, `config` | start; timings and limits |
-//! | `admission`, `member_records` | first start; the database of each member |
+//! | `admission`, `member_records` | first start; the database of each member, and lost ones |
 //! | `joint_membership` | completing interrupted changes of the voters |
 //! | `forward` | commands for the key-value store on their way to the leader |
 //! | `leader`, `failover` | the known leader; early elections when the leader's process has ended |
@@ -58,7 +58,7 @@ mod timers;
 pub(crate) mod types;
 pub(crate) mod wire;
 
-pub(crate) use admission::AdmissionError;
+pub(crate) use admission::{Admission, AdmissionError};
 pub(crate) use consensus::Consensus;
 pub(crate) use error::{MembershipError, ProposeError, ReadError, STORAGE_FULL};
 pub(crate) use hint::{LeaderAddress, LeaderHint};

@@ -82,7 +82,7 @@ impl ConsensusInner {
         }
         let member = Member::at(leader.url.as_ref());
         let left = deadline.saturating_duration_since(Instant::now()).max(Duration::from_millis(1));
-        let answer = self.peers.client(leader.id, member).read_index(left).await;
+        let answer = self.peers.client(self.raft_id_of(leader.id), member).read_index(left).await;
         Ok(answer.ok().and_then(|answer| answer.read_index))
     }
 }

@@ -17,7 +17,7 @@ use metadata_core::{ChangeLog, State, kv::KeyValueStore};
 
 use super::{
     machine::{AppliedState, install_state, replay},
-    types::{LogId, Member, Membership, StoredMembership},
+    types::{LogId, Member, Membership, RaftId, StoredMembership},
 };
 use crate::store::{OpenError, OpenedDatabase, Store, StoreConfig, StoreError, VoteRecord, WriteOp};
 
@@ -86,7 +86,7 @@ pub(crate) async fn read(
         changes,
         keys: kv,
         term: opened.highest_term(),
-        last_node: used_ids.last().copied(),
+        last_node: used_ids.iter().map(|id| id.node()).max(),
     })
 }
 
@@ -125,7 +125,7 @@ async fn write(
         return Err(RecoveryError::NotEmpty(node_id));
     }
     // Storing a vote keeps the node from forming a new cluster if the recovery is interrupted.
-    let vote = VoteRecord { term, node: node_id, committed: false };
+    let vote = VoteRecord { term, node: opened.raft_id, committed: false };
     store.execute(|done| WriteOp::Vote(vote, done)).await?;
     let index = state.version().0.max(keys.revision().0).saturating_add(INDEX_STEP);
 
@@ -134,15 +134,15 @@ async fn write(
     keys.raise_revision(Revision(index));
     let last = LogId::new_term_index(term, index);
     let member = Member { storage_id: Some(opened.storage_id), ..Member::at(url) };
-    let voters = vec![BTreeSet::from([node_id])];
-    let membership = Membership::new(voters, BTreeMap::from([(node_id, member)]))
+    let voters = vec![BTreeSet::from([opened.raft_id])];
+    let membership = Membership::new(voters, BTreeMap::from([(opened.raft_id, member)]))
         .map_err(|error| std::io::Error::other(error.to_string()))?;
     let applied = AppliedState {
         state,
         kv: keys,
         last_applied: Some(last),
         membership: StoredMembership::new(Some(last), membership),
-        used_ids: (1..=node_id.0).map(NodeId).collect(),
+        used_ids: (1..=node_id.0).map(RaftId).collect(),
     };
     // The log stays empty. openraft continues it after the snapshot.
     install_state(&store, applied).await?;

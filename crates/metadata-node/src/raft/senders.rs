@@ -16,16 +16,12 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{
-        Arc, Mutex, PoisonError,
-        atomic::{AtomicU64, Ordering},
-    },
+    sync::{Arc, Mutex, PoisonError},
     time::Duration,
 };
 
 use common::{NodeId, ProcessSecret, SecretDigest};
 use futures_util::future::join_all;
-use openraft::async_runtime::watch::WatchReceiver as _;
 use runtime::StopSignal;
 use tokio::{
     sync::Notify,
@@ -35,7 +31,7 @@ use tokio::{
 use super::{
     consensus::{Consensus, ConsensusInner},
     inbound::RpcRefusal,
-    types::Member,
+    types::{Member, RaftId, find_member},
     wire::{Header, NodeCard},
 };
 
@@ -56,8 +52,9 @@ const PROOF_TIMEOUT: Duration = Duration::from_secs(2);
 #[derive(Debug, Default)]
 struct KnownSender {
     published: Mutex<Option<SecretDigest>>,
-    /// The highest term in which the node requested this node's vote or was the leader.
-    term: AtomicU64,
+    /// The node's newest generation, and the highest term in which that generation requested this
+    /// node's vote or was the leader.
+    term: Mutex<(RaftId, u64)>,
     /// When the node's card was last requested. The lock is held for the duration of the request.
     last_request: tokio::sync::Mutex<Option<Instant>>,
 }
@@ -118,19 +115,22 @@ impl Senders {
     }
 
     /// Returns the highest term in which `id` requested this node's vote or was the leader.
-    pub(super) fn term_of(&self, id: NodeId) -> u64 {
-        self.get(id).map_or(0, |sender| sender.term.load(Ordering::Relaxed))
+    pub(super) fn term_of(&self, id: RaftId) -> u64 {
+        let Some(sender) = self.get(id.node()) else { return 0 };
+        let (newest, term) = *sender.term.lock().unwrap_or_else(PoisonError::into_inner);
+        if newest == id { term } else { 0 }
     }
 
     /// Records that `id` requested a vote or led in `term`. This implies that `id` has stored that
     /// term.
-    pub(super) fn record_term(&self, id: NodeId, term: u64) {
+    pub(super) fn record_term(&self, id: RaftId, term: u64) {
         // Record terms only from verified senders, because a forged term would keep the named node
         // from starting again.
-        if let Some(sender) = self.get(id)
+        if let Some(sender) = self.get(id.node())
             && sender.published().is_some()
         {
-            sender.term.fetch_max(term, Ordering::Relaxed);
+            let mut highest = sender.term.lock().unwrap_or_else(PoisonError::into_inner);
+            *highest = (id, term).max(*highest);
         }
     }
 }
@@ -165,17 +165,17 @@ impl Consensus {
 impl ConsensusInner {
     /// Checks that a request comes from the process at its sender's address.
     pub(super) async fn verify_sender(&self, header: &Header) -> Result<(), RpcRefusal> {
-        let (id, proof) = (header.from, header.proof.as_ref());
+        let (id, proof) = (header.from.node(), header.proof.as_ref());
         if self.senders.get(id).is_some_and(|sender| sender.accepts(proof)) {
             return Ok(());
         }
-        let verified = timeout(PROOF_TIMEOUT, self.verify_at_address(id, proof)).await;
+        let verified = timeout(PROOF_TIMEOUT, self.verify_at_address(header.from, proof)).await;
         if verified.unwrap_or(false) { Ok(()) } else { Err(RpcRefusal::UnverifiedSender(id)) }
     }
 
-    /// Fetches the card from the address of `id`, and checks `proof` against it.
-    async fn verify_at_address(&self, id: NodeId, proof: Option<&ProcessSecret>) -> bool {
-        let arrived = Instant::now();
+    /// Fetches the card from the address of `from`, and checks `proof` against it.
+    async fn verify_at_address(&self, from: RaftId, proof: Option<&ProcessSecret>) -> bool {
+        let (id, arrived) = (from.node(), Instant::now());
         let mut addresses = self.addresses_of(id);
         if addresses.is_empty() {
             addresses.extend(self.referred_address(id, arrived).await);
@@ -195,7 +195,7 @@ impl ConsensusInner {
             None => {}
         }
         *last_request = Some(Instant::now());
-        self.fetch_card_at(id, &sender, &addresses, CARD_TIMEOUT).await;
+        self.fetch_card_at(from, &sender, &addresses, CARD_TIMEOUT).await;
         sender.accepts(proof)
     }
 
@@ -203,7 +203,7 @@ impl ConsensusInner {
     /// responds.
     async fn fetch_card_at(
         &self,
-        id: NodeId,
+        id: RaftId,
         sender: &KnownSender,
         addresses: &[String],
         time_limit: Duration,
@@ -223,8 +223,7 @@ impl ConsensusInner {
     /// Returns the cards of all other members and founders that respond within `time_limit`.
     pub(super) async fn fetch_cards(&self, time_limit: Duration) -> Vec<NodeCard> {
         let mut ids: BTreeSet<NodeId> = self.founders.keys().copied().collect();
-        let metrics = self.raft.server_metrics();
-        ids.extend(metrics.borrow_watched().membership_config.membership().nodes().map(|(id, _)| *id));
+        ids.extend(self.membership().nodes().map(|(id, _)| id.node()));
         ids.remove(&self.identity.node_id());
         join_all(ids.into_iter().map(|id| self.fetch_card(id, time_limit)))
             .await
@@ -236,19 +235,13 @@ impl ConsensusInner {
     /// Returns the card of a member or founder, if it responds within `time_limit`.
     async fn fetch_card(&self, id: NodeId, time_limit: Duration) -> Option<NodeCard> {
         let sender = self.senders.get_or_add(id);
-        self.fetch_card_at(id, &sender, &self.addresses_of(id), time_limit).await
+        self.fetch_card_at(self.raft_id_of(id), &sender, &self.addresses_of(id), time_limit).await
     }
 
     /// Returns the possible addresses of a node: the one in `services.json`, and the one in the
     /// membership if it differs.
     fn addresses_of(&self, id: NodeId) -> Vec<String> {
-        let metrics = self.raft.server_metrics();
-        let recorded = metrics
-            .borrow_watched()
-            .membership_config
-            .membership()
-            .get_node(&id)
-            .map(|node| node.url.clone());
+        let recorded = find_member(self.membership().membership(), id).map(|(_, member)| member.url.clone());
         let configured = self.founders.get(&id).cloned();
         let recorded = recorded.filter(|url| configured.as_ref() != Some(url));
         configured.into_iter().chain(recorded).collect()

@@ -32,7 +32,7 @@ use super::{
     progress::ProgressTracker,
     senders::{self, Senders},
     timers::{AdaptiveTimers, heartbeats},
-    types::TypeConfig,
+    types::{RaftId, TypeConfig},
 };
 use crate::store::{OpenedDatabase, Store};
 
@@ -76,7 +76,7 @@ fn check_term(id: NodeId, opened: &OpenedDatabase) -> Result<(), ConsensusError>
 
 /// Starts openraft. The node must not stand for election before it is admitted.
 async fn start_core(
-    id: NodeId,
+    id: RaftId,
     config: Arc<openraft::Config>,
     timers: &Arc<AdaptiveTimers>,
     peers: Peers,
@@ -103,7 +103,7 @@ impl Consensus {
         tasks: &Tasks,
     ) -> Result<Self, ConsensusError> {
         check_term(config.node_id, opened)?;
-        let identity = NodeIdentity::new(config.cluster_id.clone(), config.node_id, opened.storage_id);
+        let identity = NodeIdentity::new(config.cluster_id.clone(), opened.raft_id, opened.storage_id);
         let openraft_config = config.timings.openraft(&config.cluster_id.0)?;
         let (report_sender, reports) = mpsc::channel(REPORTS_MAX);
         let log = LogStore::new(store.clone(), opened);
@@ -123,10 +123,10 @@ impl Consensus {
             Arc::clone(&known_term),
             Arc::clone(&elections),
         );
-        let raft = start_core(config.node_id, openraft_config, &timers, peers.clone(), log, machine).await?;
+        let raft = start_core(opened.raft_id, openraft_config, &timers, peers.clone(), log, machine).await?;
         let progress = Arc::new(ProgressTracker::default());
         let watcher = leader::LeaderWatcher {
-            id: config.node_id,
+            id: opened.raft_id,
             raft: raft.clone(),
             applied: Arc::clone(&applied),
             founders: config.founders.clone(),
@@ -146,6 +146,7 @@ impl Consensus {
             founders: config.founders,
             server_id: opened.server_id,
             has_formed_cluster: AtomicBool::new(false),
+            has_lost_database: AtomicBool::new(false),
             has_history: opened.vote.is_some() || opened.last_log.is_some() || opened.purged.is_some(),
             age: DatabaseAge::of(opened),
             known_term,

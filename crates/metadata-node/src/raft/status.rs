@@ -43,6 +43,8 @@ pub(crate) struct RaftStatus {
     pub(crate) storage: &'static str,
     /// The reason why the node is currently not operational, if any.
     pub(crate) problem: Option<String>,
+    /// The members that wait to be replaced. Only the leader knows of others than itself.
+    pub(crate) lost_databases: Vec<NodeId>,
     /// The digest of the applied state and its index, to compare nodes.
     pub(crate) state_digest: (u64, u64),
 }

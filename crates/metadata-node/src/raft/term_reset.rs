@@ -104,7 +104,7 @@ pub(crate) async fn reset_term(
     let config = StoreConfig { must_exist: true, ..StoreConfig::new(database, cluster_id.clone(), node_id) };
     let (store, writer, opened) = Store::open(config, std::sync::Arc::new(())).await?;
     // The writer ends when the store is closed or dropped.
-    let (written, reset) = tokio::join!(writer.run(), reset(store, opened, cluster_id, node_id, requested));
+    let (written, reset) = tokio::join!(writer.run(), reset(store, opened, cluster_id, requested));
     let reset = reset?;
     written?;
     Ok(reset)
@@ -114,7 +114,6 @@ async fn reset(
     store: Store,
     opened: OpenedDatabase,
     cluster_id: ClusterId,
-    node_id: NodeId,
     requested: Option<u64>,
 ) -> Result<TermChange, ResetError> {
     let mut stored: BTreeSet<u64> =
@@ -129,7 +128,7 @@ async fn reset(
     let from = opened.vote.map_or(0, |vote| vote.term);
     let (reset, to) = plan(from, &stored, requested)?;
     rewrite_terms(&store, cluster_id, |term| reset.apply(term)).await?;
-    let vote = VoteRecord { term: to, node: node_id, committed: false };
+    let vote = VoteRecord { term: to, node: opened.raft_id, committed: false };
     // The vote is written last, so an interrupted run can be repeated as a whole.
     store.execute(|done| WriteOp::ResetTerms(reset, done)).await?;
     store.execute(|done| WriteOp::Vote(vote, done)).await?;

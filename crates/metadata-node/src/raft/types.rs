@@ -13,6 +13,7 @@ use serde_json::value::{RawValue, to_raw_value};
 use uuid::Uuid;
 
 use super::async_runtime::RaftRuntime;
+pub(crate) use crate::store::RaftId;
 
 openraft::declare_raft_types!(
     /// Standard Raft has one leader per term, so a log id is (term, index).
@@ -20,10 +21,10 @@ openraft::declare_raft_types!(
         D = LogCommand,
         // `None` for blank and membership entries.
         R = Option<Decision>,
-        NodeId = NodeId,
+        NodeId = RaftId,
         Node = Member,
         Term = u64,
-        LeaderId = openraft::impls::leader_id_std::LeaderId<u64, NodeId>,
+        LeaderId = openraft::impls::leader_id_std::LeaderId<u64, RaftId>,
         AsyncRuntime = RaftRuntime,
 );
 
@@ -33,9 +34,9 @@ pub(crate) type LogId = openraft::alias::LogIdOf<TypeConfig>;
 pub(crate) type Vote = openraft::alias::VoteOf<TypeConfig>;
 pub(crate) type Entry = openraft::alias::EntryOf<TypeConfig>;
 /// A blank entry, a command or a membership.
-pub(crate) type EntryPayload = openraft::EntryPayload<LogCommand, NodeId, Member>;
+pub(crate) type EntryPayload = openraft::EntryPayload<LogCommand, RaftId, Member>;
 /// Voters and learners. This is a joint configuration during a membership change.
-pub(crate) type Membership = openraft::Membership<NodeId, Member>;
+pub(crate) type Membership = openraft::Membership<RaftId, Member>;
 /// A membership with the log id of its entry.
 pub(crate) type StoredMembership = openraft::alias::StoredMembershipOf<TypeConfig>;
 /// The last entry and the membership that a snapshot covers.
@@ -49,7 +50,7 @@ pub(crate) struct Member {
     pub(crate) url: String,
     /// The random, immutable id of the member's database. A node that returns with a different
     /// database has lost its votes and acknowledged entries, and must not participate under its old
-    /// id. `None` until the leader has recorded it.
+    /// Raft id. `None` until the leader has recorded it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) storage_id: Option<Uuid>,
     /// The number of times that the node had opened that database when it last participated. A
@@ -64,6 +65,13 @@ impl Member {
     pub(crate) fn at(url: impl Into<String>) -> Self {
         Self { url: url.into(), ..Self::default() }
     }
+}
+
+/// Finds the member with the id that users see. During a replacement, a node is a member in two
+/// generations, and this is the newer one.
+pub(crate) fn find_member(membership: &Membership, node: NodeId) -> Option<(RaftId, &Member)> {
+    let generations = membership.nodes().filter(|(id, _)| id.node() == node);
+    generations.map(|(id, member)| (*id, member)).max_by_key(|(id, _)| *id)
 }
 
 /// The contents of a command in the log. The metadata and the key-value store share one log but

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use uuid::Uuid;
 
-use super::types::{Entry, LogCommand, LogId, Member, Membership, StoredMembership, Vote};
+use super::types::{Entry, LogCommand, LogId, Member, Membership, RaftId, StoredMembership, Vote};
 
 /// The version of this format. A node refuses other versions. A release that changes the format
 /// must support both during a rolling upgrade.
@@ -27,11 +27,11 @@ pub(crate) struct Header {
     /// [`WIRE_VERSION`] of the sender.
     pub(crate) version: u16,
     pub(crate) cluster_id: ClusterId,
-    pub(crate) from: NodeId,
+    pub(crate) from: RaftId,
     /// The id of the sender's database.
     pub(crate) storage_id: Uuid,
-    /// The recipient.
-    pub(crate) to: NodeId,
+    /// The recipient. Its generation matters only in the RPCs of Raft.
+    pub(crate) to: RaftId,
     /// The sender's proof from the HTTP header [`PROOF_HEADER`](super::net::PROOF_HEADER).
     #[serde(skip)]
     pub(crate) proof: Option<ProcessSecret>,
@@ -73,7 +73,7 @@ impl From<WireLogId> for LogId {
 #[serde(deny_unknown_fields)]
 pub(crate) struct WireVote {
     pub(crate) term: u64,
-    pub(crate) node: NodeId,
+    pub(crate) node: RaftId,
     pub(crate) committed: bool,
 }
 
@@ -98,9 +98,9 @@ impl From<WireVote> for Vote {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(crate) struct WireMembership {
     /// One voter set, or two during a membership change.
-    pub(crate) configs: Vec<BTreeSet<NodeId>>,
+    pub(crate) configs: Vec<BTreeSet<RaftId>>,
     /// Voters and learners.
-    pub(crate) nodes: BTreeMap<NodeId, Member>,
+    pub(crate) nodes: BTreeMap<RaftId, Member>,
 }
 
 impl From<&Membership> for WireMembership {
@@ -256,7 +256,7 @@ pub(crate) struct VoteResponse {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(crate) struct TransferLeader {
     pub(crate) vote: WireVote,
-    pub(crate) to: NodeId,
+    pub(crate) to: RaftId,
     pub(crate) last_log_id: Option<WireLogId>,
 }
 
@@ -319,6 +319,9 @@ pub(crate) struct NodeCard {
     /// The facts that this node knows about the requesting node's database.
     #[serde(default)]
     pub(crate) remembered: DatabaseFacts,
+    /// Whether a later generation has replaced the requesting node's database.
+    #[serde(default)]
+    pub(crate) is_replaced: bool,
 }
 
 fn yes() -> bool {
@@ -358,12 +361,19 @@ pub(crate) struct Hello {
     /// Whether the node's log holds only the first entry, meaning that the cluster has not had a
     /// leader yet.
     pub(crate) forming: bool,
+    /// Whether the node has learned that its empty database is not the recorded one. The cluster
+    /// therefore exists.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_lost_database: bool,
+    /// Whether this process has started with an empty database that replaces a lost one.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_replacement: bool,
     /// The id of the node's database server, if known. Two voters on one server fail together.
     #[serde(default)]
     pub(crate) server_id: Option<u64>,
     /// The founders with which the node would form a cluster.
     pub(crate) founders: BTreeMap<NodeId, String>,
-    /// The committed membership record of the requesting node.
+    /// The committed membership record of the requesting node, in its newest generation.
     pub(crate) committed: MemberStatus,
     /// The requesting node's storage id, from a log entry that may not be committed yet.
     pub(crate) in_log: Option<Uuid>,
@@ -378,6 +388,9 @@ pub(crate) enum MemberStatus {
     Member {
         /// The recorded database. `None`: the leader has not recorded it yet.
         storage_id: Option<Uuid>,
+        /// The generation of that database; see [`RaftId`].
+        #[serde(default)]
+        generation: u16,
     },
     /// The node was removed. Its id cannot be used again.
     Removed,
@@ -391,17 +404,17 @@ mod tests {
     fn entries_are_unchanged_after_a_round_trip() {
         let json = RawValue::from_string(r#"{"a":[1,2]}"#.to_owned()).unwrap();
         let membership = Membership::new(
-            vec![BTreeSet::from([NodeId(1), NodeId(2)])],
+            vec![BTreeSet::from([RaftId(1), RaftId(2)])],
             BTreeMap::from([
                 (
-                    NodeId(1),
+                    RaftId(1),
                     Member {
                         storage_id: Some(Uuid::from_u128(7)),
                         starts: Some(3),
                         ..Member::at("http://a:1")
                     },
                 ),
-                (NodeId(2), Member::at("http://b:2")),
+                (RaftId(2), Member::at("http://b:2")),
             ]),
         )
         .unwrap();

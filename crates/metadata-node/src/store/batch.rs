@@ -8,7 +8,7 @@ use bytes::Bytes;
 use tokio::sync::oneshot;
 
 use super::{
-    AppliedEntry, LogPosition, LogRow, ProjectionImage, SnapshotRecord, StoreError, TermRenumbering,
+    AppliedEntry, LogPosition, LogRow, ProjectionImage, RaftId, SnapshotRecord, StoreError, TermRenumbering,
     VoteRecord,
     database::{DurableState, Step},
 };
@@ -76,6 +76,8 @@ pub(crate) enum WriteOp {
         image: Option<ProjectionImage>,
         done: Completion,
     },
+    /// Gives a database without votes and entries another Raft id, which its next start uses.
+    SetRaftId(RaftId, Completion),
     /// Renumbers terms. The database is closed afterwards.
     ResetTerms(TermRenumbering, Completion),
     /// Completes after all previous changes to the projection have been written.

@@ -38,10 +38,17 @@ pub(super) struct ExistingTables {
 #[derive(Debug, Clone)]
 pub(super) struct NodeRow {
     pub(super) cluster_id: String,
+    /// The [`RaftId`](super::RaftId).
     pub(super) node_id: i64,
     pub(super) storage_id: String,
     pub(super) schema_version: i64,
     pub(super) owner_epoch: i64,
+}
+
+impl NodeRow {
+    pub(super) fn raft_id(&self) -> super::RaftId {
+        super::RaftId(u64::try_from(self.node_id).unwrap_or(0))
+    }
 }
 
 pub(super) const SELECT_NODE: &str =
@@ -169,8 +176,8 @@ pub(super) fn check_identity(
         let found = common::ClusterId(row.cluster_id.clone());
         return Err(OpenError::OtherCluster { url: url(), found, expected: config.cluster_id.clone() });
     }
-    if u64::try_from(row.node_id) != Ok(config.node_id.0) {
-        let found = common::NodeId(u64::try_from(row.node_id).unwrap_or(0));
+    let found = row.raft_id().node();
+    if found != config.node_id {
         return Err(OpenError::OtherNode { url: url(), found, expected: config.node_id });
     }
     if row.schema_version > known_schema {
@@ -221,7 +228,7 @@ pub(super) fn durable_state(row: DurableStateRow) -> Result<DurableState, Databa
         (None, None, None) => None,
         (Some(term), Some(node), Some(committed @ 0..=1)) => Some(VoteRecord {
             term: from_column(term, "raft_state.vote_term")?,
-            node: common::NodeId(from_column(node, "raft_state.vote_node")?),
+            node: super::RaftId(from_column(node, "raft_state.vote_node")?),
             committed: committed == 1,
         }),
         vote => {
@@ -373,6 +380,9 @@ macro_rules! common_sql {
                         .bind(to_column(vote.term)?)
                         .bind(to_column(vote.node.0)?)
                         .bind(i64::from(vote.committed))
+                }
+                Step::SetRaftId(id) => {
+                    sqlx::query("UPDATE raft_node SET node_id = $1").bind(to_column(id.0)?)
                 }
                 Step::TruncateLog(after) => sqlx::query("DELETE FROM raft_log WHERE idx > $1")
                     .bind(after.map(to_column).transpose()?.unwrap_or(-1)),

@@ -142,6 +142,8 @@ pub(super) enum Step {
     Vote(VoteRecord),
     /// Deletes the entries after this index, or all entries if `None`.
     TruncateLog(Option<u64>),
+    /// Stores the id under which the database takes part in Raft.
+    SetRaftId(super::RaftId),
     /// Renumbers forged terms.
     ResetTerms(TermRenumbering),
     AppendLog(Vec<LogRow>),

@@ -93,8 +93,8 @@ pub enum OpenError {
     },
     /// The database has invalid contents.
     #[error(
-        "database `{url}` is damaged: {reason}; restore its newest copy, or remove this node and add it \
-         under a new id"
+        "database `{url}` is damaged: {reason}; start this node with an empty database, and run \
+         `dmq raft members replace` with its id"
     )]
     Damaged {
         /// The URL, without its password.

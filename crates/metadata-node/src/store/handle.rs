@@ -51,6 +51,8 @@ pub struct OpenedDatabase {
     /// The random id of the database, which never changes. A node that returns with a different id
     /// has lost its log and its vote.
     pub storage_id: Uuid,
+    /// The id under which this database takes part in Raft.
+    pub raft_id: super::RaftId,
     /// Whether the database was just created.
     pub is_new: bool,
     /// The number of times that the database has been opened, including this time.
@@ -103,6 +105,7 @@ impl StoreWriter {
 pub(super) struct DatabaseParts<D> {
     pub(super) database: D,
     pub(super) reader: Box<dyn Reader>,
+    pub(super) raft_id: super::RaftId,
     pub(super) storage_id: String,
     pub(super) is_new: bool,
     pub(super) starts: i64,
@@ -178,6 +181,7 @@ impl Store {
         let opened = OpenedDatabase {
             backend,
             storage_id,
+            raft_id: parts.raft_id,
             is_new: parts.is_new,
             starts: u64::try_from(parts.starts).unwrap_or(0),
             vote: durable.vote,

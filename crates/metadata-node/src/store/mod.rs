@@ -10,7 +10,7 @@
 //! - `database`: the trait that `sqlite`, `postgres` and `memory` (for tests and simulations)
 //!   implement, and its rows; `common_sql`: shared SQL.
 //! - `records`: log entries, votes, snapshots and history as plain types, without types of
-//!   openraft.
+//!   openraft; `raft_id`: the identity of a database in Raft.
 
 mod batch;
 mod common_sql;
@@ -23,6 +23,7 @@ pub(crate) mod memory;
 mod metrics;
 mod postgres;
 mod projection;
+mod raft_id;
 mod records;
 mod snapshot;
 mod sqlite;
@@ -40,6 +41,7 @@ pub use handle::{OpenedDatabase, Store, StoreWriter};
 pub use metrics::{StoreGauges, StoreObserver};
 pub use postgres::{PostgresServer, PostgresServerError};
 pub use projection::ProjectionImage;
+pub use raft_id::RaftId;
 pub use records::{
     AppliedEntry, EntryKind, HistoryEntry, HistoryQuery, LogPosition, LogRow, SnapshotRecord,
     TermRenumbering, VoteRecord,

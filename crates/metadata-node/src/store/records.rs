@@ -2,10 +2,12 @@
 
 use std::sync::Arc;
 
-use common::{BrokerId, MetadataVersion, NodeId};
+use common::{BrokerId, MetadataVersion};
 use metadata_core::Change;
 use serde_json::value::RawValue;
 use uuid::Uuid;
+
+use super::RaftId;
 
 /// The term and the index of a log entry. If two logs contain an entry at the same position, they
 /// are identical up to that entry (Log Matching in Raft).
@@ -28,7 +30,7 @@ impl std::fmt::Display for LogPosition {
 pub struct VoteRecord {
     pub term: u64,
     /// The candidate, or the leader.
-    pub node: NodeId,
+    pub node: RaftId,
     /// Whether a quorum granted the vote, so that `node` leads or led this term.
     pub committed: bool,
 }

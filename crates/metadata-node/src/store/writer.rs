@@ -246,6 +246,10 @@ impl<D: Database> Writer<D> {
                 batch.image = image.map(|image| (last, image));
                 batch.dones.push(done);
             }
+            WriteOp::SetRaftId(id, done) => {
+                batch.steps.push(Step::SetRaftId(id));
+                batch.dones.push(done);
+            }
             WriteOp::ResetTerms(reset, done) => {
                 batch.steps.push(Step::ResetTerms(reset));
                 batch.dones.push(done);

@@ -95,6 +95,8 @@ pub const RAFT_TERMS: &str = "/api/v1/raft/terms";
 pub const RAFT_MEMBERS: &str = "/api/v1/raft/members";
 /// One member of the Raft quorum.
 pub const RAFT_MEMBER: &str = "/api/v1/raft/members/{id}";
+/// Replaces the lost database of a member.
+pub const RAFT_MEMBER_REPLACE: &str = "/api/v1/raft/members/{id}/replace";
 /// Transfers leadership to another member.
 pub const RAFT_TRANSFER_LEADER: &str = "/api/v1/raft/transfer-leader";
 
@@ -290,6 +292,11 @@ pub fn heartbeat(id: BrokerId) -> String {
 /// Returns the path of [`RAFT_MEMBER`].
 pub fn raft_member(id: NodeId) -> String {
     format!("{RAFT_MEMBERS}/{id}")
+}
+
+/// Returns the path of [`RAFT_MEMBER_REPLACE`].
+pub fn raft_member_replace(id: NodeId) -> String {
+    format!("{RAFT_MEMBERS}/{id}/replace")
 }
 
 /// Returns the path of [`RECORDS`].

@@ -97,6 +97,10 @@ pub struct RaftStatus {
     /// Absent if it can.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
+    /// Members that run without their database, and must be replaced. The leader reports all of
+    /// them; any other node reports only itself. Absent if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub lost_databases: Vec<NodeId>,
     /// Hash of the applied state, in hexadecimal. Nodes that have applied the same entries have the
     /// same hash.
     pub state_digest: String,

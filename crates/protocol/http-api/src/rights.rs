@@ -106,6 +106,7 @@ pub static RIGHTS: &[(&str, &str, Right)] = &[
     ("GET", paths::RAFT_MEMBERS, Right::Cluster(Describe)),
     ("POST", paths::RAFT_MEMBERS, Right::Access),
     ("DELETE", paths::RAFT_MEMBER, Right::Access),
+    ("POST", paths::RAFT_MEMBER_REPLACE, Right::Access),
     ("POST", paths::RAFT_TRANSFER_LEADER, Right::Cluster(Alter)),
     ("POST", paths::AUDIT, Right::Node),
     ("POST", paths::STORAGE_METADATA, Right::Node),

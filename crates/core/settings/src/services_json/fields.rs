@@ -157,7 +157,7 @@ pub(super) static METADATA_NODE: Section = Section {
             "id",
             FieldKind::Integer(ID, ""),
             Presence::Required,
-            "Id of the node, unique among metadata nodes. A node that has lost its database needs a new id.",
+            "Id of the node, unique among metadata nodes. The id of a removed node cannot be used again.",
         ),
         field("host", FieldKind::Host, Presence::Default("\"localhost\""), "Address to listen on."),
         field("port", FieldKind::Integer(PORT, ""), Presence::Required, "Port of the REST API and of Raft."),

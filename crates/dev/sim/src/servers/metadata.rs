@@ -47,8 +47,7 @@ impl MetadataServer {
     }
 
     pub(super) fn start(&mut self, process: Process) -> ServerMain {
-        // The node refuses to run with a substitute database.
-        self.may_fail = self.failed_until_ms.is_some() || self.own_database.is_some();
+        self.may_fail = self.failed_until_ms.is_some();
         let tasks = process.tasks.clone();
         self.options.clone().run(tasks, move |probe| process.observe(probe))
     }

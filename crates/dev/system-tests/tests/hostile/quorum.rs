@@ -264,6 +264,7 @@ async fn a_restored_metadata_node_refuses_to_start() {
     let status = tokio::time::timeout(DEADLINE, process.wait_for_exit()).await.unwrap().unwrap();
     let log = process.log_tail(20);
     assert_eq!(status.code(), Some(3), "{log}");
-    assert!(log.contains("is an older copy") && log.contains("dmq raft members remove"), "{log}");
+    assert!(log.contains("is an older copy") && log.contains("dmq raft members replace"), "{log}");
+    assert!(!log.contains("ended unexpectedly"), "{log}");
     create(cluster.client(), "tomorrow").await;
 }

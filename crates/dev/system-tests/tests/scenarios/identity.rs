@@ -1,4 +1,4 @@
-//! Scenario 10: a node whose disk was wiped does not rejoin with its old identity. Scenario 11: the
+//! Scenario 10: a node whose disk was wiped rejoins only after it is replaced. Scenario 11: the
 //! second node on a database refuses to start.
 
 use std::{
@@ -9,9 +9,13 @@ use std::{
 use http_api::{RaftLogEntry, query::RaftLogQuery};
 use local_cluster::Observer;
 use metadata_client::api;
-use testkit::{Cluster, DEADLINE, Storage, cluster, postgres::PostgresServer, wait_until};
+use settings::services_json::{AuthorizationMode, SecurityMode};
+use testkit::{Cluster, DEADLINE, Storage, eventually, postgres::PostgresServer, wait_until};
 
-use crate::{dmq, on_both_databases};
+use crate::{
+    dmq, on_both_databases,
+    shell::{Shell, run},
+};
 
 /// Exit code of a node that refuses to start.
 const REFUSED: i32 = 3;
@@ -23,12 +27,16 @@ async fn metadata_node(services: &Path, args: &[&str]) -> Output {
     tokio::task::spawn_blocking(move || command.output().unwrap()).await.unwrap()
 }
 
+fn records_databases(entry: &RaftLogEntry, count: usize) -> bool {
+    entry.payload.to_string().matches("storageId").count() == count
+}
+
 /// Waits until each node has a membership entry with the databases of all nodes.
 ///
 /// The founders of a cluster are ready earlier. Until then, a wiped node is admitted as a new one.
 pub(crate) async fn wait_for_recorded_databases(observer: &Observer) {
     let size = observer.nodes().count();
-    let is_complete = |entry: &RaftLogEntry| entry.payload.to_string().matches("storageId").count() == size;
+    let is_complete = |entry: &RaftLogEntry| records_databases(entry, size);
     let read = api::raft_log(&RaftLogQuery { from: Some(0), limit: Some(1000) });
     for node in observer.nodes() {
         wait_until("every database is recorded", DEADLINE, async || {
@@ -38,15 +46,10 @@ pub(crate) async fn wait_for_recorded_databases(observer: &Observer) {
     }
 }
 
-on_both_databases!(nodes_without_their_own_database_refuse_to_start);
+on_both_databases!(second_node_on_one_database_refuses_to_start);
 
-async fn nodes_without_their_own_database_refuse_to_start(storage: Storage) {
-    let mut cluster = Cluster::start(dmq(), storage, |spec| spec.brokers = 0).await;
-    the_second_node_on_one_database_refuses_to_start(&cluster).await;
-    a_node_without_its_disk_does_not_rejoin(&mut cluster, storage).await;
-}
-
-async fn the_second_node_on_one_database_refuses_to_start(cluster: &Cluster) {
+async fn second_node_on_one_database_refuses_to_start(storage: Storage) {
+    let cluster = Cluster::start(dmq(), storage, |spec| spec.brokers = 0).await;
     let services = cluster.directory().join("services.json");
     let databases = cluster.databases();
     // The same node with another port, and another node with the same database.
@@ -67,29 +70,72 @@ async fn the_second_node_on_one_database_refuses_to_start(cluster: &Cluster) {
     cluster.leader().await;
 }
 
-async fn a_node_without_its_disk_does_not_rejoin(cluster: &mut Cluster, storage: Storage) {
-    wait_for_recorded_databases(cluster.observer()).await;
-    let leader = cluster.leader().await;
-    let wiped = cluster.observer().nodes().find(|node| *node != leader.id).unwrap();
-    cluster.kill(&cluster::node_name(wiped)).await;
-    let services = cluster.directory().join("services.json");
-    let empty = match storage {
-        Storage::Sqlite => format!("sqlite:{}", cluster.directory().join("wiped/raft.db").display()),
-        Storage::Postgres => {
-            let server = PostgresServer::shared();
-            server.tcp_url(&server.create_database("wiped").unwrap())
-        }
-    };
-    let output = metadata_node(&services, &["--id", &wiped.to_string(), "--database", &empty]).await;
-    let output_text =
-        format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-    assert_eq!(output.status.code(), Some(REFUSED), "{output_text}");
-    assert!(output_text.contains("lost its disk") && output_text.contains("members"), "{output_text}");
+on_both_databases!(lost_database_is_replaced_with_one_command);
 
-    // The refused node changed nothing. With its own database, it can rejoin.
-    let before = cluster.observer().call(leader.id, &api::raft_status()).await.unwrap();
-    assert_eq!(before.members.len(), 3, "{before:?}");
-    cluster.restart(&cluster::node_name(wiped)).await;
-    cluster.wait_until_ready().await;
-    cluster.leader().await;
+/// With logins, the empty node refuses all users, so only the controller can report it.
+async fn lost_database_is_replaced_with_one_command(storage: Storage) {
+    let mut cluster = Cluster::launch(dmq(), storage, |spec| {
+        spec.brokers = 1;
+        if storage == Storage::Sqlite {
+            (spec.security, spec.authorization) = (SecurityMode::Required, AuthorizationMode::Enforce);
+        }
+    })
+    .await;
+    let shell = Shell::new(&mut cluster);
+    wait_for_output(&shell, "cluster status", 0, "").await;
+    eventually("every database is recorded", DEADLINE, async || {
+        let log = shell.run(&["raft", "log", "--limit", "1000", "-o", "json"]).await.stdout;
+        let entries: Vec<RaftLogEntry> = serde_json::from_str(&log).unwrap_or_default();
+        if entries.iter().any(|entry| records_databases(entry, 3)) { Ok(()) } else { Err(log) }
+    })
+    .await;
+    run(&shell, &["topic", "create", "orders"]).await;
+    wait_for_output(&shell, "raft members replace 2", 1, "nothing to replace").await;
+
+    let own = cluster.databases().remove(1);
+    for round in 1..=2 {
+        let empty = match storage {
+            Storage::Sqlite => format!("sqlite:{}/empty-{round}/raft.db", cluster.directory().display()),
+            Storage::Postgres => {
+                let server = PostgresServer::shared();
+                server.tcp_url(&server.create_database("empty").unwrap())
+            }
+        };
+        restart_with_database(&mut cluster, &empty).await;
+        wait_for_output(&shell, "raft status", 0, "dmq raft members replace 2").await;
+        wait_for_output(&shell, "cluster status", 1, "dmq raft members replace 2").await;
+        wait_for_output(&shell, "raft members replace 2", 0, "").await;
+        run(&shell, &["raft", "members", "replace", "2"]).await;
+        assert_eq!(cluster.local().process_mut(NODE).unwrap().try_exit_status(), None);
+        restart_with_database(&mut cluster, &empty).await;
+        wait_for_output(&shell, "cluster status", 0, "").await;
+        wait_for_output(&shell, "raft members transfer 2", 0, "").await;
+        run(&shell, &["topic", "create", &format!("after-{round}")]).await;
+    }
+
+    restart_with_database(&mut cluster, &own).await;
+    let process = cluster.local().process_mut(NODE).unwrap();
+    let status = tokio::time::timeout(DEADLINE, process.wait_for_exit()).await.unwrap().unwrap();
+    let log = process.log_tail(1_000);
+    assert_eq!(status.code(), Some(REFUSED), "{log}");
+    assert!(log.contains("has been replaced") && !log.contains("ended unexpectedly"), "{log}");
+}
+
+/// The node that loses its database.
+const NODE: &str = "metadata-2";
+
+async fn restart_with_database(cluster: &mut Cluster, database: &str) {
+    cluster.kill(NODE).await;
+    cluster.local().process_mut(NODE).unwrap().set_variable("DMQ_DATABASE", database);
+    cluster.restart(NODE).await;
+}
+
+/// Repeats a command until it has this exit code and prints `text`.
+async fn wait_for_output(shell: &Shell, command: &str, exit: i32, text: &str) {
+    eventually(command, 2 * DEADLINE, async || {
+        let output = shell.run(&command.split(' ').collect::<Vec<_>>()).await;
+        let printed = output.stdout + &output.stderr;
+        if output.exit == exit && printed.contains(text) { Ok(()) } else { Err(printed) }
+    })
+    .await;
 }

@@ -53,6 +53,7 @@ fn follower_names_the_leader_or_redirects() {
             (Method::POST, "/api/v1/metadata/features"),
             (Method::POST, "/api/v1/raft/members"),
             (Method::DELETE, "/api/v1/raft/members/9"),
+            (Method::POST, "/api/v1/raft/members/9/replace"),
             (Method::POST, "/api/v1/raft/transfer-leader"),
         ];
         for (method, path) in writes {

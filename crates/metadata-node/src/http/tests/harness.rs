@@ -174,11 +174,9 @@ impl TestNode {
     /// Lets the node participate in its quorum.
     pub(crate) fn admit(&self) {
         let consensus = self.consensus.clone();
-        self.tasks.spawn(
-            runtime::TaskKind::Background,
-            "admit",
-            |_stop| async move { consensus.admit().await },
-        );
+        self.tasks.spawn(runtime::TaskKind::Background, "admit", |_stop| async move {
+            consensus.admit().await.map(drop)
+        });
     }
 
     /// Sends a request directly to the router.

@@ -8,7 +8,7 @@ use serde_json::Value;
 use crate::http::document;
 
 /// All paths of the API of metadata nodes. The RPCs between nodes are not part of it.
-const PATHS: [&str; 59] = [
+const PATHS: [&str; 60] = [
     paths::CONTROLLER,
     paths::CLUSTER,
     paths::TOPICS,
@@ -55,6 +55,7 @@ const PATHS: [&str; 59] = [
     paths::RAFT_TERMS,
     paths::RAFT_MEMBERS,
     paths::RAFT_MEMBER,
+    paths::RAFT_MEMBER_REPLACE,
     paths::RAFT_TRANSFER_LEADER,
     paths::KV_KEYS,
     paths::KV_KEY,

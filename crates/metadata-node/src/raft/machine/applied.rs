@@ -13,7 +13,7 @@ use metadata_core::{
 use runtime::lock::abort_if_poisoned;
 use tokio::sync::watch;
 
-use crate::raft::types::{LogId, StoredMembership};
+use crate::raft::types::{LogId, RaftId, StoredMembership};
 
 /// The maximum number of key changes that a node retains for watching clients.
 const KEY_CHANGES_MAX: usize = 100_000;
@@ -27,8 +27,8 @@ pub(crate) struct AppliedState {
     pub(crate) kv: KeyValueStore,
     pub(crate) last_applied: Option<LogId>,
     pub(crate) membership: StoredMembership,
-    /// All node ids that were ever members.
-    pub(crate) used_ids: BTreeSet<NodeId>,
+    /// All ids that were ever members.
+    pub(crate) used_ids: BTreeSet<RaftId>,
 }
 
 impl AppliedState {
@@ -41,6 +41,11 @@ impl AppliedState {
             membership: StoredMembership::default(),
             used_ids: BTreeSet::new(),
         }
+    }
+
+    /// Whether `node` is or was a member.
+    pub(crate) fn has_used(&self, node: NodeId) -> bool {
+        self.used_ids.iter().any(|id| id.node() == node)
     }
 
     /// A hash of the metadata and the key-value store. Nodes that have applied the same entries

@@ -15,7 +15,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use common::{ClusterId, NodeId};
+use common::ClusterId;
 use metadata_core::{
     Record, State,
     kv::{KeyValueStore, KvRecord},
@@ -45,7 +45,7 @@ struct HeadLine {
     format: u16,
     last_log_id: Option<WireLogId>,
     membership: WireStoredMembership,
-    used_ids: BTreeSet<NodeId>,
+    used_ids: BTreeSet<crate::store::RaftId>,
     kv_records: usize,
 }
 
@@ -60,7 +60,7 @@ struct TrailerLine {
 pub(super) struct Head {
     pub(super) last_log_id: Option<LogId>,
     pub(super) membership: StoredMembership,
-    pub(super) used_ids: BTreeSet<NodeId>,
+    pub(super) used_ids: BTreeSet<crate::store::RaftId>,
     kv_records: usize,
 }
 

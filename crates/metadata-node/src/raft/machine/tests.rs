@@ -1,7 +1,7 @@
 //! The snapshot format: round trips and the detection of damage.
 
 use bytes::Bytes;
-use common::{BrokerId, ClusterId, IncarnationId, MetadataVersion, NodeId, Revision};
+use common::{BrokerId, ClusterId, IncarnationId, MetadataVersion, Revision};
 use metadata_core::{
     Command, Proposal, State,
     kv::{JsonText, Key, KvBatch, KvCommand, KvOperation, KvProposal},
@@ -61,7 +61,7 @@ fn sample() -> AppliedState {
         applied.kv.apply(Revision(id), &proposal).result.result.unwrap();
     }
     applied.last_applied = Some(LogId::new_term_index(3, 50));
-    applied.used_ids.extend([NodeId(1), NodeId(7)]);
+    applied.used_ids.extend([1, 7].map(crate::store::RaftId));
     applied
 }
 

@@ -61,7 +61,7 @@ pub(crate) enum PeerError {
     Unreadable(#[from] serde_json::Error),
     #[error(
         "node {id} uses database {found}, but the quorum has recorded {known}: the node has lost its votes \
-         and acknowledged entries, and does not participate"
+         and acknowledged entries, and does not participate until you run `dmq raft members replace {id}`"
     )]
     ForeignStorage { id: NodeId, known: Uuid, found: Uuid },
     #[error("node {found} of cluster `{cluster_id}` responded instead of node {expected}")]

@@ -2,7 +2,7 @@
 //! connections are kept for reuse.
 
 use std::{
-    collections::{BTreeMap, BTreeSet, HashMap},
+    collections::{BTreeMap, HashMap},
     sync::{Arc, Mutex, PoisonError},
 };
 
@@ -18,7 +18,7 @@ use crate::raft::{
     identity::NodeIdentity,
     machine::StateHandle,
     timers::AdaptiveTimers,
-    types::{Member, TypeConfig},
+    types::{Member, RaftId, TypeConfig},
 };
 
 /// The maximum number of idle connections per peer. Replication, heartbeats and votes need three,
@@ -28,7 +28,7 @@ const IDLE_MAX: usize = 64;
 /// The database of a peer, from its latest response. The membership may not have recorded it yet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct PeerReport {
-    pub(crate) id: NodeId,
+    pub(crate) id: RaftId,
     pub(crate) storage_id: Uuid,
     /// The number of times that the peer has opened its database.
     pub(crate) starts: Option<u64>,
@@ -56,8 +56,8 @@ pub(super) struct PeerContext {
     /// Records the votes that this node requests.
     pub(super) elections: Arc<ElectionLog>,
     idle: Mutex<HashMap<String, Vec<Connection>>>,
-    /// The peers whose last request failed.
-    lost: Mutex<BTreeSet<NodeId>>,
+    /// The peers whose last request failed, and whether another database responded.
+    lost: Mutex<BTreeMap<NodeId, bool>>,
 }
 
 impl Peers {
@@ -76,22 +76,27 @@ impl Peers {
         Self { context: Arc::new(context) }
     }
 
-    pub(crate) fn client(&self, id: NodeId, mut member: Member) -> PeerClient {
-        if let Some(url) = self.context.founders.get(&id) {
+    pub(crate) fn client(&self, id: RaftId, mut member: Member) -> PeerClient {
+        if let Some(url) = self.context.founders.get(&id.node()) {
             member.url.clone_from(url);
         }
         self.client_at(id, member)
     }
 
     /// Creates a client for the node at the address in `member`, regardless of `services.json`.
-    pub(crate) fn client_at(&self, id: NodeId, member: Member) -> PeerClient {
+    pub(crate) fn client_at(&self, id: RaftId, member: Member) -> PeerClient {
         PeerClient::new(Arc::clone(&self.context), id, member)
+    }
+
+    /// Whether the last response of a peer came from a database other than the recorded one.
+    pub(crate) fn has_other_database(&self, id: NodeId) -> bool {
+        self.context.lost.lock().unwrap_or_else(PoisonError::into_inner).get(&id) == Some(&true)
     }
 }
 
 impl PeerContext {
     /// Returns the recorded database of a member.
-    pub(super) fn recorded(&self, id: NodeId) -> Option<Uuid> {
+    pub(super) fn recorded(&self, id: RaftId) -> Option<Uuid> {
         self.applied.read(|applied| applied.membership.get_node(&id)?.storage_id)
     }
 
@@ -102,12 +107,13 @@ impl PeerContext {
         match outcome {
             Ok(()) if lost.is_empty() => {}
             Ok(()) => {
-                if lost.remove(&id) {
+                if lost.remove(&id).is_some() {
                     tracing::info!(event = "raft.peer_back", node = %id, "the peer is reachable again");
                 }
             }
             Err(error) => {
-                if lost.insert(id) {
+                let is_foreign = matches!(error, PeerError::ForeignStorage { .. });
+                if lost.insert(id, is_foreign) != Some(is_foreign) {
                     tracing::warn!(event = "raft.peer_lost", node = %id, %error, "the peer is unreachable");
                 }
             }
@@ -135,7 +141,7 @@ impl RaftNetworkFactory<TypeConfig> for Peers {
 
     // By default, openraft requests separate clients for heartbeats and for snapshots, so neither
     // of them waits behind a large AppendEntries.
-    async fn new_client(&mut self, target: NodeId, node: &Member) -> PeerClient {
+    async fn new_client(&mut self, target: RaftId, node: &Member) -> PeerClient {
         self.client(target, node.clone())
     }
 }

@@ -40,7 +40,6 @@ where
 
 #[cfg(test)]
 mod tests {
-    use common::NodeId;
     use tokio::sync::mpsc;
 
     use super::*;
@@ -50,7 +49,7 @@ mod tests {
     fn request(commit: u64, index: Option<u64>) -> AppendEntriesRequest<TypeConfig> {
         let entry = |index| Entry { log_id: LogId::new_term_index(1, index), payload: EntryPayload::Blank };
         AppendEntriesRequest {
-            vote: Vote::new_committed(1, NodeId(1)),
+            vote: Vote::new_committed(1, crate::store::RaftId(1)),
             prev_log_id: None,
             leader_commit: Some(LogId::new_term_index(1, commit)),
             entries: index.map(entry).into_iter().collect(),

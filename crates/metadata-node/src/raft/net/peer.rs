@@ -7,7 +7,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use common::{NodeId, Term};
+use common::Term;
 use futures_util::{Stream, future::BoxFuture, stream::BoxStream};
 use http::{HeaderName, HeaderValue, Method, header};
 use http_api::raft::RaftEventKind;
@@ -34,7 +34,7 @@ use crate::{
     kv::{ForwardedCommand, ForwardedResult},
     raft::{
         machine::SnapshotData,
-        types::{Member, TypeConfig, Vote},
+        types::{Member, RaftId, TypeConfig, Vote},
         wire::{self, AppendEntries, AppendResponse, Request, WireEntry},
     },
 };
@@ -74,7 +74,7 @@ pub(crate) const REQUEST_HEADER: HeaderName = HeaderName::from_static("x-raft-re
 /// A client for one node. It holds at most one connection, opened on demand.
 pub(crate) struct PeerClient {
     context: Arc<PeerContext>,
-    id: NodeId,
+    id: RaftId,
     member: Member,
     /// The number of times that the node had opened its database, as of its last response.
     starts: Option<u64>,
@@ -93,8 +93,8 @@ impl Drop for PeerClient {
 }
 
 impl PeerClient {
-    pub(super) fn new(context: Arc<PeerContext>, id: NodeId, member: Member) -> Self {
-        let proof = context.identity.proof_for(id).to_hex();
+    pub(super) fn new(context: Arc<PeerContext>, id: RaftId, member: Member) -> Self {
+        let proof = context.identity.proof_for(id.node()).to_hex();
         let proof = HeaderValue::from_str(&proof).expect("hexadecimal digits fit into a header");
         Self { context, id, member, starts: None, proof, connection: Mutex::new(None) }
     }
@@ -111,11 +111,11 @@ impl PeerClient {
     /// Requests the node's card.
     pub(crate) async fn card(&mut self, timeout: Duration) -> Result<wire::NodeCard, PeerError> {
         let request =
-            wire::CardRequest { proof_digest: Some(self.context.identity.proof_digest_for(self.id)) };
+            wire::CardRequest { proof_digest: Some(self.context.identity.proof_digest_for(self.id.node())) };
         let card: wire::NodeCard = self.call(path::CARD, &request, timeout).await?;
-        if card.node_id != self.id || card.cluster_id != *self.context.identity.cluster_id() {
+        if card.node_id != self.id.node() || card.cluster_id != *self.context.identity.cluster_id() {
             return Err(PeerError::OtherNode {
-                expected: self.id,
+                expected: self.id.node(),
                 found: card.node_id,
                 cluster_id: card.cluster_id,
             });
@@ -148,7 +148,7 @@ impl PeerClient {
         timeout: Duration,
     ) -> Result<A, PeerError> {
         let answer = self.call(path, body, timeout).await;
-        self.context.record_reachability(self.id, answer.as_ref().map(|_| ()));
+        self.context.record_reachability(self.id.node(), answer.as_ref().map(|_| ()));
         answer
     }
 
@@ -190,7 +190,7 @@ impl PeerClient {
                 answer => return self.finish(connection, answer),
             }
         }
-        let mut connection = Connection::open(&Endpoint::parse(&self.member.url)?, self.id).await?;
+        let mut connection = Connection::open(&Endpoint::parse(&self.member.url)?, self.id.node()).await?;
         let answer = connection.call(Method::POST, path, headers, body()).await;
         self.finish(connection, answer)
     }
@@ -214,9 +214,12 @@ impl PeerClient {
             if let Some(known) = self.member.storage_id
                 && known != storage_id
             {
-                return Err(PeerError::ForeignStorage { id: self.id, known, found: storage_id });
+                return Err(PeerError::ForeignStorage { id: self.id.node(), known, found: storage_id });
             }
-            if self.member.storage_id.is_none() || has_started {
+            // Later generations are recorded from the start, so one without a record is no member.
+            let is_news =
+                if self.member.storage_id.is_some() { has_started } else { self.id.generation() == 0 };
+            if is_news {
                 self.starts = starts.max(self.starts);
                 let report = PeerReport { id: self.id, storage_id, starts: self.starts };
                 // If the queue is full, it already has a report about this node.
@@ -230,7 +233,7 @@ impl PeerClient {
         match error {
             PeerError::Timeout(_) => RPCError::Timeout(Timeout {
                 action,
-                id: self.context.identity.node_id(),
+                id: self.context.identity.raft_id(),
                 target: self.id,
                 timeout,
             }),
@@ -241,7 +244,7 @@ impl PeerClient {
 
     fn record_request(&self, kind: RaftEventKind, request: &VoteRequest<TypeConfig>) {
         let term = Term(request.vote.leader_id.term);
-        self.context.elections.record(kind, term, Some(self.id), None);
+        self.context.elections.record(kind, term, Some(self.id.node()), None);
     }
 
     async fn ask_for_vote(
@@ -398,7 +401,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         if let Some(reason) = answer.refused {
             tracing::warn!(
                 event = "raft.transfer_refused",
-                node = %self.id,
+                node = %self.id.node(),
                 %reason,
                 "the node refused to take over leadership"
             );

@@ -13,7 +13,7 @@ use uuid::Uuid;
 
 use crate::{
     http::raft_rpc,
-    raft::{AdmissionError, Consensus, ConsensusConfig, ProposeError, config::Timings},
+    raft::{Admission, AdmissionError, Consensus, ConsensusConfig, ProposeError, config::Timings},
     store::{Store, StoreConfig, memory::MemoryDatabase},
 };
 
@@ -23,7 +23,7 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 /// A running node.
 pub(super) struct Node {
     pub(super) consensus: Consensus,
-    pub(super) admitted: tokio::task::JoinHandle<Result<(), AdmissionError>>,
+    pub(super) admitted: tokio::task::JoinHandle<Result<Admission, AdmissionError>>,
     pub(super) tasks: Tasks,
     writer: TaskHandle,
 }

@@ -10,7 +10,7 @@ use uuid::Uuid;
 use super::harness::{Quorum, fresh_addresses, within};
 use crate::{
     raft::{AdmissionError, MembershipError},
-    store::memory::MemoryDatabase,
+    store::{RaftId, memory::MemoryDatabase},
 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -84,7 +84,7 @@ async fn leader_completes_an_interrupted_removal() {
     // Recording a database would complete the change too.
     let is_recorded = || members().nodes().filter(|(_, member)| member.starts.is_some()).count() == 3;
     quorum.eventually("all databases recorded", || is_recorded().then_some(())).await;
-    let gone = NodeId((1..=3).find(|id| *id != leader).unwrap());
+    let gone = RaftId((1..=3).find(|id| *id != leader).unwrap());
     {
         let _one_by_one = node.inner.membership_lock.lock().await;
         let change = ChangeMembers::RemoveVoters(BTreeSet::from([gone]));
@@ -128,7 +128,7 @@ async fn leadership_is_transferred_to_voters_only() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn node_that_lost_its_disk_is_refused() {
+async fn node_that_lost_its_disk_does_not_participate() {
     let mut quorum = Quorum::started(3).await;
     quorum.write_many(10).await;
     let leader = quorum.leader().await;
@@ -146,9 +146,8 @@ async fn node_that_lost_its_disk_is_refused() {
     quorum.stop(wiped).await;
     *quorum.database(wiped) = MemoryDatabase::default();
     quorum.start(wiped).await;
-    let node = quorum.nodes.get_mut(&wiped).unwrap();
-    let refused = within("a refusal", &mut node.admitted).await.unwrap();
-    assert!(matches!(refused, Err(AdmissionError::LostDisk { .. })), "{refused:?}");
+    quorum.eventually("the loss", || quorum.node(wiped).status().problem).await;
+    quorum.node(leader).propose(super::harness::proposal(Uuid::new_v4())).await.unwrap();
     assert_eq!(quorum.node(wiped).status().last_log_index, 0, "it acknowledged nothing");
     let added =
         quorum.node(leader).add_member(NodeId(wiped), quorum.founders[&NodeId(wiped)].clone(), true).await;

@@ -8,6 +8,7 @@ mod membership;
 mod older_copies;
 mod quorum;
 mod recovery;
+mod replacement;
 mod snapshots;
 mod starvation;
 mod term_reset;

@@ -46,7 +46,7 @@ async fn copy_from_before_the_last_start_is_refused() {
     let is_recorded = |quorum: &Quorum, starts| {
         let recorded = |id| {
             let applied = &quorum.node(id).inner.applied;
-            applied.read(|applied| applied.membership.get_node(&common::NodeId(1))?.starts)
+            applied.read(|applied| applied.membership.get_node(&crate::store::RaftId(1))?.starts)
         };
         [2, 3].map(recorded).iter().all(|recorded| *recorded >= Some(starts)).then_some(())
     };

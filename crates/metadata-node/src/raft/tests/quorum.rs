@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use common::{ClusterId, NodeId, TopicId, TopicName};
+use common::{ClusterId, TopicId, TopicName};
 use metadata_core::{Command, Proposal, State};
 use testkit::{Fault, FaultProxy};
 use testkit::{LinkFault, with_network};
@@ -133,7 +133,8 @@ async fn restarted_node_never_reports_an_empty_log() {
     quorum.write_many(5).await;
     quorum.stop(1).await;
     quorum.start(1).await;
-    let header = NodeIdentity::new(ClusterId("test".into()), NodeId(2), Uuid::nil()).header_to(NodeId(1));
+    let header = NodeIdentity::new(ClusterId("test".into()), crate::store::RaftId(2), Uuid::nil())
+        .header_to(crate::store::RaftId(1));
     let hello = quorum.node(1).hello(&header).unwrap();
     assert!(hello.initialized && !hello.forming, "another node could form a new cluster");
     let status = quorum.node(1).status();

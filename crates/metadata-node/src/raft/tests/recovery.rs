@@ -69,7 +69,8 @@ async fn one_database_is_enough_for_a_new_quorum() {
         assert_eq!(recent, None, "a client that has seen revision {since} reads all keys again");
     }
 
-    let previous = NodeIdentity::new(cluster_id, NodeId(2), Uuid::nil()).header_to(NodeId(4));
+    let previous = NodeIdentity::new(cluster_id, crate::store::RaftId(2), Uuid::nil())
+        .header_to(crate::store::RaftId(4));
     let hello = quorum.node(4).hello(&previous).unwrap();
     assert!(matches!(hello.committed, MemberStatus::Removed), "the previous quorum cannot join");
 }

@@ -113,6 +113,7 @@ impl MemoryDatabase {
                 copy: None,
             },
             reader: Box::new(MemoryReader(self.clone())),
+            raft_id: tables.raft_id.unwrap_or_else(|| node.raft_id()),
             storage_id: node.storage_id,
             is_new,
             starts: node.owner_epoch,

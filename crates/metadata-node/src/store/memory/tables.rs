@@ -6,7 +6,7 @@ use bytes::Bytes;
 use common::MetadataVersion;
 
 use crate::store::{
-    HistoryEntry, HistoryQuery, LogPosition, LogRow, TermRenumbering, VoteRecord,
+    HistoryEntry, HistoryQuery, LogPosition, LogRow, RaftId, TermRenumbering, VoteRecord,
     database::{DatabaseError, DurableState, EventRow, SnapshotHead, Step, from_column, json_column},
 };
 
@@ -14,6 +14,8 @@ use crate::store::{
 /// Copies share each table until one of them changes it.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Tables {
+    /// The Raft id, if it has been changed.
+    pub(super) raft_id: Option<RaftId>,
     vote: Option<VoteRecord>,
     purged: Option<LogPosition>,
     projected: Option<LogPosition>,
@@ -36,6 +38,10 @@ impl Tables {
         let affected = match step {
             Step::Vote(vote) => {
                 self.vote = Some(*vote);
+                1
+            }
+            Step::SetRaftId(id) => {
+                self.raft_id = Some(*id);
                 1
             }
             Step::TruncateLog(after) => {

@@ -178,6 +178,7 @@ pub(in crate::store) async fn open(
     Ok(DatabaseParts {
         database: PostgresDatabase { session, connection: Some(connection) },
         reader: Box::new(sql::PoolReader(readers)),
+        raft_id: node.raft_id(),
         storage_id: node.storage_id,
         is_new,
         starts: node.owner_epoch,

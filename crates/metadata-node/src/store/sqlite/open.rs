@@ -104,6 +104,7 @@ pub(in crate::store) async fn open(
             _lock: lock,
         },
         reader: Box::new(sql::PoolReader(readers)),
+        raft_id: node.raft_id(),
         storage_id: node.storage_id,
         is_new,
         starts: node.owner_epoch,

@@ -150,7 +150,7 @@ fn script() -> Vec<Action> {
 }
 
 fn vote(term: u64) -> VoteRecord {
-    VoteRecord { term, node: common::NodeId(term), committed: term == 2 }
+    VoteRecord { term, node: crate::store::RaftId(term), committed: term == 2 }
 }
 
 impl Model {
@@ -194,6 +194,7 @@ async fn start_faulty(database: &TestDatabase, fault: Fault) -> RunningStore {
         DatabaseParts {
             database: FaultyDatabase { inner: parts.database, fault, calls: 0, crashed: false },
             reader: parts.reader,
+            raft_id: parts.raft_id,
             storage_id: parts.storage_id,
             is_new: parts.is_new,
             starts: parts.starts,

@@ -130,7 +130,7 @@ async fn sqlite_owner_with_an_old_epoch_stops() {
     let database = TestDatabase::sqlite();
     let running = database.open().await;
     database.sql("UPDATE raft_node SET owner_epoch = owner_epoch + 1").await;
-    let vote = crate::store::VoteRecord { term: 1, node: NodeId(1), committed: false };
+    let vote = crate::store::VoteRecord { term: 1, node: crate::store::RaftId(1), committed: false };
     let error = running.store.execute(|done| WriteOp::Vote(vote, done)).await.unwrap_err();
     assert!(matches!(error, StoreError::Fenced { .. }), "{error}");
     running.ended().await;

@@ -129,6 +129,7 @@ fn metadata_case(method: &str, path: &str) -> Option<RouteCase> {
         | ("POST", paths::DELETED_TOPIC | paths::BROKERS | paths::USER_TOKENS | paths::HEARTBEAT | paths::ISR
             | paths::SUSPICIONS | paths::INTERNAL_TOPICS | paths::PRODUCER_IDS | paths::TIERS
             | paths::LEADER_EPOCHS | paths::KEY_REVISION | paths::FEATURES | paths::RAFT_MEMBERS
+            | paths::RAFT_MEMBER_REPLACE
             | paths::RAFT_TRANSFER_LEADER | paths::AUDIT | paths::STORAGE_METADATA | paths::MARKER_HOLD
             | paths::COMPACTION_PAUSE) => INVALID,
         ("PUT", paths::KV_KEY) => list(r#"{"value":[$items]}"#, r#"{"":$n}"#, SMALL_BYTES),

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use common::NodeId;
 use http_api::ErrorCode;
-use metadata_client::{CallError, api};
+use metadata_client::{CallError, HttpClient, HttpRequest, api, survey};
 
 use super::support::{DEADLINE, Quorum, create_topic};
 use crate::identity::wait_for_recorded_databases;
@@ -24,7 +24,7 @@ async fn terminated_leader_transfers_leadership_and_exits_successfully() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn node_that_lost_its_disk_refuses_to_start() {
+async fn node_that_lost_its_disk_waits_unready() {
     let mut quorum = Quorum::start(3).await;
     let leader = quorum.leader().await;
     quorum.converged().await;
@@ -39,11 +39,19 @@ async fn node_that_lost_its_disk_refuses_to_start() {
     quorum.kill(wiped).await;
     std::fs::remove_dir_all(quorum.database(wiped).parent().unwrap()).unwrap();
     quorum.start_node(wiped).await;
-    let status =
-        tokio::time::timeout(DEADLINE, quorum.process(wiped).wait_for_exit()).await.unwrap().unwrap();
-    let log = quorum.logged(wiped);
-    assert_eq!(status.code(), Some(3), "{log}");
-    assert!(log.contains("has lost its disk") && log.contains("POST /api/v1/raft/members"), "{log}");
+    let command = format!("dmq raft members replace {wiped}");
+    testkit::wait_until("the log names the command", DEADLINE, async || {
+        quorum.logged(wiped).contains(&command)
+    })
+    .await;
+    let (http, url) = (HttpClient::default(), quorum.observer.url(NodeId(wiped)).to_owned());
+    let readiness = survey::readiness(&http, &url, DEADLINE).await.unwrap();
+    assert!(!readiness.ready && readiness.checks.iter().any(|check| check.detail.contains(&command)));
+    assert_eq!(http.send(HttpRequest::get(format!("{url}/livez"))).await.unwrap().status, 200);
+    let topics = api::topics().send(&http, &url).await;
+    assert_eq!(topics.unwrap_err().code(), Some(ErrorCode::NotReady));
+    assert_eq!(api::raft_status().send(&http, &url).await.unwrap().last_log_index, 0);
+    assert!(quorum.terminate(wiped).await.success());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
