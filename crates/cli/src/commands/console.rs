@@ -34,6 +34,10 @@ pub(crate) struct ConsoleCommand {
     /// Refuse all changes
     #[arg(long)]
     read_only: bool,
+    /// Accept passwords from any address, although they are not encrypted. Only a proxy with HTTPS
+    /// or the host of the container must be able to connect
+    #[arg(long)]
+    accept_remote_logins: bool,
     /// Additional host name that browsers may use, for example `dmq.example.com`; can be repeated
     #[arg(long, env = "DMQ_ALLOWED_HOSTS", value_name = "NAME", value_delimiter = ',')]
     allowed_hosts: Vec<HostPattern>,
@@ -68,6 +72,7 @@ impl ConsoleCommand {
             nodes: cluster.nodes,
             tls: cluster.tls,
             is_read_only: self.read_only,
+            accepts_remote_logins: self.accept_remote_logins,
             drills: None,
             logs: None,
             assets: self.assets,

@@ -40,6 +40,8 @@ pub struct ConsoleOptions {
     pub tls: Option<Arc<Tls>>,
     /// Refuse all changes.
     pub is_read_only: bool,
+    /// Accept passwords from other addresses than loopback, although the connection is not encrypted.
+    pub accepts_remote_logins: bool,
     /// How to start drills. Set only for a local cluster without authentication, because a drill
     /// runs with this process's permissions.
     pub drills: Option<DrillProgram>,
@@ -61,6 +63,7 @@ pub(crate) struct Console {
     pub(crate) logs: Option<PathBuf>,
     pub(crate) assets: Assets,
     pub(crate) is_read_only: bool,
+    pub(crate) accepts_remote_logins: bool,
     /// The memory of large request bodies.
     pub(crate) large_bodies: Budget,
     pub(crate) shutdown: Shutdown,
@@ -79,6 +82,7 @@ pub fn start(options: ConsoleOptions, tasks: &Tasks) {
         logs: options.logs,
         assets: Assets::new(options.assets),
         is_read_only: options.is_read_only,
+        accepts_remote_logins: options.accepts_remote_logins,
         large_bodies: Budget::new("console_bodies", forward::BODIES_BYTES_MAX.min(memory_limit() / 4)),
         shutdown: tasks.shutdown().clone(),
     };

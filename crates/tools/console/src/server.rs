@@ -87,8 +87,8 @@ pub(crate) fn router(console: Arc<Console>, pools: Metrics) -> Router {
         .method_not_allowed_fallback(method_not_allowed)
         .with_state(Arc::clone(&console))
         .layer(Extension(JsonBytesMax(BODY_BYTES_MAX)))
-        .layer(middleware::from_fn_with_state(console, identify))
-        .layer(middleware::from_fn(ignore_exposed_logins))
+        .layer(middleware::from_fn_with_state(Arc::clone(&console), identify))
+        .layer(middleware::from_fn_with_state(console, ignore_exposed_logins))
         .layer(middleware::from_fn(restrict_pages))
 }
 
@@ -131,8 +131,12 @@ async fn identify(State(console): State<Arc<Console>>, request: Request, next: N
 
 /// Ignores credentials that arrived over an insecure connection. The cluster's processes apply the
 /// same rule, but they see only their connection to the console.
-async fn ignore_exposed_logins(mut request: Request, next: Next) -> Response {
-    let is_exposed = remove_exposed_login(&mut request);
+async fn ignore_exposed_logins(
+    State(console): State<Arc<Console>>,
+    mut request: Request,
+    next: Next,
+) -> Response {
+    let is_exposed = !console.accepts_remote_logins && remove_exposed_login(&mut request);
     let response = next.run(request).await;
     // Report this only on 401: in a cluster without users, the header was meant for a proxy.
     if is_exposed && response.status() == StatusCode::UNAUTHORIZED {

@@ -62,7 +62,7 @@ pub(crate) async fn log_in(
     client: axum::Extension<Arc<ClientSession>>,
     JsonBody(request): JsonBody<LogInRequest>,
 ) -> Result<Response, ProblemResponse> {
-    if !client.is_private() {
+    if !client.is_private() && !console.accepts_remote_logins {
         let detail = "the connection is not encrypted, so the console accepts no passwords; use an \
                       HTTPS proxy on its machine, or `ssh -L 8080:localhost:8080`";
         return Err(ProblemResponse::because(ErrorCode::NotAuthenticated, detail));

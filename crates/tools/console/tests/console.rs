@@ -135,6 +135,7 @@ impl Fixture {
             nodes: vec![url],
             tls: None,
             is_read_only,
+            accepts_remote_logins: false,
             drills: None,
             logs: None,
             assets: None,

@@ -62,6 +62,7 @@ impl LocalConsole {
             nodes: config.metadata_nodes.iter().map(|node| node.url.clone()).collect(),
             tls,
             is_read_only: false,
+            accepts_remote_logins: false,
             logs: (config.security.mode == SecurityMode::Off).then(|| launch.directory.join("logs")),
             drills: drills(launch),
             assets: None,
