@@ -33,6 +33,7 @@ use crate::{
         quota::QuotaCommand,
         raft::RaftCommand,
         role::RoleCommand,
+        standalone::StandaloneCommand,
         tier::TierCommand,
         top::TopCommand,
         topic::TopicCommand,
@@ -73,6 +74,11 @@ enum Command {
     /// To choose ports or other settings, list the processes in services.json. For an example, see
     /// data/services.running.json while the cluster is running.
     Up(UpCommand),
+    /// Run one broker for application tests; the default command of the container image
+    ///
+    /// The KAFKA_* variables of the image apache/kafka configure it. By default, it accepts Kafka
+    /// clients on port 9092 of all addresses, without TLS or logins.
+    Standalone(StandaloneCommand),
     /// Serve the web console of a cluster; `dmq up` includes it
     Console(ConsoleCommand),
     /// Show a live view of the cluster's throughput, lag and problems
@@ -240,6 +246,7 @@ impl Command {
     async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         match self {
             Self::Up(command) => command.run(connection).await,
+            Self::Standalone(command) => Box::pin(command.run(connection)).await,
             Self::Cluster(command) => command.run(connection).await,
             Self::Top(command) => command.run(connection).await,
             Self::Doctor => doctor::run(connection).await,

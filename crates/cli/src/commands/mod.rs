@@ -26,6 +26,7 @@ pub(crate) mod quota;
 pub(crate) mod raft;
 pub(crate) mod role;
 pub(crate) mod shared;
+pub(crate) mod standalone;
 pub(crate) mod tier;
 pub(crate) mod top;
 pub(crate) mod topic;

@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// Maximum number of output lines queued for printing.
-const ECHO_LINES: usize = 1024;
+pub(crate) const ECHO_LINES: usize = 1024;
 
 /// The hint shown if a cluster is already running.
 const ADD_BROKER: &str = "to add a broker to the running cluster, use `dmq broker add`";
@@ -134,7 +134,7 @@ impl UpCommand {
     }
 }
 
-fn failure_of(error: ClusterError) -> Failure {
+pub(crate) fn failure_of(error: ClusterError) -> Failure {
     let exit = match &error {
         ClusterError::Config(_) => Exit::Usage,
         ClusterError::Ended { code: Some(2), .. } => Exit::Usage,

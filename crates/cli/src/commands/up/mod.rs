@@ -24,5 +24,6 @@ mod render;
 mod up_cluster;
 
 pub(crate) use built_in::{built_in_broker, port_offset};
-pub(crate) use command::UpCommand;
+pub(crate) use command::{ECHO_LINES, UpCommand, failure_of};
+pub(crate) use render::LineFormatter;
 pub(crate) use up_cluster::UpCluster;

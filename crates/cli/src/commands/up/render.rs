@@ -151,7 +151,7 @@ impl Render for UpView {
 }
 
 /// Formats log lines, with colors if the terminal supports them.
-pub(super) struct LineFormatter {
+pub(crate) struct LineFormatter {
     colored: bool,
 }
 
@@ -173,7 +173,7 @@ impl Reporter for LineFormatter {
 }
 
 impl LineFormatter {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self { colored: runtime::telemetry::is_color_enabled() }
     }
 

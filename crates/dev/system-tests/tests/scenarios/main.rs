@@ -46,6 +46,7 @@
 //! | `records` | records and streams over REST, through any broker |
 //! | `keys` | counters, locks and elections with `dmq kv` |
 //! | `up` | `dmq up`: output, exit codes, restarted processes and secure clusters |
+//! | `standalone` | the single broker that `KAFKA_*` variables configure |
 //! | `log` | `dmq log` with intact and damaged directories |
 //! | `local_commands` | commands that do not need a cluster |
 
@@ -102,6 +103,7 @@ mod scripts;
 mod share_consumers;
 mod shell;
 mod spans;
+mod standalone;
 mod supervision;
 mod throttle;
 mod tiered_storage;

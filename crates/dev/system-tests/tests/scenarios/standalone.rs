@@ -1,0 +1,107 @@
+//! `dmq standalone`: the variables of Kafka's image configure a broker that keeps its records.
+
+use std::{path::Path, process::Stdio, time::Duration};
+
+use common::PartitionId;
+use kafka_client::{
+    Address, Cluster, ClusterOptions, Connection, ConnectionOptions, NewRecord, Producer, ProducerOptions,
+};
+use kafka_wire::messages::MetadataRequest;
+use local_cluster::ports::ReservedPort;
+use tokio::{
+    io::{AsyncBufReadExt as _, BufReader},
+    process::{Child, Command},
+};
+
+const DEADLINE: Duration = Duration::from_secs(90);
+
+fn command(directory: &Path, variables: &[(&str, String)]) -> Command {
+    let mut command = Command::new(testkit::dmq());
+    command.current_dir(directory).envs(variables.iter().cloned()).stdin(Stdio::null()).kill_on_drop(true);
+    command
+}
+
+/// Waits for the line that Testcontainers waits for. Returns the log up to it.
+async fn wait_until_started(child: &mut Child) -> String {
+    let mut lines = BufReader::new(child.stderr.as_mut().unwrap()).lines();
+    let mut log = String::new();
+    while !log.contains("Transitioning from RECOVERY to RUNNING") {
+        let line = tokio::time::timeout(DEADLINE, lines.next_line()).await.unwrap().unwrap();
+        log += &line.unwrap_or_else(|| panic!("the broker has exited:\n{log}"));
+        log.push('\n');
+    }
+    log
+}
+
+#[tokio::test]
+async fn kafka_variables_configure_a_broker_that_keeps_its_records() {
+    let reserved = [(); 4].map(|()| ReservedPort::find().unwrap());
+    let [kafka, rest, metadata, loopback] = reserved.each_ref().map(ReservedPort::number);
+    let volume = tempfile::tempdir().unwrap();
+    let variables = [
+        ("CLUSTER_ID", "4L6g3nShT-eMCtK--X86sw".to_owned()),
+        ("KAFKA_NODE_ID", "7".to_owned()),
+        ("KAFKA_LISTENERS", format!("HOST://127.0.0.1:{kafka},CONTROLLER://:1")),
+        ("KAFKA_CONTROLLER_LISTENER_NAMES", "CONTROLLER".to_owned()),
+        ("KAFKA_LOG_DIRS", volume.path().display().to_string()),
+        ("KAFKA_NUM_PARTITIONS", "3".to_owned()),
+        ("KAFKA_LOG_DELETION_RETENTION_MS", "1234".to_owned()),
+        ("KAFKA_HEAP_OPTS", "-Xmx1g".to_owned()),
+    ];
+    let arguments =
+        format!("standalone --rest-port {rest} --metadata-port {metadata} --loopback-port {loopback}");
+    for run in 0..2 {
+        // Like a new container, each run keeps only the volume.
+        let directory = tempfile::tempdir().unwrap();
+        let mut server = command(directory.path(), &variables);
+        let mut server = server.args(arguments.split(' ')).stderr(Stdio::piped()).spawn().unwrap();
+        let log = wait_until_started(&mut server).await;
+        assert!(log.contains("are ignored: KAFKA_HEAP_OPTS\n"), "{log}");
+
+        let address = Address::new("127.0.0.1", kafka);
+        let connection = Connection::open(&address, &ConnectionOptions::default()).await.unwrap();
+        let cluster = connection.call(&MetadataRequest::default()).await.unwrap();
+        assert_eq!(cluster.cluster_id.as_deref(), Some("4L6g3nShT-eMCtK--X86sw"));
+        let brokers: Vec<_> = cluster.brokers.iter().map(|it| (it.node_id, it.port)).collect();
+        assert_eq!(brokers, [(7, kafka.into())]);
+
+        let dmq = async |arguments: &str| {
+            let output = command(directory.path(), &[]).args(arguments.split(' ')).output().await.unwrap();
+            assert!(output.status.success(), "{output:?}");
+            String::from_utf8(output.stdout).unwrap()
+        };
+        if run == 0 {
+            dmq("topic create orders").await;
+        }
+        let producer =
+            Producer::new(Cluster::new([address], ClusterOptions::default()), ProducerOptions::default());
+        let record = NewRecord {
+            timestamp_ms: runtime::clock::timestamp_ms(),
+            key: None,
+            value: Some(b"hello"),
+            headers: &[],
+        };
+        producer.send("orders", Some(PartitionId(2)), &record).await.unwrap().acked().await.unwrap();
+        assert_eq!(dmq("consume orders").await, "hello\n".repeat(run + 1));
+        assert!(dmq("cluster config").await.contains("1234"));
+
+        let pid = server.id().unwrap().to_string();
+        assert!(Command::new("kill").arg(pid).status().await.unwrap().success());
+        let output = tokio::time::timeout(DEADLINE, server.wait_with_output()).await.unwrap().unwrap();
+        assert!(output.status.success(), "{output:?}");
+    }
+}
+
+#[tokio::test]
+async fn security_and_the_data_of_apache_kafka_are_refused() {
+    let directory = tempfile::tempdir().unwrap();
+    std::fs::write(directory.path().join("meta.properties"), "version=1\n").unwrap();
+    for (variable, code, reason) in [
+        (("KAFKA_LISTENERS", "SASL_SSL://:9092".to_owned()), 2, "has the protocol SASL_SSL"),
+        (("KAFKA_LOG_DIRS", directory.path().display().to_string()), 3, "data of Apache Kafka"),
+    ] {
+        let output = command(directory.path(), &[variable]).arg("standalone").output().await.unwrap();
+        assert_eq!(output.status.code(), Some(code), "{output:?}");
+        assert!(String::from_utf8_lossy(&output.stderr).contains(reason), "{output:?}");
+    }
+}
