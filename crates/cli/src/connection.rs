@@ -1,11 +1,11 @@
 //! Global options: the connection to the cluster and the output format.
 
-use std::{env, path::PathBuf, time::Duration};
+use std::{env, path::PathBuf, sync::Arc, time::Duration};
 
 use clap::Args;
 use common::endpoint::is_loopback;
 use kafka_client::Address;
-use metadata_client::{HttpClient, HttpOptions, MetadataClient, MetadataClientOptions};
+use metadata_client::{HttpClient, HttpOptions, MetadataClient, MetadataClientOptions, Routes};
 
 use crate::{
     commands::shared::time::parse_timeout,
@@ -128,6 +128,9 @@ pub(crate) struct ConnectionArgs {
     /// or a number of seconds
     #[arg(long, value_name = "TIME", default_value = "10s", value_parser = parse_timeout, global = true)]
     pub(crate) timeout: Duration,
+    /// The routes that all clients of the command share.
+    #[arg(skip)]
+    pub(crate) routes: Arc<Routes>,
 }
 
 impl ConnectionArgs {
@@ -136,6 +139,12 @@ impl ConnectionArgs {
     /// # Errors
     /// Returns an error if a URL, the services file or the context is invalid.
     pub(crate) fn nodes(&self) -> Result<Vec<String>, Failure> {
+        let nodes = self.find_nodes()?;
+        self.routes.set_given(&nodes);
+        Ok(nodes)
+    }
+
+    fn find_nodes(&self) -> Result<Vec<String>, Failure> {
         encrypt_connections(self)?;
         self.check_options_agree()?;
         // A named context takes precedence, because DMQ_METADATA may be set for another cluster.
@@ -232,6 +241,7 @@ impl ConnectionArgs {
             request_timeout: self.timeout.min(ATTEMPT_TIMEOUT),
             ..HttpOptions::default()
         })
+        .with_routes(Arc::clone(&self.routes))
     }
 }
 

@@ -177,6 +177,7 @@ impl RaftCommand {
                         let members = client.call(&api::members()).await?;
                         let url = members.into_iter().find(|member| member.node_id == id).map(|m| m.url);
                         let url = url.ok_or_else(|| Failure::failed(format!("node {id} is not a member")))?;
+                        connection.routes.add_node(&url);
                         api::raft_log(&query).send(client.http(), &url).await?
                     }
                 };

@@ -60,6 +60,7 @@ pub(crate) async fn fetch_tier_sizes(
 
 /// Requests the state of all ONLINE brokers.
 async fn fetch_statuses(http: &HttpClient, brokers: &[BrokerInfo]) -> Vec<StorageStatus> {
+    http.routes().add_brokers(brokers);
     let online = brokers.iter().filter(|broker| broker.status == BrokerStatus::Online);
     let requests = online.map(|broker| async move {
         let request = HttpRequest::get(format!("{}{}", broker.url(), paths::STORAGE_STATUS));

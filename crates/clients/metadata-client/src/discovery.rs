@@ -125,7 +125,9 @@ impl ControllerDiscovery {
     /// Asks one node. If it does not report a controller, returns its URL along with the error.
     async fn ask<'a>(&self, node: &'a str) -> Result<Controller, (&'a str, CallError)> {
         let response = api::controller().timeout(NODE_TIMEOUT).send(&self.http, node).await;
-        response.map(Controller::from).map_err(|error| (node, error))
+        let controller = response.map(Controller::from).map_err(|error| (node, error))?;
+        self.http.routes().add_node(&controller.url);
+        Ok(controller)
     }
 }
 

@@ -36,6 +36,11 @@ impl ForwardRequest {
     pub fn new(method: Method, url: impl Into<String>, headers: HeaderMap, body: Bytes) -> Self {
         Self { method, url: url.into(), headers, body: in_memory(body) }
     }
+
+    /// Creates a `GET` request without headers.
+    pub fn get(url: impl Into<String>) -> Self {
+        Self::new(Method::GET, url, HeaderMap::new(), Bytes::new())
+    }
 }
 
 /// Sends requests on behalf of other users and reuses connections. Cheap to clone; clones share the

@@ -12,9 +12,9 @@ use ::http::{
 };
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::{Bytes, BytesMut};
-use common::{ClusterId, QuorumId, endpoint::plain_host};
+use common::{ClusterId, Endpoint, IncarnationId, QuorumId, endpoint::plain_host};
 use futures_util::future::BoxFuture;
-use http_api::headers;
+use http_api::{Livez, headers, paths};
 use http_body_util::BodyExt as _;
 use hyper::body::{Body as _, Incoming};
 use hyper_util::{
@@ -31,7 +31,10 @@ use serde::{Serialize, de::DeserializeOwned};
 use thiserror::Error;
 use tokio::time::timeout;
 
-use crate::connector::{ConnectionPool, Connector, in_memory};
+use crate::{
+    connector::{ConnectionPool, Connector, in_memory},
+    routes::{Route, Routes, split_url},
+};
 
 /// The limits of an [`HttpClient`].
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -205,6 +208,7 @@ pub struct HttpClient {
     quorum_id: Arc<OnceLock<String>>,
     metadata_position: Arc<RwLock<Option<String>>>,
     refused_position: Arc<RwLock<Option<MetadataPosition>>>,
+    routes: Arc<Routes>,
 }
 
 impl HttpClient {
@@ -222,7 +226,18 @@ impl HttpClient {
             quorum_id: Arc::default(),
             metadata_position: Arc::default(),
             refused_position: Arc::default(),
+            routes: Arc::default(),
         }
+    }
+
+    /// Reaches advertised addresses on these routes.
+    #[must_use]
+    pub fn with_routes(self, routes: Arc<Routes>) -> Self {
+        Self { routes, ..self }
+    }
+
+    pub fn routes(&self) -> &Routes {
+        &self.routes
     }
 
     /// Sends the id of a quorum with all further requests of this client and its clones, so that
@@ -292,6 +307,67 @@ impl HttpClient {
     }
 
     async fn start(&self, request: HttpRequest) -> Result<OpenResponse, HttpError> {
+        let Some((target, path)) = split_url(&request.url) else { return self.start_at_url(request).await };
+        let routes = self.routes.to(&target);
+        if routes.is_empty() {
+            return self.start_at_url(request).await;
+        }
+        let mut failure = None;
+        for route in routes {
+            // Boxed, so that the futures of servers, which have no routes, stay small.
+            match Box::pin(self.start_on(&route, &target, path, request.clone())).await {
+                Ok(Some(response)) => {
+                    self.routes.confirm(target, route);
+                    return Ok(response);
+                }
+                Err(error) if !error.was_not_received() => return Err(error),
+                Err(error) if failure.is_none() || matches!(route, Route::Direct(_)) => failure = Some(error),
+                Ok(None) | Err(_) => {}
+            }
+        }
+        let detail = "the given node cannot forward the request".to_owned();
+        Err(failure.unwrap_or(HttpError::Connect { url: request.url, refused: false, detail }))
+    }
+
+    /// Returns `None` if the route does not lead to `target`.
+    async fn start_on(
+        &self,
+        route: &Route,
+        target: &Endpoint,
+        path: &str,
+        mut request: HttpRequest,
+    ) -> Result<Option<OpenResponse>, HttpError> {
+        let (Route::Direct(address) | Route::Through(address) | Route::Guess(address, _)) = route;
+        request.url = format!("{}{path}", address.url());
+        match route {
+            Route::Guess(_, expected) if self.incarnation_at(address).await != Some(*expected) => Ok(None),
+            Route::Direct(_) | Route::Guess(..) => self.start_at_url(request).await.map(Some),
+            Route::Through(_) => {
+                let Ok(target) = HeaderValue::try_from(target.url()) else { return Ok(None) };
+                request.headers.push((HeaderName::from_static(headers::FORWARD_TO), target));
+                let response = self.start_at_url(request).await?;
+                // The given node's refusals and unknown outcomes are final, too. Its 503 means that
+                // it has not delivered the request, and its 200 that it does not forward this path.
+                let is_final = response.headers.contains_key(headers::FORWARD_TO)
+                    || !(response.status.is_success() || response.status == StatusCode::SERVICE_UNAVAILABLE);
+                Ok(is_final.then_some(response))
+            }
+        }
+    }
+
+    async fn incarnation_at(&self, address: &Endpoint) -> Option<IncarnationId> {
+        let url = format!("{}{}", address.url(), paths::LIVEZ);
+        // An unknown process must not receive the login.
+        let request = Request::get(parse_url(&url).ok()?).body(in_memory(Bytes::new())).ok()?;
+        let reading = async {
+            let response = self.inner.request(request).await.ok()?;
+            read_body(response.into_body(), &url, BUFFER_BYTES_MAX).await.ok()
+        };
+        let body = timeout(self.options.connect_timeout, reading).await.ok()??;
+        serde_json::from_slice::<Livez>(&body).ok().map(|livez| livez.incarnation_id)
+    }
+
+    async fn start_at_url(&self, request: HttpRequest) -> Result<OpenResponse, HttpError> {
         let HttpRequest { method, url, headers, body, .. } = request;
         let mut prepared = Request::new(in_memory(body.clone().unwrap_or_default()));
         *prepared.method_mut() = method;

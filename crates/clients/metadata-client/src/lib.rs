@@ -34,6 +34,7 @@ pub mod http;
 mod kept_session;
 pub mod metadata;
 mod retry;
+mod routes;
 pub mod survey;
 pub mod watch;
 
@@ -44,4 +45,5 @@ pub use http::{HttpClient, HttpError, HttpOptions, HttpRequest, HttpResponse, Op
 pub use kept_session::KeptSession;
 pub use metadata::{MetadataClient, MetadataClientOptions};
 pub use retry::RetryPolicy;
+pub use routes::Routes;
 pub use watch::{PeerLost, PeerWatch, PeerWatchOptions};

@@ -224,6 +224,7 @@ impl MetadataClient {
             CallError::NoResponse(HttpError::InvalidUrl { .. } | HttpError::BodyTooLarge { .. })
             | CallError::InvalidResponse { .. } => NextStep::Fail,
             CallError::NotController { url, leader: Some(leader) } if leader.url != *url => {
+                self.http.routes().add_node(&leader.url);
                 self.set_leader(Some(leader.url.clone()));
                 NextStep::RetryNow
             }

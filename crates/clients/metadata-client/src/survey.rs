@@ -17,11 +17,18 @@ const EXPLAINED_GROUPS_MAX: usize = 5;
 pub trait SurveyClient: Sync {
     /// Returns the response regardless of its status.
     fn get<'a>(&'a self, base_url: &'a str, path: &'a str) -> BoxFuture<'a, Result<HttpResponse, HttpError>>;
+
+    /// Announces that `url` is the advertised URL of a metadata node.
+    fn add_node(&self, _url: &str) {}
 }
 
 impl SurveyClient for HttpClient {
     fn get<'a>(&'a self, base_url: &'a str, path: &'a str) -> BoxFuture<'a, Result<HttpResponse, HttpError>> {
         self.send(HttpRequest::get(format!("{base_url}{path}")))
+    }
+
+    fn add_node(&self, url: &str) {
+        self.routes().add_node(url);
     }
 }
 
@@ -72,6 +79,7 @@ pub async fn quorum(client: &dyn SurveyClient, seeds: Vec<(Option<NodeId>, Strin
     let (mut nodes, silent): (Vec<_>, Vec<_>) = found.into_iter().partition(|node| node.response.is_ok());
     let mut unknown = Vec::new();
     for member in members {
+        client.add_node(&member.url);
         let id = Some(member.node_id);
         if nodes.iter().any(|node| node.id == id) {
             continue;

@@ -11,6 +11,7 @@
 //! - `sender_proof`: checks that a request comes from the broker that it names;
 //! - `problem_response`: converts the errors of other modules into problem responses;
 //! - `large_bodies`: limits for the memory and the transfer time of large request bodies;
+//! - `forwarding`: passes requests to a node that the client cannot reach;
 //! - `pools`: the memory that clients share, and its metrics;
 //! - `image`, `image_cache`: the full metadata image, serialized once per version;
 //! - `kv`: the key-value store;
@@ -30,6 +31,7 @@ mod deleted_topics;
 mod diff;
 mod elections;
 mod features;
+mod forwarding;
 mod group_configs;
 mod health;
 mod heartbeat;

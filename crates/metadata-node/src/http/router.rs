@@ -36,8 +36,9 @@ use utoipa_axum::{
 use super::{
     acls,
     api::Api,
-    broker_configs, brokers, cluster, controller, deleted_topics, diff, elections, features, group_configs,
-    health, heartbeat, history, internal_topics, isr, kv,
+    broker_configs, brokers, cluster, controller, deleted_topics, diff, elections, features,
+    forwarding::{self, Forwarder},
+    group_configs, health, heartbeat, history, internal_topics, isr, kv,
     large_bodies::{self, LargeBodies},
     leader_epochs, lineage, logs, members,
     problem_response::ProblemResponse,
@@ -107,6 +108,7 @@ pub(crate) fn router(api: Arc<Api>) -> Router {
         .merge(raft_rpc::kv_router(api.kv.clone(), api.pools.raft_bodies.clone()));
     let large = LargeBodies::of_clients(&api, BODY_BYTES_MAX);
     let authorized = from_fn_with_state(Arc::clone(&api.authorizer), authorize);
+    let forwarder = Forwarder::new(Arc::clone(&api));
     let limited = Arc::clone(&api);
     // Adding each layer separately would make axum allocate more per request.
     let layers = (
@@ -118,6 +120,7 @@ pub(crate) fn router(api: Arc<Api>) -> Router {
         ),
         only_if(has_large_body, from_fn_with_state(large, large_bodies::limit)),
         only_if(is_long_read, from_fn_with_state(Arc::new(LongReads::default()), limit_reads)),
+        only_if(forwarding::is_requested, from_fn_with_state(forwarder, forwarding::forward)),
         Extension(JsonBytesMax(BODY_BYTES_MAX)),
     );
     router

@@ -19,6 +19,9 @@ pub const METADATA_POSITION: &str = "x-metadata-position";
 /// Id of the broker that forwarded a request to the partition leader. A request is forwarded only
 /// once.
 pub const FORWARDED_BY: &str = "x-forwarded-by-broker";
+/// Base URL of the metadata node that should handle the request, for clients that cannot reach it.
+/// Another metadata node forwards the request. Responses of the named node repeat the header.
+pub const FORWARD_TO: &str = "x-forward-to";
 /// Proof that the sender is the broker named in the request: a [`common::BrokerProof`] as text.
 pub const BROKER_PROOF: &str = "x-broker-proof";
 /// The user on whose behalf a broker sends a request: a [`ForwardedUser`](crate::ForwardedUser) as

@@ -21,6 +21,7 @@ use crate::{
 /// Collects the denials of all metadata nodes and all ONLINE brokers.
 pub(crate) async fn run(connection: &ConnectionArgs) -> Result<(), Failure> {
     let brokers = connection.client()?.call(&api::brokers()).await?;
+    connection.routes.add_brokers(&brokers);
     let brokers = brokers.iter().filter(|broker| broker.status == BrokerStatus::Online);
     let urls: Vec<String> = connection.nodes()?.into_iter().chain(brokers.map(|it| it.url())).collect();
     let http = connection.http();

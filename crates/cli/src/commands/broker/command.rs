@@ -82,6 +82,7 @@ impl BrokerCommand {
             }
             Self::Describe { id } => {
                 let broker = client.call(&api::broker(id)).await?;
+                connection.routes.add_brokers(std::slice::from_ref(&broker));
                 let request = HttpRequest::get(format!("{}{}", broker.url(), paths::STORAGE_STATUS));
                 let reported = match client.http().send(request).await {
                     Ok(reply) if reply.status.is_success() => reply.json().ok(),

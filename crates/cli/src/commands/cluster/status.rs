@@ -62,6 +62,7 @@ async fn observe_readiness(
     http: &HttpClient,
     brokers: &[BrokerInfo],
 ) -> BTreeMap<BrokerId, Result<Readiness, String>> {
+    http.routes().add_brokers(brokers);
     let asked = brokers.iter().filter(|it| it.status != BrokerStatus::Draining);
     let requests = asked.map(|broker| async move {
         (broker.broker_id, survey::readiness(http, &broker.url(), READINESS_TIMEOUT).await)

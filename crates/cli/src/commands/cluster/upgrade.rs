@@ -66,8 +66,10 @@ impl UpgradeCommand {
 async fn find_supported(connection: &ConnectionArgs) -> Result<Vec<SupportedLevel>, Failure> {
     let client = connection.client()?;
     let nodes = client.call(&api::members()).await?;
+    nodes.iter().for_each(|node| connection.routes.add_node(&node.url));
     let nodes = nodes.into_iter().map(|node| (format!("metadata node {}", node.node_id), node.url));
     let brokers = client.call(&api::brokers()).await?;
+    connection.routes.add_brokers(&brokers);
     let brokers = brokers.iter().map(|broker| (format!("broker {}", broker.broker_id), broker.url()));
     let http = connection.http();
     let requests = nodes.chain(brokers).map(|(name, url)| SupportedLevel::request(&http, name, url));

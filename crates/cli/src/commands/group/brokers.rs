@@ -7,7 +7,7 @@ use http_api::{
     BrokerInfo,
     groups::{GroupListEntry, GroupsQuery},
 };
-use metadata_client::{Call, HttpClient, api};
+use metadata_client::{Call, CallError, HttpClient, api};
 
 use crate::{
     connection::ConnectionArgs,
@@ -32,6 +32,7 @@ impl Brokers {
 
     /// Selects the ONLINE brokers from `brokers`. Sends each request to a broker at most once.
     pub(in crate::commands) fn online(http: HttpClient, brokers: &[BrokerInfo]) -> Result<Self, Failure> {
+        http.routes().add_brokers(brokers);
         let online = brokers.iter().filter(|broker| broker.status == BrokerStatus::Online);
         let mut urls: Vec<String> = online.map(BrokerInfo::url).collect();
         if urls.is_empty() {
@@ -65,7 +66,14 @@ impl Brokers {
         &self,
         call: &Call<T>,
     ) -> Result<T, Failure> {
-        Ok(call.send_to_any(&self.http, &self.urls, self.retry_time).await?)
+        call.send_to_any(&self.http, &self.urls, self.retry_time).await.map_err(|error| match error {
+            CallError::NoResponse(error) if error.was_not_received() => {
+                let advice =
+                    "this command needs a broker; run it where an address in `dmq broker list` is reachable";
+                Failure::new(Exit::Unavailable, format!("{error}\n     {advice}"))
+            }
+            error => error.into(),
+        })
     }
 
     /// Returns all groups with their lag. `timeout` applies to each page.

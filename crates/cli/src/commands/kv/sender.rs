@@ -109,6 +109,8 @@ fn may_retry(error: &CallError) -> bool {
 async fn find(client: &MetadataClient, through: Through) -> Result<Vec<String>, Failure> {
     let nodes = client.call(&api::members()).await?;
     let brokers = client.call(&api::brokers()).await?;
+    nodes.iter().for_each(|node| client.http().routes().add_node(&node.url));
+    client.http().routes().add_brokers(&brokers);
     let online = brokers.iter().filter(|broker| broker.status == BrokerStatus::Online);
     let selected = |id: u64| match through {
         Through::Random => true,

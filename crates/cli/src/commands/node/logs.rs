@@ -47,6 +47,8 @@ impl NodeLogsArgs {
         let client = connection.client()?;
         let members = client.call(&api::members()).await?;
         let brokers = client.call(&api::brokers()).await?;
+        members.iter().for_each(|member| connection.routes.add_node(&member.url));
+        connection.routes.add_brokers(&brokers);
         // A broker and a metadata node can have the same id.
         let members = members.into_iter().filter(|member| member.node_id.0 == id).map(|member| member.url);
         let brokers = brokers.iter().filter(|broker| u64::try_from(broker.broker_id.0) == Ok(id));
