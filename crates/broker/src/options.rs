@@ -2,15 +2,17 @@
 
 use std::path::{Path, PathBuf};
 
-use common::{BrokerId, Listener, endpoint::check_host};
+use common::{BrokerId, Listener, endpoint::check_host, limits::BROKER_RACK_BYTES_MAX};
 use http_server::HostPattern;
 use replica_manager::data_dir::MIN_FREE_BYTES_DEFAULT;
+
+use crate::listeners::is_any_address;
 
 /// The options of a broker. They take precedence over environment variables (`DMQ_*`), which take
 /// precedence over `services.json`.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Options {
-    /// ID of this broker, as listed in `services.json`.
+    /// ID of this broker. `services.json` must list it, or have `storage-defaults`.
     #[arg(long, env = "DMQ_BROKER_ID")]
     pub id: BrokerId,
     /// Cluster configuration file [default: services.json]
@@ -19,6 +21,14 @@ pub struct Options {
     /// Address to listen on and to advertise. Overrides `services.json`.
     #[arg(long, env = "DMQ_HOST", value_parser = check_host)]
     pub host: Option<String>,
+    /// Host to advertise for the REST API, and for Kafka listeners without their own. Overrides
+    /// `services.json`, unless it is empty.
+    #[arg(long, env = "DMQ_ADVERTISED_HOST", value_name = "HOST", value_parser = check_advertised_host)]
+    pub advertised_host: Option<String>,
+    /// Failure domain of this broker, for example its zone. Overrides `services.json`, unless it is
+    /// empty.
+    #[arg(long, env = "DMQ_RACK", value_parser = check_rack)]
+    pub rack: Option<String>,
     /// Port of the REST API. Overrides `services.json`.
     #[arg(long, env = "DMQ_PORT")]
     pub port: Option<u16>,
@@ -72,7 +82,31 @@ pub struct Options {
     pub set: Vec<String>,
 }
 
+/// Accepts an empty host, because templates cannot always omit a variable.
+fn check_advertised_host(text: &str) -> Result<String, String> {
+    if text.is_empty() {
+        return Ok(String::new());
+    }
+    let host = check_host(text).map_err(|error| error.to_string())?;
+    if is_any_address(&host) {
+        return Err(format!("clients cannot connect to {host}; use a host name or another address"));
+    }
+    Ok(host)
+}
+
+fn check_rack(rack: &str) -> Result<String, String> {
+    if rack.len() > BROKER_RACK_BYTES_MAX || rack.contains(char::is_control) {
+        return Err(format!("a rack has at most {BROKER_RACK_BYTES_MAX} bytes and no control characters"));
+    }
+    Ok(rack.to_owned())
+}
+
 impl Options {
+    /// Returns `--advertised-host`, unless it is empty.
+    pub(crate) fn advertised_host(&self) -> Option<&str> {
+        self.advertised_host.as_deref().filter(|host| !host.is_empty())
+    }
+
     /// Returns the path of the cluster configuration file.
     pub fn services_file(&self) -> &Path {
         self.services.as_deref().unwrap_or_else(|| Path::new("services.json"))

@@ -118,10 +118,16 @@ pub enum InvalidSettings {
     /// The options for Kafka listeners are invalid.
     #[error(transparent)]
     Listeners(#[from] InvalidListeners),
+    /// A broker without its own entry would advertise an address such as `0.0.0.0`.
+    #[error(
+        "clients cannot connect to {0}, the address in `services.storage-defaults`; set `advertisedHost` \
+         there, or set DMQ_ADVERTISED_HOST"
+    )]
+    NoAdvertisedHost(String),
     /// `services.json` does not contain this broker.
     #[error(
-        "`services.storage-services` in {path} has no broker {id}; it has {known}. Add it there first. \
-         If `dmq up` runs the cluster, use `dmq broker add {id}` instead"
+        "`services.storage-services` in {path} has no broker {id}; it has {known}. Add it there, or \
+         add `services.storage-defaults`. If `dmq up` runs the cluster, use `dmq broker add {id}` instead"
     )]
     UnknownBroker {
         path: PathBuf,
@@ -145,15 +151,7 @@ impl Settings {
     }
 
     fn new(config: &ClusterConfig, options: &Options) -> Result<Self, InvalidSettings> {
-        let Some(broker) = config.broker(options.id) else {
-            let ids: Vec<_> = config.brokers.iter().map(|broker| broker.id.to_string()).collect();
-            let known = if ids.is_empty() { "none".to_owned() } else { ids.join(", ") };
-            return Err(InvalidSettings::UnknownBroker {
-                path: options.services_file().to_owned(),
-                id: options.id,
-                known,
-            });
-        };
+        let broker = &entry(config, options)?;
         let listen_host = options.host.clone().unwrap_or_else(|| broker.host.clone());
         let listen_port = options.port.unwrap_or(broker.port);
         // `services_json::load` has already checked the URL.
@@ -162,21 +160,27 @@ impl Settings {
         // The URL in the file may point to a proxy or use another name for this host, so it
         // normally remains valid. But if it is simply the broker's listen address, a flag that
         // changes this address also changes the URL.
-        let follows_host = url.host() == plain_host(&broker.host) && !is_any_address(&listen_host);
+        let follows_host = url.host() == plain_host(&broker.host)
+            && !is_any_address(&listen_host)
+            && options.advertised_host().is_none();
         let advertised_host = if follows_host { listen_host.clone() } else { url.host().to_owned() };
         let advertised_port = if url.port() == broker.port { listen_port } else { url.port() };
         let (data_dir, more_data_dirs) = data_dirs(broker, options);
+        let listeners =
+            kafka_listeners(broker, options, &listen_host, &advertised_host, config.security.mode)?;
+        let advertised: Vec<_> = listeners.iter().map(|it| &it.advertised_host).collect();
+        // The checks of the file cover the listed brokers.
+        if config.broker(options.id).is_none()
+            && let Some(host) =
+                advertised.into_iter().chain([&advertised_host]).find(|host| is_any_address(host))
+        {
+            return Err(InvalidSettings::NoAdvertisedHost(host.clone()));
+        }
         Ok(Self {
             broker_id: options.id,
             cluster_id: config.cluster_id.clone(),
-            known_hosts: KnownHosts::of(config, options.host.as_deref(), &options.allowed_hosts),
-            listeners: kafka_listeners(
-                broker,
-                options,
-                &listen_host,
-                &advertised_host,
-                config.security.mode,
-            )?,
+            known_hosts: KnownHosts::of(config, [&*listen_host, &*advertised_host], &options.allowed_hosts),
+            listeners,
             listen_host,
             listen_port,
             advertised_host,
@@ -334,6 +338,28 @@ impl Settings {
     }
 }
 
+/// Returns the entry of the broker or the default entry, with the advertised host and the rack from
+/// the options.
+fn entry(config: &ClusterConfig, options: &Options) -> Result<BrokerEntry, InvalidSettings> {
+    let (id, path) = (options.id, options.services_file().to_owned());
+    let mut broker = match (config.broker(id), &config.broker_defaults) {
+        (Some(listed), _) => listed.clone(),
+        (None, Some(defaults)) => {
+            defaults.entry(id, config.security.mode).map_err(|errors| LoadError::Invalid { path, errors })?
+        }
+        (None, None) => {
+            let ids: Vec<_> = config.brokers.iter().map(|broker| broker.id.to_string()).collect();
+            let known = if ids.is_empty() { "none".to_owned() } else { ids.join(", ") };
+            return Err(InvalidSettings::UnknownBroker { path, id, known });
+        }
+    };
+    if let Some(host) = options.advertised_host() {
+        broker.advertise_host(host);
+    }
+    broker.rack = options.rack.clone().filter(|rack| !rack.is_empty()).or(broker.rack);
+    Ok(broker)
+}
+
 /// Returns the first data directory, and the others.
 fn data_dirs(broker: &BrokerEntry, options: &Options) -> (PathBuf, Vec<PathBuf>) {
     let mut dirs: Vec<PathBuf> = options.data_dir.iter().flat_map(|list| split_dirs(list)).collect();
@@ -364,6 +390,8 @@ mod tests {
             id: BrokerId(102),
             services: None,
             host: None,
+            advertised_host: None,
+            rack: None,
             port: None,
             kafka_port: None,
             advertised_kafka_port: None,
@@ -417,8 +445,52 @@ mod tests {
         assert_eq!(
             error.to_string(),
             "`services.storage-services` in services.json has no broker 7; it has 101, 102, 103. \
-             Add it there first. If `dmq up` runs the cluster, use `dmq broker add 7` instead"
+             Add it there, or add `services.storage-defaults`. \
+             If `dmq up` runs the cluster, use `dmq broker add 7` instead"
         );
+    }
+
+    fn with_defaults(defaults: &str) -> ClusterConfig {
+        let nodes = r#""metadata-services": [{"id": 1, "port": 9091}]"#;
+        let listed = r#""storage-services": [{"id": 101, "port": 8000, "rack": "a"}]"#;
+        let services = format!(r#"{{{nodes}, {listed}, "storage-defaults": {defaults}}}"#);
+        ClusterConfig::parse(&format!(r#"{{"clusterId": "c", "services": {services}}}"#)).unwrap()
+    }
+
+    #[test]
+    fn only_unlisted_brokers_use_the_defaults() {
+        let config = with_defaults(r#"{"host": "0.0.0.0", "port": 8081, "advertisedHost": "b-{id}"}"#);
+        let settings = Settings::new(&config, &options()).unwrap();
+        assert_eq!((settings.advertised_host.as_str(), settings.advertised_port), ("b-102", 8081));
+        assert_eq!(settings.listen_hosts(), ["0.0.0.0"]);
+        assert_eq!(settings.known_hosts, KnownHosts::of(&config, ["b-102"], &[]));
+        let listed = Settings::new(&config, &Options { id: BrokerId(101), ..options() }).unwrap();
+        assert_eq!((listed.advertised_host.as_str(), listed.advertised_port), ("localhost", 8000));
+    }
+
+    #[test]
+    fn the_advertised_host_replaces_all_but_the_own_hosts_of_listeners() {
+        let config = with_defaults(
+            r#"{"host": "0.0.0.0", "port": 8081, "listeners": [
+                {"name": "A", "port": 1}, {"name": "B", "port": 2, "advertisedHost": "proxy"}]}"#,
+        );
+        let with_host =
+            |host: &str| Settings::new(&config, &Options { advertised_host: Some(host.into()), ..options() });
+        assert!(matches!(with_host(""), Err(InvalidSettings::NoAdvertisedHost(_))));
+        let settings = with_host("pod").unwrap();
+        let kafka: Vec<_> = settings.listeners.iter().map(|it| it.advertised().to_string()).collect();
+        assert_eq!(kafka, ["A://pod:1", "B://proxy:2"]);
+        assert_eq!((settings.advertised_host.as_str(), settings.listen_host.as_str()), ("pod", "0.0.0.0"));
+        assert_eq!(settings.known_hosts, KnownHosts::of(&config, ["pod"], &[]));
+    }
+
+    #[test]
+    fn the_rack_option_applies_unless_it_is_empty() {
+        let rack = |rack: &str| {
+            let options = Options { rack: Some(rack.to_owned()), ..options() };
+            Settings::new(&ClusterConfig::local(3, 3), &options).unwrap().rack.unwrap()
+        };
+        assert_eq!([rack("zone-1"), rack("")], ["zone-1", "b"]);
     }
 
     #[test]

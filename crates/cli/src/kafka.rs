@@ -5,15 +5,17 @@ use std::{sync::Arc, time::Duration};
 use access::ResourceType;
 use clap::{Args, ValueEnum};
 use explain::text::shell_word;
+use http_api::BrokerInfo;
 use kafka_client::{
     Acks, Address, Cluster, ClusterError, ClusterOptions, Compression, ConnectionOptions, ConsumeError,
     ErrorCode, GroupError, ProduceError, RequestError, TransactionError, TransactionFailure,
     cluster::TopicMetadata,
 };
+use metadata_client::api;
 use tokio::time::Instant;
 
 use crate::{
-    connection::{ConnectionArgs, bootstrap_variable, parse_brokers},
+    connection::{ConfiguredCluster, ConnectionArgs, bootstrap_variable, parse_brokers},
     denials::{denied_resource, missing_permission, refused_login},
     exit::{Exit, Failure, tls_advice},
     security::encrypt_connections,
@@ -36,7 +38,7 @@ impl BootstrapArgs {
     ///
     /// # Errors
     /// Returns an error if an address, the services file or the context is invalid.
-    pub(crate) fn addresses(&self, connection: &ConnectionArgs) -> Result<Vec<Address>, Failure> {
+    pub(crate) async fn addresses(&self, connection: &ConnectionArgs) -> Result<Vec<Address>, Failure> {
         encrypt_connections(connection)?;
         let variable = || bootstrap_variable().filter(|_| !connection.has_cluster_option());
         let list = self.bootstrap.clone().or_else(variable);
@@ -56,6 +58,9 @@ impl BootstrapArgs {
                 "--metadata or DMQ_METADATA points to a different cluster than the configured brokers; \
                  specify that cluster's brokers with --bootstrap HOST:PORT",
             ));
+        }
+        if matches!(&cluster, ConfiguredCluster::Services(file) if file.has_only_broker_defaults()) {
+            return Box::pin(registered_brokers(connection)).await;
         }
         cluster.brokers()
     }
@@ -77,9 +82,20 @@ impl BootstrapArgs {
     ///
     /// # Errors
     /// See [`BootstrapArgs::addresses`].
-    pub(crate) fn cluster(&self, connection: &ConnectionArgs) -> Result<Cluster, Failure> {
-        Ok(Cluster::new(self.addresses(connection)?, Self::cluster_options(connection)))
+    pub(crate) async fn cluster(&self, connection: &ConnectionArgs) -> Result<Cluster, Failure> {
+        Ok(Cluster::new(self.addresses(connection).await?, Self::cluster_options(connection)))
     }
+}
+
+/// Asks the metadata nodes for the Kafka addresses of the brokers.
+async fn registered_brokers(connection: &ConnectionArgs) -> Result<Vec<Address>, Failure> {
+    let brokers = connection.client()?.call(&api::brokers()).await?;
+    let addresses = brokers.iter().flat_map(BrokerInfo::kafka_addresses);
+    let addresses: Vec<_> = addresses.map(|address| Address::new(address.host(), address.port())).collect();
+    if addresses.is_empty() {
+        return Err(Failure::new(Exit::Unavailable, "no broker with a Kafka listener has registered yet"));
+    }
+    Ok(addresses)
 }
 
 /// Finds a topic. Gives up sooner on a missing topic than on an unresponsive broker, because the

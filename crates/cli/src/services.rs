@@ -94,6 +94,12 @@ impl ServicesFile {
         Ok(addresses)
     }
 
+    /// Whether all brokers use `storage-defaults`, so that only the cluster knows their addresses.
+    pub(crate) fn has_only_broker_defaults(&self) -> bool {
+        self.services("storage-services").is_empty()
+            && self.json.pointer("/services/storage-defaults").is_some()
+    }
+
     pub(crate) fn cluster_id(&self) -> Option<String> {
         self.json.get("clusterId").and_then(Value::as_str).map(str::to_owned)
     }

@@ -81,13 +81,17 @@ impl HostPattern {
 }
 
 impl KnownHosts {
-    /// Collects the hosts of all cluster nodes, `listen_host`, this machine's name, and the
-    /// `additional` names. `listen_host` is this process's listen address, if a flag overrides it.
-    pub fn of(config: &ClusterConfig, listen_host: Option<&str>, additional: &[HostPattern]) -> Self {
+    /// Collects the hosts of all cluster nodes, this machine's name, and the `additional` names.
+    /// `own` are the hosts of this process, which the file may lack.
+    pub fn of<'a>(
+        config: &'a ClusterConfig,
+        own: impl IntoIterator<Item = &'a str>,
+        additional: &[HostPattern],
+    ) -> Self {
         let nodes = config.metadata_nodes.iter().map(|node| (&node.host, &node.url));
         let brokers = config.brokers.iter().map(|broker| (&broker.host, &broker.url));
         let hosts = nodes.chain(brokers).flat_map(|(host, url)| [host.as_str(), authority_of(url)]);
-        Self::new(hosts.chain(listen_host), additional)
+        Self::new(hosts.chain(own), additional)
     }
 
     /// Collects `hosts`, the name of this machine, and `additional` names.

@@ -68,7 +68,7 @@ impl AuditArgs {
 impl TailArgs {
     async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         let Self { bootstrap, count, since, follow } = self;
-        let cluster = bootstrap.cluster(connection)?;
+        let cluster = bootstrap.cluster(connection).await?;
         find_topic(&cluster, AUDIT_TOPIC).await.map_err(explain_missing_log)?;
         let end = offset(&cluster, OffsetSpec::Latest).await?.unwrap_or_default();
         let start = offset(&cluster, since.map_or(OffsetSpec::Earliest, OffsetSpec::Timestamp)).await?;

@@ -116,7 +116,7 @@ struct LoadArgs {
 impl ProduceBench {
     /// Runs the benchmark. Exits with code 1 if records were not acknowledged.
     pub(super) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
-        let bootstrap = self.topic.bootstrap(connection)?;
+        let bootstrap = self.topic.bootstrap(connection).await?;
         let has_rate = self.load.rate.is_some();
         let options = ProduceOptions {
             topic: self.topic.options(),
@@ -131,7 +131,7 @@ impl ProduceBench {
 impl ConsumeBench {
     /// Runs the benchmark. Exits with code 1 if the topic has fewer records than requested.
     pub(super) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
-        let bootstrap = self.topic.bootstrap(connection)?;
+        let bootstrap = self.topic.bootstrap(connection).await?;
         let options = ConsumeOptions {
             topic: self.topic.options(),
             records: self.records,
@@ -145,7 +145,7 @@ impl ConsumeBench {
 impl EndToEndBench {
     /// Runs the benchmark. Exits with code 1 if records were not acknowledged or did not arrive.
     pub(super) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
-        let bootstrap = self.topic.bootstrap(connection)?;
+        let bootstrap = self.topic.bootstrap(connection).await?;
         let options = EndToEndOptions {
             topic: self.topic.options(),
             records: self.records,
@@ -164,8 +164,8 @@ fn emit(connection: &ConnectionArgs, report: &DataReport) -> Result<(), Failure>
 }
 
 impl TopicArgs {
-    fn bootstrap(&self, connection: &ConnectionArgs) -> Result<Bootstrap, Failure> {
-        let addresses = self.bootstrap.addresses(connection)?;
+    async fn bootstrap(&self, connection: &ConnectionArgs) -> Result<Bootstrap, Failure> {
+        let addresses = self.bootstrap.addresses(connection).await?;
         Ok(Bootstrap { addresses, options: BootstrapArgs::cluster_options(connection) })
     }
 

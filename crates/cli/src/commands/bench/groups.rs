@@ -56,7 +56,7 @@ impl GroupsBench {
             let settings = BROKER_SETTINGS.map(str::to_owned).to_vec();
             BenchCluster::temporary(self.temporary.start(|spec| spec.settings = settings).await?).await?
         } else {
-            BenchCluster::existing(self.bootstrap.addresses(connection)?, self.hook)
+            BenchCluster::existing(self.bootstrap.addresses(connection).await?, self.hook)
         };
         let options = GroupsOptions {
             parts: self.parts,

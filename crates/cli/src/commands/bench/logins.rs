@@ -22,7 +22,7 @@ pub(crate) struct LoginsBench {
 impl LoginsBench {
     /// Runs the benchmark. With `--user`, each connection logs in with SCRAM-SHA-256.
     pub(super) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
-        let addresses = self.bootstrap.addresses(connection)?;
+        let addresses = self.bootstrap.addresses(connection).await?;
         let clients = usize::try_from(self.clients).unwrap_or(usize::MAX);
         let options = LoginsOptions { connections: self.connections, clients };
         connection.output.emit(&measure(&addresses, options).await?)

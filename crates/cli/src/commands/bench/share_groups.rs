@@ -45,7 +45,7 @@ impl ShareGroupsBench {
         let cluster = if self.temporary.ephemeral {
             BenchCluster::temporary(self.temporary.start(|_| ()).await?).await?
         } else {
-            BenchCluster::existing(self.bootstrap.addresses(connection)?, None)
+            BenchCluster::existing(self.bootstrap.addresses(connection).await?, None)
         };
         let options = ShareGroupsOptions {
             consumers: self.consumers.into(),

@@ -46,7 +46,7 @@ impl TransactionsBench {
         let mut cluster = if self.temporary.ephemeral {
             BenchCluster::temporary(self.temporary.start(|_| {}).await?).await?
         } else {
-            BenchCluster::existing(self.bootstrap.addresses(connection)?, self.hook)
+            BenchCluster::existing(self.bootstrap.addresses(connection).await?, self.hook)
         };
         let options = TransactionsOptions {
             parts: self.parts,

@@ -103,7 +103,7 @@ impl ConsumeCommand {
                 "{format} is a format, not the name of a topic\n     {advice}"
             )));
         }
-        let cluster = self.bootstrap.cluster(connection)?;
+        let cluster = self.bootstrap.cluster(connection).await?;
         let topic = find_topic(&cluster, &self.topic).await?;
         let format = RecordFormat { topic: &self.topic, template: &self.format, output: connection.output };
         let selection = Selection {

@@ -81,7 +81,7 @@ pub(crate) struct ProduceCommand {
 
 impl ProduceCommand {
     pub(crate) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
-        let cluster = self.bootstrap.cluster(connection)?;
+        let cluster = self.bootstrap.cluster(connection).await?;
         if self.key_separator.as_deref() == Some("") {
             return Err(Failure::usage("--key-separator is empty"));
         }

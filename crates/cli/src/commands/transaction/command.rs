@@ -96,7 +96,7 @@ impl TransactionCommand {
     pub(crate) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         match self {
             Self::List(args) => {
-                let cluster = args.bootstrap.cluster(connection)?;
+                let cluster = args.bootstrap.cluster(connection).await?;
                 let filter = TransactionFilter {
                     states: args.states,
                     longer_than: args.longer_than,
@@ -107,7 +107,7 @@ impl TransactionCommand {
                 args.watch.emit(connection.output, fetch).await
             }
             Self::Describe { id, bootstrap } => {
-                let cluster = bootstrap.cluster(connection)?;
+                let cluster = bootstrap.cluster(connection).await?;
                 let transaction = find_transaction(&cluster, &id).await?;
                 connection.output.emit(&TransactionView::new(transaction))
             }
@@ -119,7 +119,7 @@ impl TransactionCommand {
 
 impl FindHangingArgs {
     async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
-        let cluster = self.bootstrap.cluster(connection)?;
+        let cluster = self.bootstrap.cluster(connection).await?;
         let topics = match &self.topic {
             Some(name) => vec![find_topic(&cluster, name).await?],
             None => cluster.refresh_all().await?.topics.into_values().collect(),
@@ -141,7 +141,7 @@ impl FindHangingArgs {
 
 impl AbortArgs {
     async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
-        let cluster = self.bootstrap.cluster(connection)?;
+        let cluster = self.bootstrap.cluster(connection).await?;
         match (self.id, self.partition, self.start_offset) {
             (Some(id), _, _) => abort_id(cluster, &id).await,
             (None, Some(partition), Some(start_offset)) => {

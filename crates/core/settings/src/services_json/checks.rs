@@ -18,7 +18,9 @@ pub(super) fn all(config: &ClusterConfig) -> Vec<ConfigError> {
     for (position, broker) in config.brokers.iter().enumerate() {
         let path = format!("services.storage-services[{position}].listeners");
         errors.extend(listeners(&path, broker, config.security.mode));
+        errors.extend(advertised_hosts(&path, broker));
     }
+    errors.extend(config.broker_defaults.iter().flat_map(|defaults| defaults.errors(config.security.mode)));
     errors.extend(raft_timings(config));
     errors.extend(broker_timings(config));
     errors.extend(authorization(config));
@@ -96,7 +98,7 @@ impl UniqueValues {
 }
 
 /// Checks the named listeners of a broker.
-fn listeners(path: &str, broker: &BrokerEntry, mode: SecurityMode) -> Vec<ConfigError> {
+pub(super) fn listeners(path: &str, broker: &BrokerEntry, mode: SecurityMode) -> Vec<ConfigError> {
     let mut names = UniqueValues::default();
     let mut errors = Vec::new();
     if let Some(port) = broker.kafka_port.filter(|_| !broker.listeners.is_empty()) {
@@ -116,14 +118,19 @@ fn listeners(path: &str, broker: &BrokerEntry, mode: SecurityMode) -> Vec<Config
                 format!("{} requires certificates; set security.mode to optional", listener.protocol);
             errors.push(ConfigError { path: format!("{path}[{position}].protocol"), problem });
         }
-        let host = &listener.advertised_host;
-        if is_any_address(host) {
-            let problem = format!("clients cannot connect to {host}; set a host name or another address");
-            errors.push(ConfigError { path: format!("{path}[{position}].advertisedHost"), problem });
-        }
     }
     errors.extend(names.errors);
     errors
+}
+
+/// Checks the advertised hosts of a listed broker. The others can get theirs from an option.
+fn advertised_hosts(path: &str, broker: &BrokerEntry) -> Vec<ConfigError> {
+    let hosts = broker.listeners.iter().map(|listener| &listener.advertised_host).enumerate();
+    let error = |(position, host)| ConfigError {
+        path: format!("{path}[{position}].advertisedHost"),
+        problem: format!("clients cannot connect to {host}; set a host name or another address"),
+    };
+    hosts.filter(|(_, host)| is_any_address(host)).map(error).collect()
 }
 
 fn duplicates(config: &ClusterConfig) -> Vec<ConfigError> {

@@ -3,6 +3,7 @@
 use common::{BrokerId, ClusterId, Endpoint, NodeId};
 
 use super::{
+    broker_defaults::BrokerDefaults,
     checks,
     database::DatabaseUrl,
     error::ConfigErrors,
@@ -22,6 +23,8 @@ pub struct ClusterConfig {
     pub metadata_nodes: Vec<MetadataNodeEntry>,
     /// The brokers, in file order.
     pub brokers: Vec<BrokerEntry>,
+    /// The entry of the brokers that are not in `brokers`.
+    pub broker_defaults: Option<BrokerDefaults>,
     /// The profile from which `raft` takes its defaults.
     pub profile: TimingProfile,
     /// Timings between metadata nodes.
@@ -108,6 +111,7 @@ impl ClusterConfig {
             cluster_id: ClusterId("dmq-local".to_owned()),
             metadata_nodes: metadata_nodes.collect(),
             brokers: brokers.collect(),
+            broker_defaults: None,
             profile: TimingProfile::Local,
             raft: TimingProfile::Local.raft(),
             broker: BrokerTimings::default(),

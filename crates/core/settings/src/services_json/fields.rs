@@ -145,6 +145,12 @@ pub(super) static SERVICES: Section = Section {
             Presence::Default("[]"),
             "The brokers that start with the cluster. Others can register later.",
         ),
+        field(
+            "storage-defaults",
+            FieldKind::Section(&BROKER_DEFAULTS),
+            Presence::Derived("only listed brokers can start"),
+            "The entry of all brokers that `storage-services` does not list.",
+        ),
     ],
 };
 
@@ -228,6 +234,14 @@ pub(super) static BROKER: Section = Section {
             "Failure domain of the broker. The replicas of a partition are spread over racks.",
         ),
     ],
+};
+
+/// `storage-defaults`. It has the fields of a broker except the first one, `id`.
+pub(super) static BROKER_DEFAULTS: Section = Section {
+    title: "services.storage-defaults",
+    description: "A broker without its own entry. `{id}` in `host`, `advertisedHost`, `url` and `dataDir` is \
+                  replaced with the id of the broker, also in listeners.",
+    fields: BROKER.fields.split_at(1).1,
 };
 
 /// An element of `listeners`.
@@ -437,5 +451,15 @@ pub(super) static OIDC: Section = Section {
 };
 
 /// All sections, in documentation order.
-pub(super) static SECTIONS: [&Section; 9] =
-    [&FILE, &SERVICES, &METADATA_NODE, &BROKER, &LISTENER, &RAFT, &BROKER_TIMINGS, &SECURITY, &OIDC];
+pub(super) static SECTIONS: [&Section; 10] = [
+    &FILE,
+    &SERVICES,
+    &METADATA_NODE,
+    &BROKER,
+    &LISTENER,
+    &BROKER_DEFAULTS,
+    &RAFT,
+    &BROKER_TIMINGS,
+    &SECURITY,
+    &OIDC,
+];

@@ -6,8 +6,9 @@ use serde::{
     Deserialize, Deserializer,
     de::{Error, MapAccess, SeqAccess, Visitor},
 };
+use serde_json::Value;
 
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum JsonNode {
     Null,
     Bool(bool),
@@ -21,6 +22,17 @@ pub(super) enum JsonNode {
 const QUOTE_CHARS_MAX: usize = 60;
 
 impl JsonNode {
+    pub(super) fn to_value(&self) -> Value {
+        match self {
+            Self::Null => Value::Null,
+            Self::Bool(value) => Value::Bool(*value),
+            Self::Number(value) => Value::Number(value.clone()),
+            Self::Text(value) => Value::String(value.clone()),
+            Self::Array(values) => values.iter().map(Self::to_value).collect(),
+            Self::Object(fields) => fields.iter().map(|(name, value)| (name, value.to_value())).collect(),
+        }
+    }
+
     /// Returns the value as an error message shows it.
     pub(super) fn quote(&self) -> String {
         match self {

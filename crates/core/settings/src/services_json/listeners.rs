@@ -82,6 +82,17 @@ impl BrokerEntry {
         }
     }
 
+    /// Advertises `host` for the REST API, and for the listeners without their own advertised host.
+    pub fn advertise_host(&mut self, host: &str) {
+        let previous = self.kafka_advertised_host();
+        for listener in self.listeners.iter_mut().filter(|listener| listener.advertised_host == previous) {
+            host.clone_into(&mut listener.advertised_host);
+        }
+        let port = Endpoint::parse_url(&self.url).map_or(self.port, |url| url.port());
+        self.url = Endpoint::new(host, port).url();
+        self.kafka_host = None;
+    }
+
     /// Returns the default advertised host for listeners that do not specify their own.
     pub(super) fn kafka_advertised_host(&self) -> String {
         self.kafka_host.clone().unwrap_or_else(|| self.advertised_host())

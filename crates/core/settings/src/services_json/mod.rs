@@ -5,6 +5,7 @@
 //! - `checks`: rules that involve several fields.
 //! - `cluster`, `database`, `security`, `timings`: the parsed configuration.
 //! - `listeners`: the Kafka listeners of a broker.
+//! - `broker_defaults`: the entry of the brokers that the file does not list.
 //! - `render`: writes a configuration as a file.
 //! - `docs`, `schema`: the tables in `docs/reference/configuration.md` and
 //!   `docs/reference/services.schema.json`.
@@ -16,6 +17,7 @@
 //! This crate does not perform I/O. `runtime::services_json` reads the file and the environment
 //! variables.
 
+mod broker_defaults;
 mod checks;
 mod cluster;
 mod database;
@@ -31,6 +33,7 @@ mod schema;
 mod security;
 mod timings;
 
+pub use broker_defaults::BrokerDefaults;
 pub use cluster::{BrokerEntry, ClusterConfig, MetadataNodeEntry};
 pub use database::{DatabaseKind, DatabaseUrl, InvalidDatabaseUrl, MissingVariable, redact_url};
 pub use docs::markdown;

@@ -9,6 +9,7 @@ use common::{
 };
 
 use super::{
+    broker_defaults::{self, BrokerDefaults},
     cluster::{BrokerEntry, ClusterConfig, MetadataNodeEntry, default_data_dir, default_database},
     database::DatabaseUrl,
     error::{ConfigError, ConfigErrors},
@@ -49,14 +50,24 @@ pub(super) fn cluster(text: &str) -> Result<(ClusterConfig, Vec<ConfigError>), C
         .collect();
     let brokers =
         services.list("storage-services", &mut errors).iter().map(|node| broker(node, &mut errors)).collect();
+    let broker_defaults = services.entry("storage-defaults", &mut errors).1.cloned().map(BrokerDefaults);
     let all_loopback = metadata_nodes.iter().all(|node| is_loopback(&node.host));
     let (profile, raft) = raft(&file.section("raft", &mut errors), all_loopback, &mut errors);
     let broker = broker_timings(&file.section("broker", &mut errors), &mut errors);
     let cluster_id = ClusterId(file.text("clusterId", &mut errors).unwrap_or_default());
     let security = security(&file.section("security", &mut errors), &mut errors);
     let warnings = Vec::new();
-    let config =
-        ClusterConfig { cluster_id, metadata_nodes, brokers, profile, raft, broker, security, warnings };
+    let config = ClusterConfig {
+        cluster_id,
+        metadata_nodes,
+        brokers,
+        broker_defaults,
+        profile,
+        raft,
+        broker,
+        security,
+        warnings,
+    };
     Ok((config, errors))
 }
 
@@ -76,6 +87,16 @@ fn metadata_node(object: &ObjectReader<'_>, errors: &mut Errors) -> MetadataNode
 
 fn broker(object: &ObjectReader<'_>, errors: &mut Errors) -> BrokerEntry {
     let id = i32::try_from(object.integer("id", errors).unwrap_or_default()).unwrap_or_default();
+    broker_with_id(object, id, errors)
+}
+
+/// Parses `storage-defaults`, in which `{id}` has been replaced.
+pub(super) fn default_broker(node: &JsonNode, id: BrokerId, errors: &mut Errors) -> BrokerEntry {
+    let object = ObjectReader::new(broker_defaults::PATH.to_owned(), node, &fields::BROKER_DEFAULTS, errors);
+    broker_with_id(&object, id.0, errors)
+}
+
+fn broker_with_id(object: &ObjectReader<'_>, id: i32, errors: &mut Errors) -> BrokerEntry {
     let (host, port) = (object.host(errors), object.port("port", errors));
     let advertised = object.optional_host("advertisedHost", errors);
     let url = object.url(advertised.as_ref().unwrap_or(&host), port.unwrap_or_default(), errors);

@@ -29,6 +29,16 @@ pub(super) fn cluster(config: &ClusterConfig) -> String {
             "leaderRebalanceMs": ms(config.broker.leader_rebalance),
         },
     });
+    if let Some(delay) = config.broker.leader_return_delay
+        && let Some(Value::Object(fields)) = value.get_mut("broker")
+    {
+        fields.insert("leaderReturnDelayMs".to_owned(), json!(ms(delay)));
+    }
+    if let Some(defaults) = &config.broker_defaults
+        && let Some(Value::Object(services)) = value.get_mut("services")
+    {
+        services.insert("storage-defaults".to_owned(), defaults.0.to_value());
+    }
     if config.security != SecurityConfig::default()
         && let Value::Object(fields) = &mut value
     {

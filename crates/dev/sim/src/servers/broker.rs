@@ -80,6 +80,8 @@ pub(crate) fn load_settings(
         id: BrokerId(id.into()),
         services: Some(services.to_owned()),
         host: None,
+        advertised_host: None,
+        rack: None,
         port: None,
         kafka_port: None,
         advertised_kafka_port: None,
