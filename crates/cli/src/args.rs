@@ -22,6 +22,7 @@ use crate::{
         doctor,
         drill::DrillCommand,
         group::GroupCommand,
+        health::HealthCommand,
         job::JobCommand,
         kv::KvCommand,
         log::LogCommand,
@@ -87,6 +88,10 @@ enum Command {
     ///
     /// The exit code is 1 if an error is found.
     Doctor,
+    /// Check whether brokers or metadata nodes are ready; needs no login
+    ///
+    /// The exit code is 0 if all are ready, 4 if one does not respond, and otherwise 1.
+    Health(HealthCommand),
     /// Show the cluster's state and settings
     #[command(subcommand)]
     Cluster(ClusterCommand),
@@ -250,6 +255,7 @@ impl Command {
             Self::Cluster(command) => command.run(connection).await,
             Self::Top(command) => command.run(connection).await,
             Self::Doctor => doctor::run(connection).await,
+            Self::Health(command) => command.run(connection).await,
             Self::Topic(command) => command.run(connection).await,
             Self::Backup(command) => command.run(connection).await,
             Self::Mirror(command) => Box::pin(command.run(connection)).await,

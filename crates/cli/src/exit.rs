@@ -10,7 +10,10 @@
 //! | 5 | unknown result: the write may or may not have taken effect |
 //! | 6 | a drill has the verdict FAIL, or verified files are damaged |
 
-use std::{fmt, process::ExitCode};
+use std::{
+    env, fmt,
+    process::{self, ExitCode},
+};
 
 use access::ResourceType;
 use drill::DrillError;
@@ -79,8 +82,27 @@ impl Failure {
     pub(crate) fn report(&self) -> ExitCode {
         if !self.message.is_empty() {
             say!("dmq: {self}");
+            write_termination_log(&self.message);
         }
         self.exit.into()
+    }
+}
+
+/// Reports a fatal error to Kubernetes if this process is a server or the first one in its
+/// container. The errors of `kubectl exec` must not become the termination message of a server.
+pub(crate) fn write_termination_log(message: &str) {
+    let args: Vec<_> = env::args_os().skip(1).map(|arg| arg.to_string_lossy().into_owned()).collect();
+    if process::id() == 1 || starts_server(&args) {
+        runtime::termination_log::write(message);
+    }
+}
+
+/// Recognizes the command line of a server, even if it is invalid.
+fn starts_server(args: &[String]) -> bool {
+    match args.first().map(String::as_str) {
+        Some("up" | "standalone" | "metadata-node" | "console") => true,
+        Some("broker") => args.get(1).is_none_or(|next| next.starts_with('-')),
+        _ => false,
     }
 }
 
@@ -195,6 +217,13 @@ mod tests {
     use metadata_client::DiscoveryError;
 
     use super::*;
+
+    #[test]
+    fn servers_are_recognized_by_their_first_arguments() {
+        let starts = |line: &str| starts_server(&line.split(' ').map(str::to_owned).collect::<Vec<_>>());
+        assert!(["broker", "broker --id x", "metadata-node --wrong", "up"].into_iter().all(starts));
+        assert!(!["", "broker drain 101", "topic create up"].into_iter().any(starts));
+    }
 
     #[test]
     fn refusals_outages_and_unknown_results_have_different_exit_codes() {

@@ -33,7 +33,11 @@ fn main() -> ExitCode {
         Ok(command_line) => command_line.run(),
         Err(error) => {
             let args = std::env::args_os().skip(1).map(|arg| arg.to_string_lossy().into_owned());
-            suggestions::suggest_command(error, &args.collect::<Vec<_>>()).exit()
+            let error = suggestions::suggest_command(error, &args.collect::<Vec<_>>());
+            if error.use_stderr() {
+                exit::write_termination_log(&error.to_string());
+            }
+            error.exit()
         }
     }
 }

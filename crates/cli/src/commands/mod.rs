@@ -14,6 +14,7 @@ pub(crate) mod context;
 pub(crate) mod doctor;
 pub(crate) mod drill;
 pub(crate) mod group;
+pub(crate) mod health;
 pub(crate) mod job;
 pub(crate) mod kv;
 pub(crate) mod log;

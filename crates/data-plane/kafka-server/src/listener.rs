@@ -5,7 +5,11 @@
 //! librdkafka does not retry after such a response: its administrative requests then wait for
 //! minutes.
 
-use std::{io, net::SocketAddr, sync::Arc};
+use std::{
+    io,
+    net::{Ipv4Addr, Ipv6Addr, SocketAddr},
+    sync::Arc,
+};
 
 use common::{Broker, ListenerName};
 use futures_util::future::join_all;
@@ -46,7 +50,12 @@ pub async fn bind(name: ListenerName, host: &str, port: u16) -> Result<BoundList
 async fn bind_all(host: &str, port: u16) -> Result<Vec<ReservedPort>, BindError> {
     let mut ports: Vec<ReservedPort> = Vec::new();
     let mut bound: Vec<SocketAddr> = Vec::new();
-    for address in runtime::listen::resolve(host, port).await? {
+    let mut addresses = runtime::listen::resolve(host, port).await?;
+    // Clients of `0.0.0.0` on this machine also use `localhost`. A simulated host has one address.
+    if host.parse() == Ok(Ipv4Addr::UNSPECIFIED) && !transport::simulation::is_active() {
+        addresses.push((Ipv6Addr::LOCALHOST, port).into());
+    }
+    for address in addresses {
         let address = SocketAddr::new(address.ip(), bound.first().map_or(port, SocketAddr::port));
         if bound.contains(&address) {
             continue;

@@ -1,10 +1,11 @@
 //! The `main` function of a server, with its tokio runtime.
 
-use std::{future::Future, process::ExitCode};
+use std::{future::Future, num::NonZero, process::ExitCode, thread};
 
 use crate::{
     StartError, budget, cpu, open_files,
     telemetry::{self, LogOptions},
+    termination_log,
 };
 
 /// Runs `main` to completion on a runtime with `worker_threads` threads. The `DMQ_WORKER_THREADS`
@@ -32,7 +33,7 @@ pub fn block_on<F: Future>(worker_threads: usize, main: F) -> std::io::Result<F:
 }
 
 /// Implements the `main` function of a server: initializes logging, runs `server` to completion and
-/// reports errors on stderr and as an exit code.
+/// reports errors on stderr, in the termination log and as an exit code.
 pub fn run_server(
     log: &LogOptions,
     worker_threads: usize,
@@ -40,8 +41,15 @@ pub fn run_server(
 ) -> ExitCode {
     if let Err(error) = telemetry::init(log) {
         eprintln!("error: {error}");
+        termination_log::write(&error.to_string());
         return ExitCode::from(StartError::Configuration(error.to_string()).exit_code());
     }
+    // Boxed, because the large future of a server would otherwise be on the stack twice.
+    let server = Box::pin(server);
+    let server = async {
+        log_limits();
+        server.await
+    };
     match block_on(worker_threads, server) {
         Ok(Ok(())) => ExitCode::SUCCESS,
         Ok(Err(error)) => {
@@ -49,11 +57,31 @@ pub fn run_server(
             for line in error.to_string().lines() {
                 tracing::error!(event = "process.failed", "{line}");
             }
+            termination_log::write(&error.to_string());
             ExitCode::from(error.exit_code())
         }
         Err(error) => {
             tracing::error!(event = "process.failed", "cannot start the runtime: {error}");
+            termination_log::write(&format!("cannot start the runtime: {error}"));
             ExitCode::FAILURE
         }
     }
+}
+
+/// Logs the limits from which the process derives its threads and the sizes of its pools.
+fn log_limits() {
+    let memory_limit_bytes = Some(budget::memory_limit()).filter(|bytes| *bytes < usize::MAX);
+    let memory = memory_limit_bytes.map_or_else(
+        || "memory is not limited".to_owned(),
+        |bytes| format!("memory is limited to {} MiB", bytes >> 20),
+    );
+    tracing::info!(
+        event = "process.limits",
+        memory_limit_bytes,
+        // This follows the CPU quota of the cgroup.
+        cores = thread::available_parallelism().map_or(1, NonZero::get),
+        worker_threads = tokio::runtime::Handle::current().metrics().num_workers(),
+        open_files = open_files::limit(),
+        "{memory}"
+    );
 }

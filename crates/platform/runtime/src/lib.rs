@@ -25,6 +25,7 @@
 //! | [`RunningClock`] | a clock for sessions, which does not count pauses of the process |
 //! | [`worst_cases`] | select the items that metrics report when there are too many |
 //! | [`open_files`] | raise and divide the limit of open files |
+//! | [`termination_log`] | report fatal errors to Kubernetes |
 //! | [`parent`] | end child processes when their parent dies |
 
 mod accept;
@@ -48,6 +49,7 @@ pub mod spans;
 mod start_error;
 pub mod tasks;
 pub mod telemetry;
+pub mod termination_log;
 pub mod web;
 pub mod worst_cases;
 

@@ -9,7 +9,7 @@ use tokio::sync::mpsc;
 
 use super::{
     built_in::PORT_OFFSET_MAX,
-    console::LocalConsole,
+    console::{ConsoleArgs, LocalConsole},
     earlier_options::record_start,
     plan::ClusterPlan,
     render::{LineFormatter, UpView},
@@ -61,9 +61,8 @@ pub(crate) struct UpCommand {
     /// Base directory for relative paths in the configuration [default: the working directory]
     #[arg(long, value_name = "DIR")]
     pub(super) data_dir: Option<PathBuf>,
-    /// Port of the web console [default: 8080, or a free one if it is in use]
-    #[arg(long, value_name = "PORT", env = "DMQ_CONSOLE_PORT")]
-    console_port: Option<u16>,
+    #[command(flatten)]
+    console: ConsoleArgs,
     /// Do not serve the web console
     #[arg(long)]
     no_console: bool,
@@ -98,7 +97,7 @@ impl UpCommand {
         let (echo, lines) = mpsc::channel(ECHO_LINES);
         let launch = plan.launch((!quiet).then_some(echo));
         let console =
-            if self.no_console { None } else { Some(LocalConsole::bind(self.console_port, &launch).await?) };
+            if self.no_console { None } else { Some(LocalConsole::bind(&self.console, &launch).await?) };
         let cluster = LocalCluster::launch(launch).map_err(failure_of)?;
         let mut running = Supervisor::new(cluster, control, Box::new(LineFormatter::new()));
         let mut lines = if quiet { None } else { Some(lines) };

@@ -3,11 +3,11 @@
 
 use std::path::Path;
 
-use clap::ValueEnum as _;
-use common::Endpoint;
+use clap::{Args, ValueEnum as _};
+use common::{Endpoint, endpoint::check_host};
 use console::{ConsoleOptions, DrillInfo, DrillProgram};
 use drill::Drill;
-use http_server::KnownHosts;
+use http_server::{HostPattern, KnownHosts};
 use local_cluster::LaunchOptions;
 use runtime::{Tasks, listen::BindError};
 use settings::services_json::SecurityMode;
@@ -18,8 +18,19 @@ use crate::{
     security::load_anonymous,
 };
 
-/// Only this machine can connect to the console.
-const HOST: &str = "localhost";
+/// The address of the console.
+#[derive(Debug, Args)]
+pub(super) struct ConsoleArgs {
+    /// Address on which the web console listens
+    #[arg(long, value_name = "HOST", env = "DMQ_CONSOLE_HOST", default_value = "localhost", value_parser = check_host)]
+    console_host: String,
+    /// Port of the web console [default: 8080, or a free one if it is in use]
+    #[arg(long, value_name = "PORT", env = "DMQ_CONSOLE_PORT")]
+    console_port: Option<u16>,
+    /// Additional host name that browsers may use for the web console; can be repeated
+    #[arg(long, env = "DMQ_ALLOWED_HOSTS", value_name = "NAME", value_delimiter = ',')]
+    allowed_hosts: Vec<HostPattern>,
+}
 
 /// Returns the program for drills, or `None` if security is enabled, because drills would run with
 /// this process's permissions.
@@ -35,30 +46,34 @@ fn drills(launch: &LaunchOptions) -> Option<DrillProgram> {
 
 /// A console that is bound to its port but not yet serving requests.
 pub(super) struct LocalConsole {
-    port: u16,
+    url: String,
     options: ConsoleOptions,
 }
 
 impl LocalConsole {
-    /// Listens on `port`. If it is `None`, uses the default port, or any free port if the default
-    /// is in use.
-    pub(super) async fn bind(port: Option<u16>, launch: &LaunchOptions) -> Result<Self, Failure> {
-        let config = &launch.config;
-        let listener = match runtime::listen::bind(HOST, port.unwrap_or(DEFAULT_PORT)).await {
-            Err(BindError::InUse { .. }) if port.is_none() => runtime::listen::bind(HOST, 0).await,
+    /// Starts to listen. Without a given port, uses the default port, or any free port if the
+    /// default is in use.
+    pub(super) async fn bind(args: &ConsoleArgs, launch: &LaunchOptions) -> Result<Self, Failure> {
+        let (config, host, port) = (&launch.config, args.console_host.as_str(), args.console_port);
+        runtime::security::check_hosts(&config.security, [host.to_owned()]).await.map_err(Failure::usage)?;
+        let listener = match runtime::listen::bind(host, port.unwrap_or(DEFAULT_PORT)).await {
+            Err(BindError::InUse { .. }) if port.is_none() => runtime::listen::bind(host, 0).await,
             result => result,
         };
         let refused =
             |error: BindError| Failure::new(Exit::Refused, format!("cannot start the console: {error}"));
         let listener = listener.map_err(refused)?;
-        let port = listener.local_addr().map_err(Failure::failed)?.port();
+        let address = listener.local_addr().map_err(Failure::failed)?;
+        let url =
+            Endpoint::new(if address.ip().is_unspecified() { "localhost" } else { host }, address.port())
+                .url();
         let tls = match config.security.mode {
             SecurityMode::Off => None,
             mode => Some(load_anonymous(mode, Path::new(&config.security.directory))?),
         };
         let options = ConsoleOptions {
             listener,
-            hosts: KnownHosts::default(),
+            hosts: KnownHosts::new([host], &args.allowed_hosts),
             nodes: config.metadata_nodes.iter().map(|node| node.url.clone()).collect(),
             tls,
             is_read_only: false,
@@ -67,12 +82,12 @@ impl LocalConsole {
             drills: drills(launch),
             assets: None,
         };
-        Ok(Self { port, options })
+        Ok(Self { url, options })
     }
 
     /// The address for browsers.
     pub(super) fn url(&self) -> String {
-        Endpoint::new(HOST, self.port).url()
+        self.url.clone()
     }
 
     /// Starts accepting connections.

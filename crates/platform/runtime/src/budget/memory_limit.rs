@@ -10,6 +10,9 @@ const VARIABLE: &str = "DMQ_MEMORY_LIMIT_BYTES";
 /// The part of a memory limit that does not count as [`memory_headroom`].
 const BASE_BYTES: usize = 256 << 20;
 
+/// Version 1 of cgroups reports a number near `i64::MAX` if there is no limit.
+const UNLIMITED_BYTES_MIN: u64 = 1 << 62;
+
 /// Read once, so that all pools follow the same limit.
 static LIMIT_BYTES: LazyLock<Option<usize>> = LazyLock::new(|| {
     configured_limit().ok().flatten().or_else(|| {
@@ -86,7 +89,7 @@ fn read_limit(root: &Path, memberships: &str) -> Option<usize> {
         };
         Path::new(group).ancestors().filter_map(read).min()
     };
-    memberships.lines().filter_map(limit).min()
+    memberships.lines().filter_map(limit).min().filter(|bytes| (*bytes as u64) < UNLIMITED_BYTES_MIN)
 }
 
 #[cfg(test)]
@@ -107,6 +110,10 @@ mod tests {
             ("pod/broker/memory.max", "max\n"),
             ("pod/small/memory.max", "100\n"),
             ("memory/memory.limit_in_bytes", "700\n"),
+            ("memory/pod/memory.limit_in_bytes", "600\n"),
+            ("memory/pod/broker/memory.limit_in_bytes", "9223372036854771712\n"),
+            ("host/memory/memory.limit_in_bytes", "9223372036854771712\n"),
+            ("container/memory.max", "300\n"),
         ] {
             let path = root.path().join(file);
             fs::create_dir_all(path.parent().unwrap()).unwrap();
@@ -117,5 +124,9 @@ mod tests {
         assert_eq!(read_limit(root.path(), "0::/\n"), None);
         // With version 1, a container sees its own cgroup at the root.
         assert_eq!(read_limit(root.path(), "5:cpu:/pod\n4:memory:/docker/1f\n"), Some(700));
+        assert_eq!(read_limit(root.path(), "4:memory:/pod/broker\n0::/\n"), Some(600));
+        assert_eq!(read_limit(&root.path().join("host"), "4:memory:/\n"), None);
+        // With version 2, it does so in a cgroup namespace.
+        assert_eq!(read_limit(&root.path().join("container"), "0::/\n"), Some(300));
     }
 }
