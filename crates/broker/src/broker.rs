@@ -14,6 +14,7 @@ use cluster_link::{
     key_file,
     metrics::LinkMetrics,
     quorum_file,
+    startup_sync::StartupSync,
     state_machine::LinkEnd,
 };
 use common::{BackOff, BrokerId, BrokerPublicKey, DirectoryStamp, Endpoint, IncarnationId, QuorumId};
@@ -28,7 +29,7 @@ use replica_manager::{
 };
 use rest_gateway::{Context, GatewayMetrics, KvGateway, ListLimits, ReportedGroups};
 use runtime::{
-    StartError, TaskKind, Tasks,
+    Shutdown, StartError, TaskKind, Tasks,
     budget::{LongWork, PoolCollector, memory_limit},
     metrics::Metrics,
 };
@@ -106,7 +107,10 @@ pub struct Broker {
     link: ControllerLink,
     url: String,
     kafka_ports: Vec<u16>,
+    shutdown_wait: Duration,
     shutdown_timeout: Duration,
+    /// Ends the REST requests that wait for records.
+    records_shutdown: Shutdown,
     ended: watch::Receiver<Option<LinkEnd>>,
     /// Holds the locks of the data directories.
     _data_dirs: DataDirs,
@@ -142,7 +146,7 @@ impl Broker {
         let routes = rest_gateway::router(context, http_server::livez(tasks, livez));
         rest.serve(tasks, listener, routes, settings.known_hosts.clone());
         data_plane.serve(tasks);
-        let (directory, shutdown_timeout) = (data_dir.identity().directory_id, settings.shutdown_timeout);
+        let directory = data_dir.identity().directory_id;
         let registration = settings.registration(port, &kafka_ports, incarnation_id, directory, stamps.all());
         let task = ControllerLinkTask {
             link: link.clone(),
@@ -158,7 +162,16 @@ impl Broker {
         let ended = start_link(task, tasks);
         let url = Endpoint::new(&settings.advertised_host, port).url();
         log_start(&url, incarnation_id, data_dir);
-        Ok(Self { link, url, kafka_ports, shutdown_timeout, ended, _data_dirs: data_dirs })
+        Ok(Self {
+            link,
+            url,
+            kafka_ports,
+            shutdown_wait: settings.shutdown_wait,
+            shutdown_timeout: settings.shutdown_timeout,
+            records_shutdown: data_plane.records.shutdown.clone(),
+            ended,
+            _data_dirs: data_dirs,
+        })
     }
 
     /// The base URL of the REST API.
@@ -174,10 +187,12 @@ impl Broker {
         &self.link
     }
 
-    /// Waits for a shutdown request, leaves the cluster, and stops all tasks. Before the broker
-    /// leaves, the controller elects new leaders for its partitions.
+    /// Waits for a shutdown request, leaves the cluster, and stops all tasks. The broker keeps
+    /// serving until the controller grants the shutdown and elects new leaders for its partitions.
     pub async fn serve(mut self, tasks: &Tasks) -> Result<(), StartError> {
-        tasks.shutdown().requested().await;
+        let reason = tasks.shutdown().requested().await;
+        tasks.shutdown().delay(self.link.leave_when_safe(self.shutdown_wait)).await;
+        self.records_shutdown.request(reason.clone());
         self.link.leave();
         // The link uses the same timeout. The extra second is for a request in flight.
         let limit = self.shutdown_timeout + Duration::from_secs(1);
@@ -209,6 +224,7 @@ fn rest_context(
         incarnation_id,
         cluster_id: settings.cluster_id.clone(),
         session_timeout: settings.session_timeout,
+        startup_sync: StartupSync::start(tasks, &image, settings.broker_id, incarnation_id),
         image,
         link: services.link,
         partitions: services.partitions,

@@ -24,7 +24,7 @@ use replica_manager::{
     replication::{self, Replication, ReplicationMetrics},
 };
 use runtime::{
-    StartError, TaskKind, Tasks, blocking,
+    Shutdown, StartError, TaskKind, Tasks, blocking,
     budget::{Budget, PoolCollector},
     listen::BindError,
 };
@@ -100,12 +100,13 @@ impl DataPlane {
         let replication = replication::start(replication, tasks);
         start_balancer(tasks, &partitions, image, &metadata);
         let services = start_services(settings, tasks, image, partitions, link, metadata)?;
+        // Not the shutdown of the process: `Broker::serve` requests this one after the wait for a grant.
         let records = Arc::new(RecordService::new(
             settings.broker_id,
             image,
             &services.partitions,
             http,
-            tasks.shutdown(),
+            &Shutdown::new(),
         ));
         let jobs = start_jobs(settings, tasks, image, &services, Arc::clone(&records));
         let server = Arc::new(Server::new(settings.kafka(), services.clone()));

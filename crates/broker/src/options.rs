@@ -69,6 +69,15 @@ pub struct Options {
     /// Report a disk as almost full when free space is below both this size and 5% of capacity.
     #[arg(long, env = "DMQ_MIN_FREE_BYTES", default_value_t = MIN_FREE_BYTES_DEFAULT)]
     pub min_free_bytes: u64,
+    /// Maximum time to keep serving after SIGTERM while a partition lacks another replica, in
+    /// milliseconds.
+    #[arg(
+        long,
+        env = "DMQ_SHUTDOWN_WAIT_MS",
+        default_value_t = 20_000,
+        value_parser = clap::value_parser!(u64).range(..=86_400_000)
+    )]
+    pub shutdown_wait_ms: u64,
     /// Maximum time to wait for partition leadership to be transferred during shutdown, in
     /// milliseconds.
     #[arg(long, env = "DMQ_CONTROLLED_SHUTDOWN_TIMEOUT_MS", default_value_t = 5_000)]

@@ -93,6 +93,8 @@ pub struct Settings {
     /// How long a shutdown waits for other brokers to take over leadership of this broker's
     /// partitions.
     pub shutdown_timeout: Duration,
+    /// The maximum time that the broker waits for the controller to grant its shutdown.
+    pub shutdown_wait: Duration,
     /// The delay before the files of a deleted topic are removed.
     pub delete_delay: Duration,
     /// A disk with at least this much free space is never considered almost full.
@@ -195,6 +197,7 @@ impl Settings {
             session_timeout: config.broker.session_timeout,
             request_timeout: config.broker.request_timeout,
             metadata_refresh: config.broker.metadata_refresh,
+            shutdown_wait: Duration::from_millis(options.shutdown_wait_ms),
             shutdown_timeout: Duration::from_millis(options.controlled_shutdown_timeout_ms),
             delete_delay: Duration::from_millis(options.file_delete_delay_ms),
             min_free_bytes: options.min_free_bytes,
@@ -400,6 +403,7 @@ mod tests {
             data_dir: Vec::new(),
             file_delete_delay_ms: 60_000,
             min_free_bytes: 0,
+            shutdown_wait_ms: 20_000,
             controlled_shutdown_timeout_ms: 5_000,
             allowed_hosts: Vec::new(),
             set: Vec::new(),

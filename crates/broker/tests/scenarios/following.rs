@@ -214,7 +214,7 @@ async fn a_leader_of_an_older_term_is_ignored() {
     })
     .await;
     assert_eq!(heartbeats_at_node_1(), before);
-    assert!(!broker.readiness().await.ready);
+    assert!(!broker.readiness().await.is_connected());
     // The partition ends. Node 1 is elected and sends a push.
     quorum.state().stale_leaders.clear();
     quorum.elect(1);
@@ -246,7 +246,7 @@ async fn a_removed_broker_registers_again_with_the_same_incarnation_id() {
     let (quorum, _dir, broker) = ready_broker().await;
     quorum.apply(Command::RemoveBroker { broker_id: BrokerId(101) }).result.unwrap();
     eventually("the broker registers again", async || quorum.state().registrations == 2).await;
-    eventually("the broker is ready again", async || broker.readiness().await.ready).await;
+    eventually("the broker is connected", async || broker.readiness().await.is_connected()).await;
     let incarnation = broker.status().await.incarnation_id;
     assert_eq!(quorum.state().metadata.broker(BrokerId(101)).unwrap().incarnation_id, incarnation);
 }

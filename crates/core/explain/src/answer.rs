@@ -109,7 +109,7 @@ fn replicas(image: &ClusterImage) -> String {
 /// they are already reported as problems.
 fn tolerance(stops: &[StopCheck]) -> String {
     let needed: Vec<String> =
-        stops.iter().filter(|check| !check.can_stop).map(|check| check.process.clone()).collect();
+        stops.iter().filter(|check| check.is_needed).map(|check| check.process.clone()).collect();
     if needed.is_empty() {
         return "The cluster tolerates the loss of any one process.".to_owned();
     }

@@ -96,7 +96,7 @@ fn offline(broker: &BrokerInfo, now_ms: u64) -> Problem {
 
 /// Explains an OFFLINE broker that is running, for example with the data of another quorum.
 fn without_controller(broker: &BrokerInfo, readiness: &Readiness) -> Option<Problem> {
-    let failed = |name: &str| readiness.checks.iter().find(|check| check.name == name && !check.ok);
+    let failed = |name: &str| readiness.checks.iter().find(|check| check.name == name && check.has_problem());
     let session: Vec<&str> = SESSION_CHECKS.into_iter().filter_map(failed).map(|it| &*it.detail).collect();
     let reason = match failed(CONTROLLER_CHECK) {
         Some(check) => format!(" and {}", check.detail),
@@ -123,7 +123,8 @@ fn unreachable(broker: &BrokerInfo, error: &str) -> Problem {
 }
 
 fn impaired(broker: &BrokerInfo, check: &Check) -> Option<Problem> {
-    if check.ok && !check.degraded {
+    // Replicas outside the ISR are reported as problems of their partitions.
+    if !check.has_problem() || check.name == Check::IN_SYNC {
         return None;
     }
     let (kind, command) = match check.name.as_str() {

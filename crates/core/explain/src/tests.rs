@@ -601,6 +601,22 @@ fn the_consequence_of_a_stop_depends_on_the_remaining_replicas() {
 }
 
 #[test]
+fn a_partition_that_can_never_spare_a_replica_does_not_prevent_a_stop() {
+    let mut cluster = TestCluster::healthy();
+    let mut single = partition(0, Some(101), &[101]);
+    single["replicas"] = json!([101]);
+    cluster.topics = vec![topic("scratch", json!({}), &[single])];
+    assert_eq!(cluster.needed(), [""; 0]);
+    let check = cluster.observe(stop_checks).into_iter().find(|check| check.id == 101).unwrap();
+    assert!(
+        check.reason.starts_with("1 partition would not be available, for example scratch:0"),
+        "{check:?}"
+    );
+    let detail = cluster.answer().detail;
+    assert!(detail.ends_with("It needs broker 101 to accept all writes and changes."), "{detail}");
+}
+
+#[test]
 fn brokers_have_no_stop_check_if_topics_may_be_hidden() {
     let cluster = TestCluster { cluster_id: "", ..TestCluster::healthy() };
     let stops = cluster.observe(stop_checks);

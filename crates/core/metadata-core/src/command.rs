@@ -210,6 +210,14 @@ pub enum Command {
     /// Prepares a broker for its shutdown: it becomes DRAINING, and other brokers take over the
     /// partitions that it leads.
     DrainBroker { broker_id: BrokerId, broker_epoch: BrokerEpoch },
+    /// Like [`DrainBroker`](Self::DrainBroker), but changes nothing if the broker must wait for
+    /// other replicas. See [`State::check_shutdown`](crate::State::check_shutdown).
+    GrantShutdown {
+        broker_id: BrokerId,
+        broker_epoch: BrokerEpoch,
+        /// The brokers that have asked to shut down, each with the epoch of its request.
+        stopping: Vec<(BrokerId, BrokerEpoch)>,
+    },
     /// Removes a broker that has no replicas.
     RemoveBroker { broker_id: BrokerId },
     /// Changes ISRs at the request of a partition leader. Each change is a compare-and-set and
@@ -328,6 +336,7 @@ impl Command {
             | Self::FenceBrokers { .. }
             | Self::UnfenceBroker { .. }
             | Self::DrainBroker { .. }
+            | Self::GrantShutdown { .. }
             | Self::RemoveBroker { .. }
             | Self::AlterIsr { .. }
             | Self::ElectPreferredLeaders { .. }

@@ -34,6 +34,7 @@ mod sender;
 pub mod sessions;
 pub mod snapshot;
 pub mod state;
+mod stop_impact;
 
 pub use change::{AppliedCommand, Change, PreviousValue};
 pub use change_log::ChangeLog;
@@ -49,3 +50,4 @@ pub use state::{
     AccessControl, BrokerConfigs, BrokerPool, DeletedTopic, DeletedTopics, GroupConfigs, MetadataPool,
     OwnedObject, State,
 };
+pub use stop_impact::StopImpact;

@@ -58,6 +58,8 @@ struct Shared {
     controller_proof: BrokerProof,
     /// Notified when the state machine may have new work for the task.
     wake: Notify,
+    /// Whether the broker is waiting for the controller to grant its shutdown.
+    is_waiting_to_leave: watch::Sender<bool>,
     origin: Instant,
     metrics: LinkMetrics,
     /// The directory stamp that replaced the stamps from startup.
@@ -77,6 +79,7 @@ impl ControllerLink {
             controller_proof: key.prove_to(Audience::Controllers),
             key,
             wake: Notify::new(),
+            is_waiting_to_leave: watch::Sender::new(false),
             origin: Instant::now(),
             metrics,
             new_stamp: Mutex::default(),
@@ -155,6 +158,20 @@ impl ControllerLink {
         self.shared.origin + time
     }
 
+    /// Asks the controller to grant a shutdown, and returns when the broker starts leaving. That
+    /// happens without a grant after `wait`, or if there is no controller.
+    pub async fn leave_when_safe(&self, wait: Duration) {
+        let mut is_waiting = self.shared.is_waiting_to_leave.subscribe();
+        {
+            let mut machine = self.machine();
+            machine.leave_when_safe(self.now(), wait);
+            self.shared.is_waiting_to_leave.send_replace(machine.is_waiting_to_leave());
+        }
+        self.shared.wake.notify_one();
+        // The channel stays open, because `self` owns the sender.
+        let _ = is_waiting.wait_for(|is_waiting| !is_waiting).await;
+    }
+
     /// Starts leaving the cluster. The link's task ends when the broker has left.
     pub fn leave(&self) {
         self.machine().leave(self.now());
@@ -200,6 +217,7 @@ impl ControllerLinkTask {
                 while let Some(job) = machine.poll(now) {
                     running.push(self.clone().run_job(job).boxed());
                 }
+                self.link.shared.is_waiting_to_leave.send_replace(machine.is_waiting_to_leave());
                 if let Some(end) = machine.ended() {
                     return end.clone();
                 }

@@ -3,6 +3,7 @@
 //!
 //! - [`controller_link`] runs the link. [`state_machine`] decides what it does next.
 //! - [`image`] is the broker's copy of the cluster metadata. [`changes`] notifies subscribers.
+//! - [`startup_sync`] tracks whether the broker has joined its ISRs, which makes it ready.
 //! - [`key_file`] and [`directory_stamps`] identify the broker and its disk when it registers.
 //! - [`quorum_file`] binds the data directories to one quorum.
 //! - [`image_file`] and [`refusal_file`] store what a recovery of the quorum needs.
@@ -25,6 +26,7 @@ pub mod peer_time;
 pub mod producer_ids;
 pub mod quorum_file;
 pub mod refusal_file;
+pub mod startup_sync;
 pub mod state_machine;
 mod trusted_time;
 pub mod wall_clock;

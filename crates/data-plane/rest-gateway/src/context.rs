@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use auth::{Authorizer, QuotaLimiter};
-use cluster_link::{controller_link::ControllerLink, image::SharedImage};
+use cluster_link::{controller_link::ControllerLink, image::SharedImage, startup_sync::StartupSync};
 use common::{BrokerId, ClusterId, IncarnationId};
 use coordinator_runtime::{AuditLog, Groups, Transactions};
 use queue_service::QueueService;
@@ -33,6 +33,7 @@ pub struct Context {
     pub session_timeout: Duration,
     pub link: ControllerLink,
     pub image: SharedImage,
+    pub startup_sync: StartupSync,
     pub directories: DirectoryMonitor,
     /// The replicas on this broker.
     pub partitions: Partitions,

@@ -13,7 +13,7 @@ use axum::{
     http::{StatusCode, header},
     response::{IntoResponse, Response},
 };
-use cluster_link::{state_machine::LinkStatus, wall_clock::ClockState};
+use cluster_link::{startup_sync::SyncProgress, state_machine::LinkStatus, wall_clock::ClockState};
 use common::{
     BrokerStatus, PartitionId,
     topic_name::{CONSUMER_OFFSETS_TOPIC, JOBS_TOPIC, SHARE_GROUP_STATE_TOPIC, TRANSACTION_STATE_TOPIC},
@@ -32,7 +32,9 @@ use super::context::Context;
 
 /// Check whether this broker is ready
 ///
-/// With `?verbose`, the response describes the result of each check.
+/// A broker becomes ready when its replicas have joined their ISRs. After that, only a local
+/// failure or its shutdown makes it unready. With `?verbose`, the response describes the result of
+/// each check.
 #[utoipa::path(
     get,
     path = http_api::paths::READYZ,
@@ -53,11 +55,17 @@ pub(super) async fn readyz(
         query.is_some_and(|query| query.split('&').any(|part| part == "verbose" || part == "verbose=true"));
     let disk = check_disks(&context.partitions).await;
     let link = context.link.status();
+    let progress = context.startup_sync.progress();
+    // A running broker serves clients without a controller, and all brokers lose it at once.
+    let has_started = progress == SyncProgress::Complete;
+    let link_check =
+        |check: Check| if has_started { Check { ok: true, degraded: !check.ok, ..check } } else { check };
     let mut checks = vec![
-        controller(&link),
-        registration(&link),
-        heartbeat(&context, &link),
-        metadata(&link),
+        link_check(controller(&link)),
+        link_check(registration(&link)),
+        link_check(heartbeat(&context, &link)),
+        link_check(metadata(&link)),
+        in_sync(progress),
         replicas(&context.directories.status()),
         logs(&context.partitions),
         disk,
@@ -163,6 +171,18 @@ fn metadata(link: &LinkStatus) -> Check {
         Some(error) => check("metadata", false, format!("{version}; the last pull failed: {error}")),
         None => check("metadata", link.metadata_version.is_some(), version),
     }
+}
+
+fn in_sync(progress: SyncProgress) -> Check {
+    let is_complete = progress == SyncProgress::Complete;
+    let detail = match progress {
+        SyncProgress::Unregistered => "the metadata does not list this process yet".to_owned(),
+        SyncProgress::CatchingUp { replicas, example } => {
+            format!("{replicas} replicas have not joined their ISR since the start, for example {example}")
+        }
+        SyncProgress::Complete => "all replicas with a leader joined their ISR after the start".to_owned(),
+    };
+    check(Check::IN_SYNC, is_complete, detail)
 }
 
 fn replicas(directories: &DirectoryStatus) -> Check {
@@ -316,6 +336,12 @@ fn unsure_leaders(partitions: &Partitions) -> Option<Check> {
 }
 
 fn shutdown(link: &LinkStatus) -> Check {
+    if let Some(reason) = &link.shutdown_delay {
+        return Check {
+            degraded: true,
+            ..check("shutdown", true, format!("the shutdown is delayed: {reason}"))
+        };
+    }
     let detail = if link.leaving { "in progress" } else { "not requested" };
     check("shutdown", !link.leaving, detail)
 }

@@ -6,11 +6,11 @@
 use std::sync::Arc;
 
 use axum::{Json, extract::State};
-use common::{BrokerId, BrokerStatus};
+use common::{BrokerEpoch, BrokerId, BrokerStatus, MetadataVersion};
 use http_api::{HeartbeatRequest, HeartbeatResponse, Problem, paths, query::WriteQuery};
 use http_server::OptionalJsonBody;
-use metadata_core::{Command, Rejection};
-use runtime::clock;
+use metadata_core::{Command, CommandOutcome, Rejection};
+use runtime::{blocking, clock};
 
 use super::{
     api::Api, brokers::unknown_broker, params::PathParams, problem_response::ApiResult, proposer::Proposer,
@@ -55,8 +55,9 @@ pub(super) async fn post(
         return Err(Rejection::StaleBrokerEpoch { broker_id, given, current: broker_epoch }.into());
     }
     let term = proposer.term();
-    let mut metadata_version = version;
+    let (mut metadata_version, mut shutdown_notice) = (version, None);
     let want_shutdown = request.as_ref().is_some_and(|request| request.want_shutdown);
+    let only_if_safe = request.as_ref().is_some_and(|request| request.only_if_safe);
     let is_from_broker = sender.is_broker(&api, broker_id, key);
     if is_from_broker {
         let has = request.as_ref().and_then(|request| request.metadata_version);
@@ -66,6 +67,13 @@ pub(super) async fn post(
     }
     match status {
         _ if !is_from_broker => {}
+        BrokerStatus::Online if want_shutdown && only_if_safe => {
+            let decision = decide_shutdown(&api, proposer, broker_id, broker_epoch).await?;
+            if let Some(version) = decision.granted_at {
+                (status, metadata_version) = (BrokerStatus::Draining, version);
+            }
+            shutdown_notice = decision.notice;
+        }
         BrokerStatus::Online if want_shutdown => {
             let command = Command::DrainBroker { broker_id, broker_epoch };
             (_, metadata_version) = proposer.for_broker(broker_id).propose(command).await?;
@@ -73,7 +81,9 @@ pub(super) async fn post(
         }
         // The response does not wait until the broker is unfenced. A later response shows the new
         // status.
-        BrokerStatus::Offline if !want_shutdown => api.controller.request_unfence(broker_id, broker_epoch),
+        BrokerStatus::Offline if !want_shutdown || only_if_safe => {
+            api.controller.request_unfence(broker_id, broker_epoch)
+        }
         BrokerStatus::Online | BrokerStatus::Offline | BrokerStatus::Draining => {}
     }
     Ok(Json(HeartbeatResponse {
@@ -82,6 +92,40 @@ pub(super) async fn post(
         controller_id: api.node_id,
         controller_term: term,
         broker_status: status,
+        shutdown_notice,
         timestamp: clock::unix_ms(),
     }))
+}
+
+/// The response to a broker that wants to shut down as soon as that is safe.
+struct ShutdownDecision {
+    /// The version at which the broker became DRAINING. `None` if it must wait.
+    granted_at: Option<MetadataVersion>,
+    /// The reason for the wait, or a warning.
+    notice: Option<String>,
+}
+
+/// Grants a shutdown if it is safe. The check before the proposal only keeps waiting brokers from
+/// filling the Raft log. The command repeats it, so that concurrent requests are decided in order.
+async fn decide_shutdown(
+    api: &Api,
+    proposer: Proposer,
+    broker_id: BrokerId,
+    broker_epoch: BrokerEpoch,
+) -> ApiResult<ShutdownDecision> {
+    let stopping = api.controller.record_shutdown_request((broker_id, broker_epoch));
+    let state = api.consensus.read(Clone::clone);
+    let check = move || (state.check_shutdown(broker_id, &stopping), stopping);
+    let (warning, stopping) = match blocking::run(check).await {
+        (Ok(warning), stopping) => (warning, stopping),
+        (Err(objection), _) => return Ok(ShutdownDecision { granted_at: None, notice: Some(objection) }),
+    };
+    let command = Command::GrantShutdown { broker_id, broker_epoch, stopping };
+    Ok(match proposer.for_broker(broker_id).propose(command).await? {
+        (CommandOutcome::Done { changed: true }, version) => {
+            ShutdownDecision { granted_at: Some(version), notice: warning }
+        }
+        // Another request came first. The next heartbeat gets the reason.
+        _ => ShutdownDecision { granted_at: None, notice: None },
+    })
 }

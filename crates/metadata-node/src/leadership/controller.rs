@@ -68,6 +68,15 @@ impl Controller {
         self.context.metrics.controller.heartbeats.inc();
     }
 
+    /// Records that a broker has asked to shut down. Returns all brokers that have asked. A request
+    /// is never withdrawn, and each heartbeat repeats it, so a new controller soon has all of them.
+    pub(crate) fn record_shutdown_request(
+        &self,
+        broker: (BrokerId, BrokerEpoch),
+    ) -> Vec<(BrokerId, BrokerEpoch)> {
+        self.context.consensus.read(|state| self.context.sessions.record_shutdown_request(state, broker))
+    }
+
     /// Returns the last heartbeat of `broker`. `None` on a node that does not lead.
     pub(crate) fn last_heartbeat(&self, broker: BrokerId) -> Option<HeartbeatRecord> {
         let leads = self.context.consensus.leader().is_self;

@@ -30,6 +30,8 @@ struct TermSessions {
     sessions: BrokerSessions,
     /// The last heartbeat of each broker, for the REST API.
     heartbeats: BTreeMap<BrokerId, HeartbeatRecord>,
+    /// The brokers that have asked to shut down, with the epoch of their last request.
+    stopping: BTreeMap<BrokerId, BrokerEpoch>,
 }
 
 /// A received heartbeat. Times are Unix milliseconds of the wall clock.
@@ -65,7 +67,8 @@ impl HeartbeatRecord {
 impl SessionTracker {
     pub(super) fn new(session_timeout: Duration, clock: SessionClock) -> Self {
         let sessions = BrokerSessions::new(session_timeout);
-        let inner = TermSessions { term: Term(0), sessions, heartbeats: BTreeMap::new() };
+        let inner =
+            TermSessions { term: Term(0), sessions, heartbeats: BTreeMap::new(), stopping: BTreeMap::new() };
         Self { clock, inner: Mutex::new(inner) }
     }
 
@@ -78,6 +81,7 @@ impl SessionTracker {
                 if inner.term < term {
                     inner.term = term;
                     inner.heartbeats.clear();
+                    inner.stopping.clear();
                     let start =
                         if Mutant::ExpireSessions.is_active() { Duration::ZERO } else { self.clock.now() };
                     inner.sessions.activate(start, state.brokers());
@@ -106,6 +110,19 @@ impl SessionTracker {
         let last = inner.heartbeats.get(&broker).copied();
         let heartbeat = HeartbeatRecord::after(last, clock::unix_ms(), metadata_version, newest);
         inner.heartbeats.insert(broker, heartbeat);
+    }
+
+    /// Records that a broker has asked to shut down. Returns the registered brokers that have asked
+    /// in this term. Call this under the read lock of the state.
+    pub(super) fn record_shutdown_request(
+        &self,
+        state: &State,
+        (broker, epoch): (BrokerId, BrokerEpoch),
+    ) -> Vec<(BrokerId, BrokerEpoch)> {
+        let stopping = &mut self.lock().stopping;
+        stopping.insert(broker, epoch);
+        stopping.retain(|id, epoch| state.broker(*id).is_some_and(|it| it.broker_epoch == *epoch));
+        stopping.iter().map(|(id, epoch)| (*id, *epoch)).collect()
     }
 
     /// Returns the time since the last heartbeat of `broker` or the start of its session, excluding

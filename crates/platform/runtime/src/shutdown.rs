@@ -2,7 +2,10 @@
 
 use std::{
     fmt,
-    sync::{Arc, OnceLock},
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 
@@ -52,6 +55,10 @@ pub struct Shutdown {
     token: CancellationToken,
     /// Set before `token` is canceled. Later reasons are ignored.
     reason: Arc<OnceLock<ShutdownReason>>,
+    /// Whether [`Shutdown::delay`] is waiting.
+    is_delayed: Arc<AtomicBool>,
+    /// Canceled when the shutdown must not be delayed any longer.
+    urgent: CancellationToken,
 }
 
 impl Shutdown {
@@ -63,6 +70,9 @@ impl Shutdown {
     /// Requests the shutdown. Returns false if it had already been requested; the first reason is
     /// kept.
     pub fn request(&self, reason: ShutdownReason) -> bool {
+        if reason.is_failure() {
+            self.urgent.cancel();
+        }
         let is_first = self.reason.set(reason).is_ok();
         self.token.cancel();
         is_first
@@ -82,20 +92,35 @@ impl Shutdown {
         self.token.cancelled().await;
         self.reason.get().expect("`request` sets the reason before it cancels the token")
     }
+
+    /// Delays a requested shutdown until `wait` ends. A further signal or the failure of a critical
+    /// task ends the delay early.
+    pub async fn delay(&self, wait: impl Future<Output = ()>) {
+        self.is_delayed.store(true, Ordering::Relaxed);
+        self.urgent.run_until_cancelled(wait).await;
+        self.is_delayed.store(false, Ordering::Relaxed);
+    }
+
+    /// Ends a [delay](Self::delay). Returns false if there is none.
+    fn end_delay(&self) -> bool {
+        self.urgent.cancel();
+        self.is_delayed.swap(false, Ordering::Relaxed)
+    }
 }
 
 /// The signals that request a graceful shutdown.
 const SIGNALS: [(&str, SignalKind, i32); 2] =
     [("SIGINT", SignalKind::interrupt(), 2), ("SIGTERM", SignalKind::terminate(), 15)];
 
-/// Signals that arrive within this time of the first one are treated as duplicates. A shell, a
+/// Signals that arrive within this time of the last one are treated as duplicates. A shell, a
 /// supervisor and `timeout` may each forward a signal that the user sent only once.
 const DUPLICATE_SIGNAL_WINDOW: Duration = Duration::from_millis(250);
 
 /// Handles SIGINT and SIGTERM. Call this once per process.
 ///
 /// The first signal requests the shutdown of `tasks`. The second one ends the process immediately,
-/// with exit code 128 + signal number, as shells report it.
+/// with exit code 128 + signal number, as shells report it. During a [`Shutdown::delay`], a signal
+/// only ends the delay.
 ///
 /// # Errors
 /// Returns an error if the signal handlers cannot be installed.
@@ -106,19 +131,23 @@ pub fn watch_signals(tasks: &Tasks) -> std::io::Result<()> {
     tasks.spawn(TaskKind::Observer, "signals", move |_stop| async move {
         let (name, _) = signals.next().await;
         shutdown.request(ShutdownReason::Signal(name));
-        let first_signal_at = Instant::now();
+        let mut last_signal_at = Instant::now();
         loop {
             let (name, number) = signals.next().await;
-            if first_signal_at.elapsed() >= DUPLICATE_SIGNAL_WINDOW {
+            if last_signal_at.elapsed() < DUPLICATE_SIGNAL_WINDOW {
+                continue;
+            }
+            if !shutdown.end_delay() {
                 return exit_now(name, number);
             }
+            last_signal_at = Instant::now();
         }
     });
     Ok(())
 }
 
 fn exit_now(signal: &'static str, number: i32) {
-    tracing::warn!(event = "shutdown.forced", signal, "received a second signal; exiting immediately");
+    tracing::warn!(event = "shutdown.forced", signal, "received another signal; exiting immediately");
     std::process::exit(128 + number);
 }
 

@@ -65,10 +65,36 @@ pub struct Check {
     pub degraded: bool,
 }
 
+impl Check {
+    /// The name of the check that fails until a broker has joined the ISRs of its replicas.
+    pub const IN_SYNC: &str = "in-sync";
+
+    /// The names of a broker's checks of its link to the controller. They fail until the broker has
+    /// joined its ISRs. Afterwards they are only degraded.
+    pub const LINK: [&str; 4] = ["controller", "registration", "heartbeat", "metadata"];
+
+    /// Whether the check failed or is degraded.
+    pub fn has_problem(&self) -> bool {
+        !self.ok || self.degraded
+    }
+}
+
 impl Readiness {
     /// Combines checks: the process is ready if all of them passed.
     pub fn of(checks: Vec<Check>) -> Self {
         Self { ready: checks.iter().all(|check| check.ok), checks }
+    }
+
+    /// Whether the process works and has a controller. Requires the checks of `?verbose`.
+    ///
+    /// This differs from `ready` only for brokers: one that is still catching up is not ready, and
+    /// one that has lost the controller is.
+    pub fn is_connected(&self) -> bool {
+        self.checks.iter().all(|check| match check.name.as_str() {
+            Check::IN_SYNC => true,
+            name if Check::LINK.contains(&name) => !check.has_problem(),
+            _ => check.ok,
+        })
     }
 
     /// Removes the details, for users who lack Describe permission on the cluster. Details can name

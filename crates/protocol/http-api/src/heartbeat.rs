@@ -17,6 +17,10 @@ pub struct HeartbeatRequest {
     /// brokers.
     #[serde(default)]
     pub want_shutdown: bool,
+    /// With `wantShutdown`: the broker stays ONLINE while one of its partitions lacks another
+    /// replica, unless all brokers are shutting down.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub only_if_safe: bool,
     /// Replicas on the broker, for information only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub partitions: Option<Vec<HeldPartition>>,
@@ -46,6 +50,10 @@ pub struct HeartbeatResponse {
     pub controller_term: Term,
     /// Status of the broker. A draining broker can stop when it no longer leads a partition.
     pub broker_status: BrokerStatus,
+    /// In response to `onlyIfSafe`: the reason why the broker must wait. If the broker is draining,
+    /// a warning about partitions that can never spare a replica.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shutdown_notice: Option<String>,
     /// The controller's wall clock in Unix milliseconds.
     pub timestamp: u64,
 }

@@ -35,6 +35,10 @@ pub struct LaunchOptions {
     pub echo: Option<mpsc::Sender<OutputLine>>,
 }
 
+/// The time for which a broker delays its shutdown while other replicas are missing. It is 0 by
+/// default here, because a local cluster exists to try out what happens when brokers stop.
+const SHUTDOWN_WAIT_VAR: &str = "DMQ_SHUTDOWN_WAIT_MS";
+
 impl LaunchOptions {
     /// Creates all processes, the metadata nodes first. Does not start them.
     pub(crate) fn processes(&self) -> Vec<Process> {
@@ -44,7 +48,8 @@ impl LaunchOptions {
         });
         let brokers = self.config.brokers.iter().map(|broker| {
             let id = u64::try_from(broker.id.0).unwrap_or_default();
-            self.process(Role::Broker, "broker", id, broker.url.clone())
+            let process = self.process(Role::Broker, "broker", id, broker.url.clone());
+            process.env(SHUTDOWN_WAIT_VAR, std::env::var_os(SHUTDOWN_WAIT_VAR).unwrap_or_else(|| "0".into()))
         });
         nodes.chain(brokers).collect()
     }

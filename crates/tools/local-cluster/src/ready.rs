@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
-use http_api::paths;
+use http_api::{Readiness, paths};
 use metadata_client::{HttpClient, HttpRequest};
 use thiserror::Error;
 
@@ -21,7 +21,8 @@ pub struct NotReadyError {
     pub answers: Vec<String>,
 }
 
-/// Waits until `GET /readyz` returns 200 for all these base URLs. Returns how long that took.
+/// Waits until the processes at these base URLs work and have a controller. Returns how long that
+/// took. Brokers may still be catching up, which can take any time.
 ///
 /// # Errors
 /// Returns an error if some are not ready within `deadline`.
@@ -37,7 +38,7 @@ async fn ready(http: &HttpClient, url: &str, begun: Instant, deadline: Duration)
     loop {
         let request = HttpRequest::get(format!("{url}{}?verbose", paths::READYZ)).timeout(REQUEST_TIMEOUT);
         let response = match http.send(request).await {
-            Ok(reply) if reply.status.is_success() => return Ok(()),
+            Ok(reply) if reply.json::<Readiness>().is_ok_and(|it| it.is_connected()) => return Ok(()),
             Ok(reply) => format!(
                 "the readiness check of {url} failed with HTTP status {}: {}",
                 reply.status,

@@ -65,6 +65,7 @@ impl BrokerFixture {
             request_timeout: WAIT_TIMEOUT * 2,
             metadata_refresh: WAIT_TIMEOUT * 10,
             shutdown_timeout: Duration::from_secs(2),
+            shutdown_wait: Duration::ZERO,
             delete_delay: Duration::from_millis(100),
             min_free_bytes: 0,
             brokers: 1,

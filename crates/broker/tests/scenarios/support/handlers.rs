@@ -211,6 +211,7 @@ async fn heartbeat(
         controller_id: controller.controller_id,
         controller_term: controller.controller_term,
         broker_status,
+        shutdown_notice: None,
         timestamp: runtime::clock::unix_ms(),
     })
     .into_response()

@@ -172,7 +172,9 @@ async fn wait_until_healthy(observer: &Observer, members: &[Member]) -> Result<L
 async fn check_health(observer: &Observer, members: &[Member]) -> Result<Leadership, String> {
     for member in members {
         let ready = api::readyz().send(observer.http(), &member.url).await;
-        ready.map_err(|error| format!("{} is not ready: {error}", member.name))?;
+        if !ready.map_err(|error| format!("{} is not ready: {error}", member.name))?.is_connected() {
+            return Err(format!("{} has no controller", member.name));
+        }
     }
     let leader = observer.wait_for_leader(LEADER_DEADLINE).await.map_err(|error| error.to_string())?;
     let image = observer.call(leader.id, &api::cluster()).await.map_err(|error| error.to_string())?;

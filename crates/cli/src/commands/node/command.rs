@@ -1,6 +1,9 @@
 //! `dmq node`: commands that address a broker or a metadata node by its id.
 
-use std::io::{self, Write};
+use std::{
+    io::{self, Write},
+    time::Duration,
+};
 
 use clap::Subcommand;
 use explain::StopCheck;
@@ -11,19 +14,26 @@ use crate::{
     commands::cluster::status::CollectedCluster,
     connection::ConnectionArgs,
     exit::{Exit, Failure},
-    output::Render,
+    output::{Render, say},
 };
+
+/// The pause between the checks of `can-stop --wait`.
+const CHECK_PAUSE: Duration = Duration::from_secs(1);
 
 /// Commands for brokers and metadata nodes.
 #[derive(Debug, Subcommand)]
 pub(crate) enum NodeCommand {
     /// Check whether a process can be stopped without disrupting clients
     ///
-    /// The exit code is 0 if it can be stopped, and 1 if not. Scripts can wait for it before they
-    /// restart a machine: `until dmq node can-stop 102; do sleep 1; done`.
+    /// The exit code is 0 if it can be stopped, and 1 if not. A broker can be stopped unless one of
+    /// its partitions already lacks another replica. The check takes no lock, but on SIGTERM the
+    /// controller applies the same rule to one broker at a time.
     CanStop {
         /// ID of the broker or metadata node
         id: u64,
+        /// Wait until it can be stopped
+        #[arg(long)]
+        wait: bool,
     },
     /// Show the recent log lines of a process, oldest first
     ///
@@ -37,11 +47,17 @@ pub(crate) enum NodeCommand {
 
 impl NodeCommand {
     pub(crate) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
-        let id = match self {
-            Self::CanStop { id } => id,
-            Self::Logs(args) => return args.run(connection).await,
-            Self::Profile(args) => return args.run(connection.output).await,
-        };
+        match self {
+            Self::CanStop { id, wait } => can_stop(connection, id, wait).await,
+            Self::Logs(args) => args.run(connection).await,
+            Self::Profile(args) => args.run(connection.output).await,
+        }
+    }
+}
+
+async fn can_stop(connection: &ConnectionArgs, id: u64, wait: bool) -> Result<(), Failure> {
+    let mut last_reason = String::new();
+    loop {
         let cluster = CollectedCluster::collect(connection, false).await?;
         let mut checks = cluster.explain(explain::stop_checks);
         checks.retain(|check| check.id == id);
@@ -49,9 +65,18 @@ impl NodeCommand {
             let detail = format!("no broker and no metadata node has the id {id}; see `dmq cluster status`");
             return Err(Failure::new(Exit::Failed, detail));
         }
-        let can_stop = checks.iter().all(|check| check.can_stop);
-        connection.output.emit(&StopChecks(checks))?;
-        if can_stop { Ok(()) } else { Err(Failure::new(Exit::Failed, String::new())) }
+        let Some(refusal) = checks.iter().find(|check| !check.can_stop) else {
+            return connection.output.emit(&StopChecks(checks));
+        };
+        if !wait {
+            connection.output.emit(&StopChecks(checks))?;
+            return Err(Failure::new(Exit::Failed, String::new()));
+        }
+        if refusal.reason != last_reason {
+            say!("waiting until {} can be stopped: {}", refusal.process, refusal.reason);
+            last_reason.clone_from(&refusal.reason);
+        }
+        tokio::time::sleep(CHECK_PAUSE).await;
     }
 }
 

@@ -262,6 +262,22 @@ pub(super) fn drain(state: &State, broker_id: BrokerId, broker_epoch: BrokerEpoc
     change_status(state, leaving, BrokerStatus::Draining)
 }
 
+/// Drains a broker unless it must wait. The drain removes it from the ISRs in the same step, so
+/// the next request for a broker with one of the same partitions is not granted.
+pub(super) fn grant_shutdown(
+    state: &State,
+    broker_id: BrokerId,
+    broker_epoch: BrokerEpoch,
+    stopping: &[(BrokerId, BrokerEpoch)],
+) -> Decision {
+    check_limit("brokers in one command", stopping.len(), BROKERS_MAX)?;
+    state.current_broker(broker_id, broker_epoch)?;
+    match state.check_shutdown(broker_id, stopping) {
+        Ok(_) => drain(state, broker_id, broker_epoch),
+        Err(_) => done(Vec::new()),
+    }
+}
+
 /// Changes the status of ONLINE brokers. They stop leading all partitions and leave the ISRs that
 /// have other members.
 fn change_status<'a>(

@@ -64,6 +64,9 @@ impl State {
             Command::FenceBrokers { brokers } => brokers::fence(self, brokers),
             Command::UnfenceBroker { broker_id: id, broker_epoch: at } => brokers::unfence(self, *id, *at),
             Command::DrainBroker { broker_id: id, broker_epoch } => brokers::drain(self, *id, *broker_epoch),
+            Command::GrantShutdown { broker_id, broker_epoch, stopping } => {
+                brokers::grant_shutdown(self, *broker_id, *broker_epoch, stopping)
+            }
             Command::RemoveBroker { broker_id } => brokers::remove(self, *broker_id),
             Command::AlterIsr { broker_id, broker_epoch, changes } => {
                 isr::alter(self, *broker_id, *broker_epoch, changes)

@@ -42,7 +42,8 @@ variants!(COMMANDS, command_name, Command:
     CreateTopic AlterTopic AlterBrokerConfigs AlterGroupConfigs DeleteTopic RestoreTopic PurgeTopics RaiseLeaderEpochs
     PublishTier AssignQuorumId
     RegisterBroker ExpectBroker
-    FenceBrokers UnfenceBroker DrainBroker RemoveBroker AlterIsr ElectPreferredLeaders ElectUncleanLeaders
+    FenceBrokers UnfenceBroker DrainBroker GrantShutdown
+    RemoveBroker AlterIsr ElectPreferredLeaders ElectUncleanLeaders
     ReassignPartitions AllocateProducerIds SetFeatureLevel AlterAcls AlterUser AlterQuotas);
 variants!(EVENTS, event_name, Event:
     TopicCreated TopicConfigsChanged PartitionsAdded PartitionsChanged TopicDeleted TopicPurged
@@ -421,6 +422,7 @@ pub(crate) fn commands() -> Vec<Sample<Command>> {
         ),
         ("", Command::UnfenceBroker { broker_id, broker_epoch }),
         ("", Command::DrainBroker { broker_id, broker_epoch }),
+        ("", Command::GrantShutdown { broker_id, broker_epoch, stopping: vec![(broker_id, broker_epoch)] }),
         ("", Command::RemoveBroker { broker_id }),
         ("", Command::AlterIsr { broker_id, broker_epoch, changes: vec![change] }),
         ("", Command::ElectPreferredLeaders { partitions: vec![(name(), PartitionId(0))] }),

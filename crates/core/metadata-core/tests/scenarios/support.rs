@@ -86,6 +86,12 @@ impl Step {
         name.map(|name| name.parse().unwrap())
     }
 
+    fn grant_shutdown(&self, state: &State) -> Command {
+        let (broker_id, other) = (self.broker_id(), BrokerId(i32::from(self.partition % 6)));
+        let stopping = vec![(other, self.epoch_of(state, other))];
+        Command::GrantShutdown { broker_id, broker_epoch: self.epoch_of(state, broker_id), stopping }
+    }
+
     fn command(&self, state: &State) -> Command {
         let broker_id = self.broker_id();
         let broker_epoch = self.epoch_of(state, broker_id);
@@ -113,6 +119,7 @@ impl Step {
             }
             14 => Command::FenceBrokers { brokers: vec![(broker_id, broker_epoch)] },
             15..=17 => Command::UnfenceBroker { broker_id, broker_epoch },
+            18 if self.number.is_multiple_of(2) => self.grant_shutdown(state),
             18 => Command::DrainBroker { broker_id, broker_epoch },
             19 => Command::RemoveBroker { broker_id },
             20..=24 => self.alter_isr(state),

@@ -88,6 +88,13 @@ impl Transcript {
         let mut words: Vec<&str> = line.split_whitespace().collect();
         match words[0] {
             "show" => return self.show(results),
+            "can-stop" => {
+                return match self.state.check_shutdown(self.broker(words[1]).0, &[]) {
+                    Ok(None) => writeln!(results, "yes").unwrap(),
+                    Ok(Some(warning)) => writeln!(results, "yes, but {warning}").unwrap(),
+                    Err(objection) => writeln!(results, "no: {objection}").unwrap(),
+                };
+            }
             "restart" => {
                 let records = self.state.records().map(Ok::<_, Infallible>);
                 self.state = State::from_records(records).unwrap();
@@ -115,6 +122,13 @@ impl Transcript {
         }
     }
 
+    /// `shutdown BROKER [OTHER STOPPING BROKER]...`
+    fn grant_shutdown(&self, words: &Words<'_>) -> Command {
+        let (broker_id, broker_epoch) = self.broker(words.at(1));
+        let stopping = words.0[2..].iter().map(|word| self.broker(word)).collect();
+        Command::GrantShutdown { broker_id, broker_epoch, stopping }
+    }
+
     fn command(&mut self, words: &Words<'_>) -> Command {
         let broker = || self.broker(words.at(1));
         match words.at(0) {
@@ -132,6 +146,7 @@ impl Transcript {
             }
             "unfence" => Command::UnfenceBroker { broker_id: broker().0, broker_epoch: broker().1 },
             "drain" => Command::DrainBroker { broker_id: broker().0, broker_epoch: broker().1 },
+            "shutdown" => self.grant_shutdown(words),
             "remove" => Command::RemoveBroker { broker_id: broker().0 },
             "producer-ids" => Command::AllocateProducerIds {
                 broker_id: broker().0,

@@ -10,6 +10,7 @@ use super::{
     catchup::Catchup,
     push::ControllerSearch,
     random::Random,
+    shutdown_wait::ShutdownWait,
     types::{Action, Job, JobId, LinkConfig, LinkEnd, LinkStatus, Phase, Time},
 };
 
@@ -38,6 +39,8 @@ pub struct LinkStateMachine {
     /// The discovery, registration or heartbeat in progress.
     pub(super) control_job: Option<JobId>,
     jobs: u64,
+    /// At most one of `shutdown_wait` and `leaving` is set.
+    pub(super) shutdown_wait: Option<ShutdownWait>,
     pub(super) leaving: Option<Leaving>,
     /// Whether the controller reported a newer registration with this broker id.
     pub(super) was_replaced: bool,
@@ -84,6 +87,7 @@ impl LinkStateMachine {
             search: ControllerSearch::default(),
             control_job: None,
             jobs: 0,
+            shutdown_wait: None,
             leaving: None,
             was_replaced: false,
             next_renewal: Time::ZERO,
@@ -99,6 +103,7 @@ impl LinkStateMachine {
 
     /// Returns the next request to send at `now`. Call it until it returns `None`.
     pub fn poll(&mut self, now: Time) -> Option<Job> {
+        self.poll_shutdown_wait(now);
         if self.leaving.is_some_and(|leaving| now >= leaving.deadline) {
             self.end(LinkEnd::Left { handed_over: false });
         }
@@ -126,7 +131,7 @@ impl LinkStateMachine {
             _ => self.search.due(),
         };
         let leaving = self.leaving.map(|leaving| leaving.deadline);
-        [control, pull, search, leaving].into_iter().flatten().min()
+        [control, pull, search, self.shutdown_wait_end(), leaving].into_iter().flatten().min()
     }
 
     /// Returns the reason why the link ended, if it did.
@@ -151,6 +156,12 @@ impl LinkStateMachine {
     pub fn leave(&mut self, now: Time) {
         if self.leaving.is_some() {
             return;
+        }
+        if self.shutdown_wait.take().is_some() {
+            tracing::warn!(
+                event = "shutdown.not_granted",
+                "shutting down without waiting for the controller"
+            );
         }
         match &mut self.phase {
             Phase::Following { next_heartbeat, .. } => {
@@ -180,8 +191,14 @@ impl LinkStateMachine {
             consecutive_failures: self.consecutive_failures,
             rediscoveries: self.rediscoveries,
             error: self.last_error.clone(),
+            shutdown_delay: self.shutdown_wait.as_ref().and_then(|wait| wait.reason.clone()),
             leaving: self.leaving.is_some(),
         }
+    }
+
+    /// Whether the broker is waiting for the controller to grant its shutdown.
+    pub fn is_waiting_to_leave(&self) -> bool {
+        self.shutdown_wait.is_some()
     }
 
     pub(super) fn controller(&self) -> Option<&Controller> {
@@ -194,6 +211,7 @@ impl LinkStateMachine {
     pub(super) fn end(&mut self, end: LinkEnd) {
         tracing::info!(event = "link.ended", "{end}");
         self.control_job = None;
+        self.shutdown_wait = None;
         self.phase = Phase::Ended(end);
     }
 
@@ -239,9 +257,8 @@ impl LinkStateMachine {
         if self.control_job.is_some() {
             return None;
         }
-        let want_shutdown = self.leaving.is_some();
-        let interval =
-            if want_shutdown { LEAVING_HEARTBEAT_INTERVAL } else { self.config.heartbeat_interval };
+        let (is_leaving, only_if_safe) = (self.leaving.is_some(), self.shutdown_wait.is_some());
+        let interval = if is_leaving { LEAVING_HEARTBEAT_INTERVAL } else { self.config.heartbeat_interval };
         let is_hinted = self.search.due().is_some_and(|due| now >= due);
         let action = match &mut self.phase {
             Phase::Discovering { not_before, .. } if now >= *not_before || is_hinted => {
@@ -262,7 +279,8 @@ impl LinkStateMachine {
                 let request = HeartbeatRequest {
                     broker_epoch,
                     metadata_version: self.catchup.have(),
-                    want_shutdown,
+                    want_shutdown: is_leaving || only_if_safe,
+                    only_if_safe,
                     partitions: None,
                 };
                 Action::Heartbeat { url: controller.url.clone(), request }

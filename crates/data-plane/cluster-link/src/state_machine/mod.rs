@@ -30,6 +30,7 @@ mod machine;
 mod push;
 mod random;
 mod results;
+mod shutdown_wait;
 mod types;
 
 pub use machine::LinkStateMachine;

@@ -145,6 +145,7 @@ impl LinkStateMachine {
                     registration.status = response.broker_status;
                 }
                 self.succeeded(now, response.controller_term);
+                self.update_shutdown_wait(now, &response);
                 if let Some(leaving) = &mut self.leaving
                     && response.broker_status == BrokerStatus::Draining
                 {
@@ -170,7 +171,7 @@ impl LinkStateMachine {
 
     /// Registers again after the registration became invalid.
     fn register_again(&mut self, now: Time, code: ErrorCode, detail: String) {
-        if self.leaving.is_some() {
+        if self.leaving.is_some() || self.shutdown_wait.is_some() {
             return self.end(LinkEnd::Left { handed_over: false });
         }
         tracing::warn!(event = "link.registration_lost", %code, "registering again: {detail}");

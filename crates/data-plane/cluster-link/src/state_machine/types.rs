@@ -202,6 +202,8 @@ pub struct LinkStatus {
     pub rediscoveries: u64,
     /// The last error, if no request has succeeded since.
     pub error: Option<String>,
+    /// The reason why the controller has not granted a requested shutdown yet.
+    pub shutdown_delay: Option<String>,
     /// Whether the broker is leaving the cluster.
     pub leaving: bool,
 }

@@ -145,10 +145,13 @@ impl SimCluster {
         .await;
     }
 
+    /// Waits until a server is ready and has a controller.
     pub async fn wait_until_ready(&self, server: u16) {
         let request = HttpRequest::get(format!("{}{}", self.url(server), http_api::paths::READYZ));
         eventually(&format!("{server} is ready"), async || {
-            self.metadata.http().send(request.clone()).await.is_ok_and(|response| response.status == 200)
+            let response = self.metadata.http().send(request.clone()).await.ok();
+            let readiness = response.and_then(|it| it.json::<http_api::Readiness>().ok());
+            readiness.is_some_and(|it| it.ready && it.is_connected())
         })
         .await;
     }

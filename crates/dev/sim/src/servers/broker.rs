@@ -91,6 +91,8 @@ pub(crate) fn load_settings(
         file_delete_delay_ms: 60_000,
         // The free space of the real disk must not influence a run.
         min_free_bytes: 0,
+        // A planned restart is a fault, which must also hit partitions that lack other replicas.
+        shutdown_wait_ms: 0,
         controlled_shutdown_timeout_ms: 5_000,
         allowed_hosts: Vec::new(),
         set,

@@ -24,6 +24,7 @@ mod quorum_identity;
 mod quotas;
 mod replaced_leader;
 mod rest;
+mod restarts;
 mod restores;
 mod retention;
 mod share_groups;

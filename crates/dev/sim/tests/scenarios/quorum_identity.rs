@@ -16,7 +16,7 @@ async fn assert_stays_out(broker: &BrokerFixture) {
     assert!(brokers.iter().all(|it| it.broker_id.0 != 101 || it.status == BrokerStatus::Offline));
     let readiness = broker.readiness().await;
     let is_explained = readiness.checks.iter().any(|check| check.detail.contains("belongs to quorum"));
-    assert!(!readiness.ready && is_explained, "{readiness:?}");
+    assert!(!readiness.is_connected() && is_explained, "{readiness:?}");
 }
 
 #[test]

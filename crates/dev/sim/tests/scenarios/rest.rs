@@ -141,7 +141,7 @@ fn a_request_for_another_cluster_is_refused() {
 }
 
 #[test]
-fn readiness_depends_on_the_connection_to_the_controller() {
+fn a_broker_needs_a_controller_only_to_become_ready() {
     scenario(async |cluster| {
         let broker = broker_without_quorum(cluster).await;
         let live: Value = broker.get("/livez").await.json().unwrap();
@@ -155,14 +155,21 @@ fn readiness_depends_on_the_connection_to_the_controller() {
         let readiness = broker.readiness().await;
         let failed: Vec<_> =
             readiness.checks.iter().filter(|check| !check.ok).map(|check| &check.name).collect();
-        assert_eq!(failed, ["controller", "registration", "heartbeat", "metadata", "replicas", "clients"]);
+        let expected =
+            ["controller", "registration", "heartbeat", "metadata", "in-sync", "replicas", "clients"];
+        assert_eq!(failed, expected);
 
         cluster.start(1).await;
         eventually("the broker is ready", async || broker.get("/readyz").await.status == 200).await;
         cluster.crash(1).await;
         let crashed = Stopwatch::start();
-        eventually("the broker is no longer ready", async || !broker.readiness().await.ready).await;
+        eventually("the broker is degraded", async || !broker.readiness().await.is_connected()).await;
         crashed.assert_ms(0..=3_000);
+        crashed.sleep_until_ms(10_000).await;
+        let response = broker.get("/readyz").await;
+        let checks = response.json::<http_api::Readiness>().unwrap().checks;
+        assert_eq!(response.status, 200);
+        assert!(checks.iter().any(|check| check.name == "controller" && check.degraded), "{checks:?}");
     });
 }
 

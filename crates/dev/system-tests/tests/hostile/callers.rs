@@ -94,8 +94,13 @@ async fn forged_requests_to_controllers_change_nothing(cluster: &mut Cluster) {
     let before = broker(cluster, victim).await;
     let BrokerInfo { broker_epoch, incarnation_id, .. } = before.clone();
     let heartbeat = |want_shutdown| {
-        let request =
-            HeartbeatRequest { broker_epoch, metadata_version: None, want_shutdown, partitions: None };
+        let request = HeartbeatRequest {
+            broker_epoch,
+            metadata_version: None,
+            want_shutdown,
+            only_if_safe: false,
+            partitions: None,
+        };
         api::heartbeat(victim, &request)
     };
     // The attacker runs a broker of its own, so it has a valid key.

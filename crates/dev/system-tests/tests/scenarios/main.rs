@@ -13,6 +13,7 @@
 //! | `quorum` | metadata nodes without brokers: signals, restarts and failover |
 //! | `listeners` | brokers with an internal and an external Kafka listener |
 //! | `replication` | records survive SIGKILL of partition leaders and of all brokers |
+//! | `shutdowns` | brokers that receive SIGTERM at the same time stop one after the other |
 //! | `scripts` | the `curl` examples in `scripts/` |
 //! | `clients` | Kafka clients in five languages, and parts of their own test suites |
 //! | `browser` | the web console in Chromium |
@@ -102,6 +103,7 @@ mod s3;
 mod scripts;
 mod share_consumers;
 mod shell;
+mod shutdowns;
 mod spans;
 mod standalone;
 mod supervision;

@@ -5,6 +5,8 @@ use std::{
     time::Duration,
 };
 
+use futures_util::FutureExt;
+
 use super::*;
 use crate::shutdown::ShutdownReason;
 
@@ -109,6 +111,16 @@ async fn the_first_shutdown_reason_is_kept() {
     assert!(!tasks.shutdown().request(late));
     tasks.supervise(GRACE).await.unwrap();
     assert_eq!(tasks.shutdown().reason(), Some(&ShutdownReason::Signal("SIGTERM")));
+}
+
+#[tokio::test]
+async fn a_failure_ends_the_delay_of_a_shutdown() {
+    let tasks = Tasks::new();
+    tasks.shutdown().request(ShutdownReason::Signal("SIGTERM"));
+    let mut delay = std::pin::pin!(tasks.shutdown().delay(std::future::pending()));
+    assert!(delay.as_mut().now_or_never().is_none());
+    tasks.shutdown().request(ShutdownReason::TaskFailed { task: "raft", detail: "failed".into() });
+    assert!(delay.as_mut().now_or_never().is_some());
 }
 
 #[tokio::test]
