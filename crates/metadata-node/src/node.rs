@@ -113,6 +113,9 @@ struct NodeConfig {
     session_timeout: Duration,
     /// How often leadership is moved back to the preferred leaders. Zero disables this.
     leader_rebalance: Duration,
+    /// How long a preferred leader must be reachable and in sync before it leads again. `None`
+    /// selects the default for each broker.
+    leader_return_delay: Option<Duration>,
     /// The brokers in `services.json`.
     brokers: Vec<BrokerEntry>,
     /// Encryption of all connections.
@@ -153,6 +156,7 @@ impl NodeConfig {
             timings: timings(&config),
             session_timeout: config.broker.session_timeout,
             leader_rebalance: config.broker.leader_rebalance,
+            leader_return_delay: config.broker.leader_return_delay,
             brokers: config.brokers.clone(),
             security: config.security.clone(),
         })
@@ -355,6 +359,7 @@ impl Node {
         let controller_config = ControllerConfig {
             session_timeout: config.session_timeout,
             leader_rebalance: config.leader_rebalance,
+            leader_return_delay: config.leader_return_delay,
             configured_brokers: config.brokers.clone(),
         };
         let controller = Controller::start(consensus.clone(), Arc::clone(&metrics), controller_config, tasks);

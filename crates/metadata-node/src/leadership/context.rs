@@ -28,6 +28,9 @@ pub(crate) struct ControllerConfig {
     pub(crate) session_timeout: Duration,
     /// How often leadership is moved back to the preferred leaders. Zero disables this.
     pub(crate) leader_rebalance: Duration,
+    /// How long a preferred leader must be reachable and in sync before it leads again. `None`
+    /// selects the default for each broker.
+    pub(crate) leader_return_delay: Option<Duration>,
     /// The brokers in `services.json`. A new cluster contains them even before they register.
     pub(crate) configured_brokers: Vec<BrokerEntry>,
 }

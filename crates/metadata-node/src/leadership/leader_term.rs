@@ -20,6 +20,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::{
     context::LeaderContext,
+    leader_return::LeaderReturn,
     process_watch::{self, SeenAlive},
     push::MetadataPushes,
     topic_expiry::TopicExpiry,
@@ -71,6 +72,7 @@ pub(super) struct LeaderTerm {
     /// The time of the next leader rebalance. `None` while one is in progress, and if rebalances
     /// are disabled.
     next_rebalance: Option<Instant>,
+    leader_return: LeaderReturn,
     /// The time of the next scan for deleted topics that can no longer be restored.
     next_purge: Instant,
     topic_expiry: TopicExpiry,
@@ -93,7 +95,7 @@ struct WatchedBroker {
 enum ProposalResult {
     Fenced { done: bool },
     Unfenced { registration: Registration },
-    Rebalanced { complete: bool },
+    Rebalanced,
     FeatureLevelRaised { done: bool },
     BrokersAdded { done: bool },
     TopicsPurged,
@@ -108,6 +110,7 @@ impl LeaderTerm {
         let interval = context.config.leader_rebalance;
         Self {
             next_rebalance: (!interval.is_zero()).then(|| Instant::now() + interval),
+            leader_return: LeaderReturn::new(context.config.leader_return_delay),
             context,
             term: hint.term,
             watched: BTreeMap::new(),
@@ -271,19 +274,21 @@ impl LeaderTerm {
         }));
     }
 
-    /// Moves leadership back to preferred leaders that are online and in sync again. Otherwise a
+    /// Moves leadership back to preferred leaders that are reachable and in sync again. Otherwise a
     /// broker would stay idle after a restart.
     fn rebalance_leaders(&mut self, now: Instant) {
-        let partitions = self
-            .context
-            .consensus
-            .read(|state| state.partitions_for_preferred_election(REBALANCE_PARTITIONS_MAX));
+        // The scan can be long, so it reads a copy and does not hold the lock.
+        let state = self.context.consensus.read(State::clone);
+        let was_reached = |broker: &Broker| {
+            let watched = self.watched.get(&broker.broker_id);
+            watched.is_some_and(|it| it.epoch == broker.broker_epoch && it.seen_alive.get())
+        };
+        let partitions = self.leader_return.find_due(&state, was_reached, now);
         if partitions.is_empty() {
-            self.next_rebalance = Some(now + self.context.config.leader_rebalance);
+            self.schedule_rebalance();
             return;
         }
         self.next_rebalance = None;
-        let is_last = partitions.len() < REBALANCE_PARTITIONS_MAX;
         tracing::info!(
             event = "leaders.given_back",
             partitions = partitions.len(),
@@ -291,9 +296,20 @@ impl LeaderTerm {
         );
         let context = Arc::clone(&self.context);
         self.proposals.push(Box::pin(async move {
-            let done = context.propose(Command::ElectPreferredLeaders { partitions }).await;
-            ProposalResult::Rebalanced { complete: is_last || !done }
+            for partitions in partitions.chunks(REBALANCE_PARTITIONS_MAX) {
+                // After a failure, the next scan finds the remaining partitions.
+                if !context.propose(Command::ElectPreferredLeaders { partitions: partitions.to_vec() }).await
+                {
+                    break;
+                }
+            }
+            ProposalResult::Rebalanced
         }));
+    }
+
+    fn schedule_rebalance(&mut self) {
+        let regular = Instant::now() + self.context.config.leader_rebalance;
+        self.next_rebalance = Some(self.leader_return.next_due().map_or(regular, |due| due.min(regular)));
     }
 
     /// Deletes the data of deleted topics that can no longer be restored.
@@ -372,10 +388,7 @@ impl LeaderTerm {
             ProposalResult::Unfenced { registration } => {
                 self.unfencing.remove(&registration);
             }
-            ProposalResult::Rebalanced { complete } => {
-                let pause = if complete { self.context.config.leader_rebalance } else { Duration::ZERO };
-                self.next_rebalance = Some(Instant::now() + pause);
-            }
+            ProposalResult::Rebalanced => self.schedule_rebalance(),
         }
     }
 

@@ -5,6 +5,7 @@
 //! |---|---|
 //! | `controller` | [`Controller`]: the interface for REST handlers; never waits for the quorum |
 //! | `leader_term` | the work during one term; dropping it ends all of its tasks |
+//! | `leader_return` | decides when a preferred leader may lead again |
 //! | `sessions` | the sessions and the last heartbeats of the brokers |
 //! | `process_watch` | detects that a broker's process has ended |
 //! | `probe` | asks a broker's address which process runs there |
@@ -24,6 +25,7 @@
 
 mod context;
 mod controller;
+mod leader_return;
 mod leader_term;
 mod probe;
 mod process_watch;

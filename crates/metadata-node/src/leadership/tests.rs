@@ -48,7 +48,10 @@ struct FakeBroker {
 impl FakeBroker {
     /// Starts a broker on `port`, or on a free port if it is 0.
     async fn start(id: i32, port: u16) -> Self {
-        let incarnation = Uuid::new_v4();
+        Self::start_as(id, port, Uuid::new_v4()).await
+    }
+
+    async fn start_as(id: i32, port: u16, incarnation: Uuid) -> Self {
         let tasks = Tasks::new();
         let (sender, pushes) = watch::channel(Vec::new());
         let (counter, watches) = watch::channel(0);
@@ -365,6 +368,47 @@ fn partitions_return_to_their_preferred_leader_when_it_is_in_sync() {
 }
 
 #[test]
+fn leadership_returns_only_to_a_process_that_was_reachable_for_the_delay() {
+    with_network(async |network| {
+        let node = TestNode::leading_with(10 * LONG).await;
+        let (mut old, other) = (FakeBroker::start(101, 0).await, FakeBroker::start(102, 0).await);
+        old.register(&node).await;
+        other.register(&node).await;
+        old.watched().await;
+        let topic = json!({"topicName": "t", "assignments": [[101, 102]]});
+        let topic = node.post("/api/v1/metadata/topics", &topic).await.expect_status(201);
+        network.close_port(old.port);
+        wait_for_status(&node, 101, BrokerStatus::Offline).await;
+
+        // The new process has a DNS name for clients, and cannot be reached at first.
+        let incarnation = Uuid::new_v4();
+        let registration = json!({
+            "brokerId": 101, "host": "127.0.0.1", "port": old.port, "incarnationId": incarnation,
+            "listeners": [{"name": "PLAINTEXT", "protocol": "PLAINTEXT", "host": "broker-101.example.com", "port": 9092}],
+        });
+        node.post("/api/v1/metadata/brokers", &registration).await.expect_status(201);
+        let partition = || node.consensus.read(|state| state.topic("t").unwrap().partitions[0].clone());
+        let epoch = |id| node.consensus.read(|state| state.broker(BrokerId(id)).unwrap().broker_epoch);
+        let change = json!({
+            "topicName": "t", "topicId": topic["topicId"], "partition": 0, "leaderEpoch": partition().leader_epoch,
+            "partitionEpoch": partition().partition_epoch,
+            "newIsr": [{"brokerId": 101, "brokerEpoch": epoch(101)}, {"brokerId": 102, "brokerEpoch": epoch(102)}],
+        });
+        let body = json!({"brokerId": 102, "brokerEpoch": epoch(102), "changes": [change]});
+        node.post("/api/v1/metadata/isr", &body).await.expect_status(200);
+        sleep(Duration::from_secs(90)).await;
+        assert_eq!((partition().leader, partition().isr.len()), (Some(BrokerId(102)), 2));
+
+        let mut new = FakeBroker::start_as(101, old.port, incarnation).await;
+        new.watched().await;
+        sleep(Duration::from_secs(59)).await;
+        assert_eq!(partition().leader, Some(BrokerId(102)));
+        sleep(Duration::from_secs(2)).await;
+        assert_eq!(partition().leader, Some(BrokerId(101)));
+    });
+}
+
+#[test]
 fn next_controller_does_not_add_removed_brokers() {
     with_network(async |_| {
         let node = TestNode::leading_with(LONG).await;
@@ -372,6 +416,7 @@ fn next_controller_does_not_add_removed_brokers() {
             let config = ControllerConfig {
                 session_timeout: LONG,
                 leader_rebalance: Duration::ZERO,
+                leader_return_delay: None,
                 configured_brokers: ClusterConfig::local(1, brokers).brokers,
             };
             Controller::start(node.consensus.clone(), Arc::default(), config, &node.tasks)

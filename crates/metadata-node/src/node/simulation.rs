@@ -93,6 +93,7 @@ impl SimulatedNode {
             timings,
             session_timeout: self.cluster.broker.session_timeout,
             leader_rebalance: self.cluster.broker.leader_rebalance,
+            leader_return_delay: self.cluster.broker.leader_return_delay,
             brokers: self.cluster.brokers.clone(),
             security: self.cluster.security.clone(),
         })

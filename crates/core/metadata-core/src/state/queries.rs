@@ -150,22 +150,21 @@ impl State {
         self.partitions.moving_topics().filter_map(|name| self.topic(name.as_str()))
     }
 
-    /// Returns up to `limit` partitions whose preferred replica is in sync and ONLINE but is not
-    /// the leader. Takes time proportional to the number of partitions not led by their preferred
-    /// replica.
-    pub fn partitions_for_preferred_election(&self, limit: usize) -> Vec<(TopicName, PartitionId)> {
+    /// Returns the partitions whose preferred replica is in sync and ONLINE but is not the leader,
+    /// each with that replica. Takes time proportional to the number of partitions not led by their
+    /// preferred replica.
+    pub fn partitions_for_preferred_election(&self) -> Vec<(TopicName, PartitionId, BrokerId)> {
         let is_online = |id| self.brokers.is_online(id);
         let candidates = ElectionCandidates { brokers: &self.brokers, is_online: &is_online };
         let topics = self.partitions.non_preferred_topics().filter_map(|name| self.topic(name.as_str()));
         let partitions = topics.flat_map(|topic| {
             let rules = ElectionRules::of(self, topic);
-            let electable = topic
-                .partitions
-                .iter()
-                .filter(move |it| elect_preferred_leader(it, rules, candidates).is_some());
-            electable.map(|partition| (topic.topic_name.clone(), partition.id))
+            topic.partitions.iter().filter_map(move |partition| {
+                let preferred = elect_preferred_leader(partition, rules, candidates)?.leader?;
+                Some((topic.topic_name.clone(), partition.id, preferred))
+            })
         });
-        partitions.take(limit).collect()
+        partitions.collect()
     }
 
     /// The digest of the whole state. Equal states have equal digests on every node, build and

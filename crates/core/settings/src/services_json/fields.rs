@@ -361,6 +361,13 @@ pub(super) static BROKER_TIMINGS: Section = Section {
              ONLINE. 0 disables it (Kafka: `auto.leader.rebalance.enable`, \
              `leader.imbalance.check.interval.seconds`).",
         ),
+        field(
+            "leaderReturnDelayMs",
+            FieldKind::Integer(0..=TIMING_MS_MAX, "ms"),
+            Presence::Derived("60000 for a broker with a DNS name, 0 for `localhost` and IP addresses"),
+            "Time for which a preferred leader must be reachable and in sync before leadership returns to \
+             it. Must exceed the time for which clients cache the address of a restarted broker.",
+        ),
     ],
 };
 

@@ -169,6 +169,7 @@ fn broker_timings(object: &ObjectReader<'_>, errors: &mut Errors) -> BrokerTimin
         },
         metadata_refresh: ms("metadataRefreshMs", default.metadata_refresh),
         leader_rebalance: ms("leaderRebalanceMs", default.leader_rebalance),
+        leader_return_delay: object.integer("leaderReturnDelayMs", errors).map(Duration::from_millis),
     }
 }
 

@@ -53,6 +53,7 @@ fn a_rendered_configuration_is_parsed_to_itself() {
     };
     let mut plain = ClusterConfig::local(1, 1);
     plain.security.is_mode_set = true;
+    plain.broker.leader_return_delay = Some(Duration::ZERO);
     for config in
         [ClusterConfig::local(1, 0), ClusterConfig::local(3, 3), ClusterConfig::local(7, 9), encrypted, plain]
     {
@@ -387,6 +388,8 @@ fn every_timing_is_parsed_at_its_bounds() {
         ("broker", "metadataRefreshMs", largest, r#""heartbeatMs": 500"#),
         ("broker", "leaderRebalanceMs", 0, r#""heartbeatMs": 500"#),
         ("broker", "leaderRebalanceMs", largest, r#""heartbeatMs": 500"#),
+        ("broker", "leaderReturnDelayMs", 0, r#""heartbeatMs": 500"#),
+        ("broker", "leaderReturnDelayMs", largest, r#""heartbeatMs": 500"#),
         ("raft", "heartbeatMs", 1, r#""electionTimeoutMs": [2, 3]"#),
         ("raft", "heartbeatMs", 60_000, r#""electionTimeoutMs": [120000, 3600000]"#),
     ];
@@ -402,6 +405,7 @@ fn every_timing_is_parsed_at_its_bounds() {
             (_, "sessionTimeoutMs") => config.broker.session_timeout,
             (_, "requestTimeoutMs") => config.broker.request_timeout,
             (_, "metadataRefreshMs") => config.broker.metadata_refresh,
+            (_, "leaderReturnDelayMs") => config.broker.leader_return_delay.unwrap(),
             _ => config.broker.leader_rebalance,
         };
         assert_eq!(read, Duration::from_millis(value), "{section}.{name}");

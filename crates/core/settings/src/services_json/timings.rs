@@ -78,6 +78,9 @@ pub struct BrokerTimings {
     pub metadata_refresh: Duration,
     /// The interval at which leadership is moved back to preferred replicas. Zero disables it.
     pub leader_rebalance: Duration,
+    /// How long a preferred replica must be reachable and in sync before it leads again. With
+    /// `None`, the controller chooses the time from the addresses of each broker.
+    pub leader_return_delay: Option<Duration>,
 }
 
 impl Default for BrokerTimings {
@@ -88,6 +91,7 @@ impl Default for BrokerTimings {
             request_timeout: Duration::from_secs(1),
             metadata_refresh: Duration::from_secs(120),
             leader_rebalance: Duration::from_secs(30),
+            leader_return_delay: None,
         }
     }
 }

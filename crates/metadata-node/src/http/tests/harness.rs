@@ -139,6 +139,7 @@ impl TestNode {
         let config = ControllerConfig {
             session_timeout,
             leader_rebalance: Duration::from_millis(50),
+            leader_return_delay: None,
             configured_brokers: Vec::new(),
         };
         let controller = Controller::start(consensus.clone(), Arc::clone(&metrics), config, &tasks);
