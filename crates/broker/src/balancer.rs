@@ -103,8 +103,9 @@ impl Balancer {
     async fn step(&self, is_active: bool) -> Result<bool, String> {
         let brokers: Vec<Broker> = self.image.read(|state| state.brokers().cloned().collect());
         let usage = disk_usage(&brokers).await?;
-        let capacities: Vec<BrokerCapacity> =
-            brokers.iter().map(|broker| capacity(broker, usage.get(&broker.broker_id))).collect();
+        let capacities: Vec<BrokerCapacity> = self.image.read(|state| {
+            brokers.iter().map(|broker| capacity(state, broker, usage.get(&broker.broker_id))).collect()
+        });
         let topics: Vec<Arc<Topic>> = self.image.read(|state| state.topics().cloned().collect());
         let partitions = sizes(&topics, &usage);
         let plan = if is_active {
@@ -144,9 +145,11 @@ fn can_move(state: &State, me: BrokerId) -> bool {
         && state.reassigning_topics().next().is_none()
 }
 
-/// Returns a hash that changes when a broker or a replica is added, moved or removed.
+/// Returns a hash that changes when a broker or a replica is added, moved or removed. A cordon
+/// counts as a removal.
 fn hash_replicas(state: &State) -> u64 {
     let brokers = state.brokers().map(|broker| broker.broker_id);
+    let brokers = brokers.filter(|id| !state.broker_configs().is_cordoned(*id));
     let hash = brokers.fold(Fnv1a::default(), |hash, id| hash.bytes(&id.0.to_be_bytes()));
     let hash = state.topics().fold(hash, |hash, topic| {
         let hash = hash.bytes(topic.topic_id.0.as_bytes());
@@ -168,11 +171,11 @@ async fn disk_usage(brokers: &[Broker]) -> Result<BTreeMap<BrokerId, DiskUsage>,
     Ok(usage)
 }
 
-fn capacity(broker: &Broker, usage: Option<&DiskUsage>) -> BrokerCapacity {
+fn capacity(state: &State, broker: &Broker, usage: Option<&DiskUsage>) -> BrokerCapacity {
     BrokerCapacity {
         broker_id: broker.broker_id,
         rack: broker.rack.clone(),
-        is_live: true,
+        is_live: !state.broker_configs().is_cordoned(broker.broker_id),
         free_bytes: balance::usable_bytes(usage.and_then(|usage| usage.free_bytes)),
         replica_bytes_max: balance::usable_bytes(usage.and_then(|usage| usage.largest_free_bytes)),
     }
@@ -222,6 +225,26 @@ mod tests {
         let mut state = State::new(ClusterId("test".to_owned()));
         state.evolve(MetadataVersion(1), &Event::TopicCreated { topic: Arc::new(topic) });
         hash_replicas(&state)
+    }
+
+    #[test]
+    fn a_cordon_excludes_a_broker_and_causes_a_new_plan() {
+        let broker: Broker = serde_json::from_value(serde_json::json!({
+            "brokerId": 1, "brokerEpoch": 1, "incarnationId": Uuid::nil(), "host": "localhost", "port": 8081,
+            "status": "ONLINE",
+        }))
+        .unwrap();
+        let mut state = State::new(ClusterId("test".to_owned()));
+        state.evolve(MetadataVersion(1), &Event::BrokerRegistered { broker: broker.clone() });
+        let before = hash_replicas(&state);
+        assert!(capacity(&state, &broker, None).is_live);
+        let configs = [("cordoned.log.dirs".to_owned(), "*".to_owned())].into();
+        state.evolve(
+            MetadataVersion(2),
+            &Event::BrokerConfigsChanged { broker_id: Some(BrokerId(1)), configs },
+        );
+        assert!(!capacity(&state, &broker, None).is_live);
+        assert_ne!(hash_replicas(&state), before);
     }
 
     #[test]

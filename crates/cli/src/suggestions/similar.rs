@@ -7,12 +7,13 @@ use clap::error::{ContextKind, ContextValue};
 
 /// Commands that delete or move data, or change permissions. They are suggested only for words with
 /// a single typo.
-const RISKY_COMMANDS: [&str; 23] = [
+const RISKY_COMMANDS: [&str; 24] = [
     "abort",
     "acl",
     "allow",
     "cancel",
     "cancel-reassign",
+    "cordon",
     "delete",
     "delete-queue",
     "deny",

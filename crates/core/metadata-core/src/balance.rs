@@ -46,7 +46,8 @@ pub struct BrokerCapacity {
     pub broker_id: BrokerId,
     /// The rack, if it is known.
     pub rack: Option<String>,
-    /// Whether the broker is live. Only live brokers get replicas.
+    /// Whether the broker is live and has no cordon. Only such brokers get replicas, and a
+    /// rebalance leaves the replicas of the others where they are.
     pub is_live: bool,
     /// The number of bytes that new replicas may use.
     pub free_bytes: u64,
@@ -104,10 +105,10 @@ pub enum MoveReason {
 /// The reason why a broker cannot be drained.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum DrainError {
-    /// Each live broker already has a replica of the partition.
+    /// Each live broker without a cordon already has a replica of the partition.
     #[error(
         "cannot move the replica of {topic_name}:{partition} from broker {broker_id}: all other live \
-         brokers already have one"
+         brokers already have one or are cordoned"
     )]
     TooFewBrokers { topic_name: TopicName, partition: PartitionId, broker_id: BrokerId },
     /// No broker has enough free space for the replica.
@@ -122,7 +123,7 @@ pub enum DrainError {
     },
 }
 
-/// Plans the moves that take all replicas off `broker_id`. The largest partitions come first,
+/// Plans the moves that take all replicas off these brokers. The largest partitions come first,
 /// because they are the hardest to place.
 ///
 /// # Errors
@@ -130,20 +131,24 @@ pub enum DrainError {
 pub fn drain(
     brokers: &[BrokerCapacity],
     partitions: &[PartitionSize],
-    broker_id: BrokerId,
+    drained: &[BrokerId],
 ) -> Result<Vec<PlannedMove>, DrainError> {
     let mut planner = Planner::new(brokers, partitions);
-    if let Some(broker) = planner.brokers.get_mut(&broker_id) {
-        broker.is_live = false;
+    for id in drained {
+        if let Some(broker) = planner.brokers.get_mut(id) {
+            // Its rack must not count as taken while another replica of the same partition moves.
+            (broker.is_live, broker.rack) = (false, None);
+        }
     }
-    let on_broker = partitions.iter().enumerate().filter(|(_, it)| it.replicas.contains(&broker_id));
-    let mut affected: Vec<(usize, &PartitionSize)> = on_broker.collect();
-    affected.sort_by_key(|(_, partition)| Reverse(partition.bytes));
-    for (index, partition) in affected {
-        let Some(to) = planner.destination(index, broker_id) else {
-            return Err(planner.explain_drain_error(index, partition, broker_id));
-        };
-        planner.replace(index, broker_id, to, MoveReason::Drain);
+    let mut largest_first: Vec<(usize, &PartitionSize)> = partitions.iter().enumerate().collect();
+    largest_first.sort_by_key(|(_, partition)| Reverse(partition.bytes));
+    for (index, partition) in largest_first {
+        for from in partition.replicas.iter().copied().filter(|id| drained.contains(id)) {
+            let Some(to) = planner.destination(index, from) else {
+                return Err(planner.explain_drain_error(index, partition, from));
+            };
+            planner.replace(index, from, to, MoveReason::Drain);
+        }
     }
     Ok(planner.into_moves())
 }

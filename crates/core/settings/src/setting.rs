@@ -116,6 +116,7 @@ impl fmt::Display for ValueKind {
                 write!(f, ", because {why}")
             }
             Self::OneOf(words) => write!(f, "one of {}", words.join(", ")),
+            Self::ListOf([word]) => write!(f, "`{word}` or empty"),
             Self::ListOf(words) => write!(f, "a comma-separated list of {}, or empty", words.join(", ")),
             Self::Text => f.write_str("any text"),
             Self::ThrottledReplicas => f.write_str("`*` or a comma-separated list of partition:broker"),

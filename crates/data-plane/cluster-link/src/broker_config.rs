@@ -26,8 +26,8 @@ impl BrokerConfig {
     /// a unit: `7d`, `1GiB`.
     ///
     /// # Errors
-    /// Returns [`InvalidBrokerConfig`] if a setting is invalid or is a cluster-wide setting, which
-    /// only the controllers store.
+    /// Returns [`InvalidBrokerConfig`] if a setting is invalid, or if only the controllers can
+    /// store it.
     pub fn parse<'a>(settings: impl IntoIterator<Item = &'a str>) -> Result<Self, InvalidBrokerConfig> {
         let mut values = BTreeMap::new();
         for text in settings {
@@ -36,10 +36,11 @@ impl BrokerConfig {
             let (name, value) = (name.trim(), value.trim());
             let number = broker_config::setting(name).and_then(|it| it.setting.parse_with_unit(value));
             let value = number.map_or_else(|| value.to_owned(), |number| number.to_string());
-            if broker_config::validate_one(name, &value)?.update_mode == UpdateMode::ClusterWide {
-                return Err(InvalidBrokerConfig::ClusterWide(name.to_owned()));
-            }
-            values.insert(name.to_owned(), value);
+            match broker_config::validate_one(name, &value)?.update_mode {
+                UpdateMode::ClusterWide => return Err(InvalidBrokerConfig::ClusterWide(name.to_owned())),
+                UpdateMode::SingleBroker => return Err(InvalidBrokerConfig::SingleBroker(name.to_owned())),
+                UpdateMode::ReadOnly | UpdateMode::PerBroker => values.insert(name.to_owned(), value),
+            };
         }
         Ok(Self { values })
     }
@@ -306,13 +307,12 @@ mod tests {
                 UpdateMode::ReadOnly => "at start",
                 UpdateMode::PerBroker => "broker, cluster",
                 UpdateMode::ClusterWide => "cluster",
+                UpdateMode::SingleBroker => "broker",
             };
             let topic = topic_setting.map(|topic| format!(" Default of `{topic}`.")).unwrap_or_default();
-            let row = format!(
-                "| `{}` | `{}` | {change} | {}{topic} |\n",
-                setting.name, setting.default, setting.doc
-            );
-            brokers += &row;
+            let default =
+                if setting.default.is_empty() { String::new() } else { format!("`{}`", setting.default) };
+            brokers += &format!("| `{}` | {default} | {change} | {}{topic} |\n", setting.name, setting.doc);
         }
         let mut topics = "| setting | default | takes | meaning |\n|---|---|---|---|\n".to_owned();
         for setting in settings::topic_config::SETTINGS {

@@ -251,7 +251,10 @@ async fn require_stopped(api: &Api, term: Term, id: BrokerId) -> ApiResult<()> {
 /// Converts a broker to its API representation, without its last heartbeat.
 pub(super) fn broker_info(state: &Metadata, broker: &Broker) -> BrokerInfo {
     let id = broker.broker_id;
-    BrokerInfo::new(broker, state.leader_partitions(id), state.replica_partitions(id))
+    BrokerInfo {
+        cordoned: state.broker_configs().is_cordoned(id),
+        ..BrokerInfo::new(broker, state.leader_partitions(id), state.replica_partitions(id))
+    }
 }
 
 pub(super) fn unknown_broker(id: BrokerId) -> ProblemResponse {

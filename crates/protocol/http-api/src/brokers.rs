@@ -110,6 +110,9 @@ pub struct BrokerInfo {
     pub capacity: Option<BrokerCapacity>,
     /// Status of the broker.
     pub status: BrokerStatus,
+    /// Whether the broker gets no new replicas, because it has the setting `cordoned.log.dirs`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub cordoned: bool,
     /// Time of the last heartbeat, in Unix milliseconds. Only the controller returns it, and only
     /// after the first heartbeat in its term.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -147,6 +150,7 @@ impl BrokerInfo {
             remote_storage: broker.remote_storage,
             capacity: broker.capacity,
             status: broker.status,
+            cordoned: false,
             last_heartbeat: None,
             metadata_version: None,
             last_caught_up: None,

@@ -1,5 +1,5 @@
-//! `dmq broker list`, `describe`, `config`, `add`, `drain` and `remove`. With `--id`, `dmq broker`
-//! runs a broker instead: see [`crate::commands::broker::server`].
+//! `dmq broker list`, `describe`, `config`, `remove` and the other subcommands. With `--id`,
+//! `dmq broker` runs a broker instead: see [`crate::commands::broker::server`].
 
 use std::io::{self, Write};
 
@@ -11,7 +11,7 @@ use metadata_client::{CallError, HttpRequest, MetadataClient, api};
 use serde::Serialize;
 use transport::client_url;
 
-use super::add::AddArgs;
+use super::{add::AddArgs, cordon};
 use crate::{
     commands::{
         shared::{
@@ -49,21 +49,41 @@ pub(crate) enum BrokerCommand {
     },
     /// Add a broker to a cluster started with `dmq up`
     Add(AddArgs),
-    /// Move all replicas to other brokers, so that the broker can be removed
+    /// Stop placing new replicas on brokers; they keep their replicas and continue to lead
+    Cordon {
+        /// IDs of the brokers to cordon
+        #[arg(value_name = "ID", required = true, value_delimiter = ',')]
+        ids: Vec<BrokerId>,
+    },
+    /// Place new replicas on cordoned brokers again
+    Uncordon {
+        /// IDs of the brokers to uncordon
+        #[arg(value_name = "ID", required = true, value_delimiter = ',')]
+        ids: Vec<BrokerId>,
+    },
+    /// Cordon brokers and move all their replicas to others, so that they can be removed
     ///
     /// The moves start immediately; use --dry-run to preview them. After Ctrl-C, moves in progress
     /// continue without the --throttle limit. Run the command again to start the remaining moves.
     Drain {
-        /// ID of the broker to drain
-        id: BrokerId,
+        /// IDs of the brokers to drain
+        #[arg(value_name = "ID", required = true, value_delimiter = ',')]
+        ids: Vec<BrokerId>,
         #[command(flatten)]
         moves: MoveArgs,
     },
-    /// Unregister a stopped broker that has no replicas
+    /// Exit with 0 if brokers have no replicas, and otherwise print how to drain them
+    CheckEmpty {
+        /// IDs of the brokers to check; unknown ones count as empty
+        #[arg(value_name = "ID", required = true, value_delimiter = ',')]
+        ids: Vec<BrokerId>,
+    },
+    /// Unregister stopped brokers that have no replicas
     #[command(visible_alias = "rm")]
     Remove {
-        /// ID of the broker to remove
-        id: BrokerId,
+        /// IDs of the brokers to remove
+        #[arg(value_name = "ID", required = true, value_delimiter = ',')]
+        ids: Vec<BrokerId>,
     },
 }
 
@@ -99,21 +119,40 @@ impl BrokerCommand {
             }
             Self::Config { id, change } => change.run(ConfigOwner::Brokers(Some(id)), connection).await,
             Self::Add(args) => args.run(connection).await,
-            Self::Drain { id, moves } => moves.run(Goal::Drain(id), connection).await,
-            Self::Remove { id } => {
-                if let Err(error) = client.call(&api::remove_broker(id)).await {
-                    return Err(removal_failure(error, id, &client).await);
-                }
-                say!("removed broker {id}");
-                if let Some(up) = UpCluster::find_connected(connection)
-                    && let Err(error) = up.control.forget_broker(id).await
-                {
-                    say!("the next `dmq up` starts it again: {error}");
-                }
-                Ok(())
-            }
+            Self::Cordon { ids } => cordon::cordon(&client, &ids).await,
+            Self::Uncordon { ids } => cordon::uncordon(&client, &ids).await,
+            Self::Drain { ids, moves } => moves.run(Goal::Drain(&ids), connection).await,
+            Self::CheckEmpty { ids } => cordon::check_empty(&client, &ids).await,
+            Self::Remove { ids } => remove(&ids, &client, connection).await,
         }
     }
+}
+
+/// Removes brokers. It continues after a refusal, so that a second attempt with the same ids gets
+/// past those that the first one removed.
+async fn remove(
+    ids: &[BrokerId],
+    client: &MetadataClient,
+    connection: &ConnectionArgs,
+) -> Result<(), Failure> {
+    let mut failed: Option<Failure> = None;
+    for id in ids.iter().copied() {
+        if let Err(error) = client.call(&api::remove_broker(id)).await {
+            let mut failure = removal_failure(error, id, client).await;
+            if let Some(earlier) = failed {
+                failure.message = format!("{}\n     {}", earlier.message, failure.message);
+            }
+            failed = Some(failure);
+            continue;
+        }
+        say!("removed broker {id}");
+        if let Some(up) = UpCluster::find_connected(connection)
+            && let Err(error) = up.control.forget_broker(id).await
+        {
+            say!("the next `dmq up` starts it again: {error}");
+        }
+    }
+    failed.map_or(Ok(()), Err)
 }
 
 /// Converts a failed removal to an error. If the broker is still running, adds the command that
@@ -150,7 +189,7 @@ impl BrokerList {
         for broker in &self.0 {
             table.row([
                 broker.broker_id.to_string(),
-                crate::commands::name_of(&broker.status),
+                cordon::describe_status(broker),
                 broker.broker_epoch.to_string(),
                 client_url(&broker.url()).into_owned(),
                 comma_separated(broker.kafka_addresses()),

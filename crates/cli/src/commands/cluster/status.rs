@@ -240,7 +240,7 @@ impl ClusterView {
         for broker in &self.brokers {
             table.row([
                 broker.broker_id.to_string(),
-                broker.status.to_string(),
+                crate::commands::broker::cordon::describe_status(broker),
                 or_dash(broker.rack.as_ref()),
                 broker.leader_partitions.to_string(),
                 broker.replica_partitions.to_string(),

@@ -75,9 +75,9 @@ fn a_new_broker_gets_its_part_of_the_replicas_and_leaders() {
 fn a_replica_must_fit_on_one_disk() {
     let mut brokers = brokers(&[(1, None), (2, None)]);
     brokers[1].replica_bytes_max = GIB;
-    let large = drain(&brokers, &partitions(&[(2 * GIB, &[1])]), BrokerId(1));
+    let large = drain(&brokers, &partitions(&[(2 * GIB, &[1])]), &[BrokerId(1)]);
     assert!(matches!(large, Err(DrainError::TooLittleSpace { free_bytes: GIB, .. })), "{large:?}");
-    assert!(drain(&brokers, &partitions(&[(GIB, &[1]), (GIB, &[1])]), BrokerId(1)).is_ok());
+    assert!(drain(&brokers, &partitions(&[(GIB, &[1]), (GIB, &[1])]), &[BrokerId(1)]).is_ok());
 }
 
 #[test]
@@ -124,7 +124,7 @@ fn replicas_on_one_rack_are_spread_first() {
 #[test]
 fn a_drained_broker_is_replaced_on_its_rack_and_in_its_role() {
     let brokers = brokers(&[(1, Some("a")), (2, Some("b")), (3, Some("b")), (4, Some("a"))]);
-    let moves = drain(&brokers, &partitions(&[(GIB, &[1, 2]), (0, &[2, 4])]), BrokerId(1)).unwrap();
+    let moves = drain(&brokers, &partitions(&[(GIB, &[1, 2]), (0, &[2, 4])]), &[BrokerId(1)]).unwrap();
     assert_eq!(moves.len(), 1);
     assert_eq!((moves[0].replicas.as_slice(), moves[0].bytes), (&[BrokerId(4), BrokerId(2)][..], GIB));
 }
@@ -133,18 +133,32 @@ fn a_drained_broker_is_replaced_on_its_rack_and_in_its_role() {
 fn a_drain_that_is_not_possible_is_refused() {
     let before = partitions(&[(5 * GIB, &[1, 2])]);
     let mut three = brokers(&[(1, None), (2, None), (3, None)]);
-    let refused = drain(&three[..2], &before, BrokerId(1)).unwrap_err();
+    let refused = drain(&three[..2], &before, &[BrokerId(1)]).unwrap_err();
     assert_eq!(
         refused.to_string(),
-        "cannot move the replica of orders:0 from broker 1: all other live brokers already have one"
+        "cannot move the replica of orders:0 from broker 1: all other live brokers already have one or are cordoned"
     );
     three[2].free_bytes = 4 * GIB;
-    let refused = drain(&three, &before, BrokerId(1)).unwrap_err();
+    let refused = drain(&three, &before, &[BrokerId(1)]).unwrap_err();
     assert!(matches!(refused, DrainError::TooLittleSpace { free_bytes, .. } if free_bytes == 4 * GIB));
     three[2].free_bytes = 5 * GIB;
-    assert_eq!(drain(&three, &before, BrokerId(1)).unwrap().len(), 1);
+    assert_eq!(drain(&three, &before, &[BrokerId(1)]).unwrap().len(), 1);
     three[2].is_live = false;
-    assert!(matches!(drain(&three, &before, BrokerId(1)), Err(DrainError::TooFewBrokers { .. })));
+    assert!(matches!(drain(&three, &before, &[BrokerId(1)]), Err(DrainError::TooFewBrokers { .. })));
+}
+
+#[test]
+fn brokers_that_are_drained_together_get_no_replicas_of_each_other() {
+    let racks = [(1, Some("a")), (2, Some("b")), (3, Some("c")), (4, Some("a")), (5, Some("b"))];
+    let before = partitions(&[(GIB, &[4, 5, 3]), (GIB, &[1, 5]), (GIB, &[4])]);
+    let drained = [BrokerId(4), BrokerId(5)];
+    let moves = drain(&brokers(&racks), &before, &drained).unwrap();
+    assert_eq!(moves.iter().map(|planned| planned.bytes).collect::<Vec<_>>(), [2 * GIB, GIB, GIB]);
+    let after = moved(&before, &moves);
+    assert_eq!(after[0].replicas.iter().map(|id| id.0).collect::<BTreeSet<_>>(), [1, 2, 3].into());
+    assert_eq!(counts(&after).into_keys().collect::<Vec<_>>(), [1, 2, 3]);
+    let refused = drain(&brokers(&racks[1..]), &before[..1], &drained);
+    assert!(matches!(refused, Err(DrainError::TooFewBrokers { broker_id: BrokerId(5), .. })), "{refused:?}");
 }
 
 /// Replicas of 1 to 3 of the brokers 0 to `size - 1`, with any size.
@@ -307,7 +321,7 @@ proptest! {
             described.iter().map(|(bytes, replicas)| (*bytes, replicas.as_slice())).collect();
         let before = partitions(&described);
         let balanced = moved(&before, &rebalance(&brokers, &before));
-        let emptied = drain(&brokers, &before, BrokerId(drained)).map(|moves| moved(&before, &moves));
+        let emptied = drain(&brokers, &before, &[BrokerId(drained)]).map(|moves| moved(&before, &moves));
         for after in [Some(&balanced), emptied.as_ref().ok()].into_iter().flatten() {
             for (old, new) in before.iter().zip(after) {
                 prop_assert_eq!(old.replicas.len(), new.replicas.iter().collect::<BTreeSet<_>>().len());

@@ -7,7 +7,7 @@ use common::{
     limits::{REASSIGNMENTS_PER_COMMAND_MAX, REPLICATION_FACTOR_MAX},
 };
 
-use super::{Decision, check_limit, partitions::Changes};
+use super::{Decision, check_limit, partitions::Changes, topics::describe_cordon};
 use crate::{
     CommandOutcome, Rejection, State,
     command::ReplicaMove,
@@ -39,7 +39,7 @@ fn reassign_one(
     let rules = ElectionRules::of(state, topic);
     let after = match replicas {
         Some(target) => {
-            check_target(state, requested, target)?;
+            check_target(state, requested, current, target)?;
             reassignment::start(current, rules, target)
         }
         None if current.reassignment.is_none() => {
@@ -64,8 +64,13 @@ fn reassign_one(
 }
 
 /// Checks that the target consists of distinct registered brokers. An absent broker gets the data
-/// when it returns.
-fn check_target(state: &State, requested: &ReplicaMove, target: &[BrokerId]) -> Result<(), Rejection> {
+/// when it returns. A cordoned broker can only keep the replica that it has.
+fn check_target(
+    state: &State,
+    requested: &ReplicaMove,
+    current: &Partition,
+    target: &[BrokerId],
+) -> Result<(), Rejection> {
     if target.is_empty() || target.len() > REPLICATION_FACTOR_MAX {
         let count = target.len();
         return Err(invalid(
@@ -80,6 +85,9 @@ fn check_target(state: &State, requested: &ReplicaMove, target: &[BrokerId]) -> 
         }
         if state.broker(*replica).is_none() {
             return Err(invalid(requested, &format!("broker {replica} is not registered")));
+        }
+        if state.broker_configs().is_cordoned(*replica) && !current.replicas.contains(replica) {
+            return Err(invalid(requested, &describe_cordon(*replica)));
         }
     }
     Ok(())

@@ -274,7 +274,8 @@ fn check_partitions(state: &State, requested: i32, existing: usize) -> Result<us
     Ok(added)
 }
 
-/// Selects brokers for new partitions. All registered brokers can be selected, as in Kafka.
+/// Selects brokers for new partitions. All registered brokers without a cordon can be selected, as
+/// in Kafka.
 fn assign(
     state: &State,
     first_partition: usize,
@@ -287,7 +288,9 @@ fn assign(
         rack: broker.rack.as_deref(),
         is_live: broker.status == BrokerStatus::Online,
     });
-    let candidates: Vec<_> = candidates.collect();
+    let (cordoned, candidates): (Vec<_>, Vec<_>) =
+        candidates.partition(|broker| state.broker_configs().is_cordoned(broker.broker_id));
+    let cordoned: Vec<String> = cordoned.iter().map(|broker| broker.broker_id.to_string()).collect();
     let invalid = |detail| Err(Rejection::InvalidReplicationFactor { detail });
     let replication_factor = match usize::try_from(replication_factor) {
         Ok(factor @ 1..=REPLICATION_FACTOR_MAX) => factor,
@@ -297,14 +300,22 @@ fn assign(
             ));
         }
     };
-    if replication_factor > candidates.len() {
-        let count = candidates.len();
+    if replication_factor > state.broker_count() {
+        let count = state.broker_count();
         return invalid(format!(
             "replicationFactor is {replication_factor}, but the number of registered brokers is {count}"
         ));
     }
+    if replication_factor > candidates.len() {
+        let (count, cordoned) = (candidates.len(), cordoned.join(", "));
+        return invalid(format!(
+            "replicationFactor is {replication_factor}, but the number of brokers without a cordon is \
+             {count}; add a broker, or uncordon or remove one of these: {cordoned}"
+        ));
+    }
     if !candidates.iter().any(|broker| broker.is_live) {
-        return invalid("no broker is ONLINE, so new partitions would have no leader".to_owned());
+        let brokers = if cordoned.is_empty() { "broker" } else { "broker without a cordon" };
+        return invalid(format!("no {brokers} is ONLINE, so new partitions would have no leader"));
     }
     Ok(place(&candidates, PlacementRequest { first_partition, partitions, replication_factor, seed }))
 }
@@ -340,8 +351,8 @@ fn check_assignments(
 }
 
 /// Checks the replicas of new partitions, which start at id `first`. Each partition must have as
-/// many replicas as partition 0, on distinct registered brokers. At least one of them must be
-/// ONLINE.
+/// many replicas as partition 0, on distinct registered brokers without a cordon. At least one of
+/// them must be ONLINE.
 fn check_replicas(
     state: &State,
     first: usize,
@@ -364,6 +375,9 @@ fn check_replicas(
             if state.broker(*replica).is_none() {
                 return invalid(format!("partition {partition}: broker {replica} is not registered"));
             }
+            if state.broker_configs().is_cordoned(*replica) {
+                return invalid(format!("partition {partition}: {}", describe_cordon(*replica)));
+            }
         }
         if !replicas.iter().any(|replica| state.brokers.is_online(*replica)) {
             let ids: Vec<String> = replicas.iter().map(BrokerId::to_string).collect();
@@ -374,6 +388,11 @@ fn check_replicas(
         }
     }
     Ok(assignments.to_vec())
+}
+
+/// Explains why a replica cannot be placed on a cordoned broker.
+pub(super) fn describe_cordon(broker: BrokerId) -> String {
+    format!("broker {broker} is cordoned; choose another broker, or run `dmq broker uncordon {broker}`")
 }
 
 /// Creates new partitions.

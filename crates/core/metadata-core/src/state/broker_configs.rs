@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use common::BrokerId;
-use settings::{Configs, SettingKey, SettingValue};
+use settings::{Configs, SettingKey, SettingValue, broker_config::CORDONED_LOG_DIRS};
 
 use crate::digest::Digest;
 
@@ -28,6 +28,12 @@ impl BrokerConfigs {
     /// The settings of one broker, if it has any.
     pub fn broker(&self, id: BrokerId) -> Option<&Configs> {
         self.by_broker.get(&id)
+    }
+
+    /// Whether a broker must not get new replicas (KIP-1066).
+    pub fn is_cordoned(&self, id: BrokerId) -> bool {
+        let directories = self.broker(id).and_then(|configs| configs.get(CORDONED_LOG_DIRS.name()));
+        directories.is_some_and(|directories| !directories.trim().is_empty())
     }
 
     /// The brokers with their own settings.

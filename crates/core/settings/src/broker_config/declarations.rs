@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::UpdateMode::{self, ClusterWide, PerBroker, ReadOnly};
+use super::UpdateMode::{self, ClusterWide, PerBroker, ReadOnly, SingleBroker};
 use crate::{
     RateLimit, Setting, SettingKey, ValueKind,
     setting_key::{SettingValue, holds_all},
@@ -49,6 +49,9 @@ settings! {
         "Close connections that have been idle for longer than this.";
     ReadOnly "connections.max.reauth.ms" CONNECTIONS_MAX_REAUTH_MS: Duration = long(0), "0",
         "Time after which a client must log in again on its connection. 0 means never.";
+    SingleBroker "cordoned.log.dirs" CORDONED_LOG_DIRS: String = ValueKind::ListOf(&["*"]), "",
+        "`*` cordons the broker: it keeps its replicas, but gets no new ones. Unlike in Kafka, single \
+         directories cannot be cordoned.";
     PerBroker "default.replication.factor" DEFAULT_REPLICATION_FACTOR: i32 = int(1), "3",
         "Default number of replicas for new topics (1 in Kafka). Limited to the number of brokers.";
     ClusterWide "errors.deadletterqueue.auto.create.topics.enable"

@@ -35,6 +35,9 @@ pub enum UpdateMode {
     PerBroker,
     /// At any time, but only for all brokers, because the controllers use the value too.
     ClusterWide,
+    /// At any time, but only for one broker. It cannot be set at the start, because the controllers
+    /// use the value.
+    SingleBroker,
 }
 
 /// A broker setting.

@@ -64,6 +64,19 @@ fn invalid_changes_are_rejected_with_the_reason() {
 }
 
 #[test]
+fn only_all_directories_of_one_broker_can_be_cordoned() {
+    let check = |value: &str, single_broker| {
+        validate(&configs(&[("cordoned.log.dirs", value)]), single_broker).map_err(|error| error.to_string())
+    };
+    assert_eq!((check("*", true), check("", true)), (Ok(()), Ok(())));
+    assert_eq!(
+        check("/data/1", true).unwrap_err(),
+        "`cordoned.log.dirs` is \"/data/1\"; it must be `*` or empty"
+    );
+    assert!(check("*", false).unwrap_err().contains("only be set for one registered broker"));
+}
+
+#[test]
 fn topics_inherit_the_most_specific_value() {
     let broker = configs(&[("log.retention.ms", "1"), ("max.connections", "5")]);
     let cluster = configs(&[("log.retention.ms", "2"), ("log.segment.bytes", "100")]);

@@ -59,6 +59,9 @@ pub enum InvalidBrokerConfig {
     /// The setting must be the same for all brokers.
     #[error("`{0}` must be the same on all brokers; set it for the cluster, not for one broker")]
     ClusterWide(String),
+    /// The setting describes one running broker.
+    #[error("`{0}` can only be set for one registered broker, with `dmq broker config ID -c {0}=...`")]
+    SingleBroker(String),
     /// The setting bounds a group setting, and the new value would leave no valid range or exclude
     /// a value already in use.
     #[error(transparent)]
@@ -73,7 +76,8 @@ impl InvalidBrokerConfig {
             | Self::Unknown(name)
             | Self::BrokerProperty(name)
             | Self::ReadOnly(name)
-            | Self::ClusterWide(name) => name,
+            | Self::ClusterWide(name)
+            | Self::SingleBroker(name) => name,
             Self::Value { name, .. } | Self::TooLong { name, .. } => name,
             Self::GroupConfig(error) => error.name(),
         }
@@ -104,7 +108,8 @@ pub fn check_update(name: &str, single_broker: bool) -> Result<&'static BrokerSe
     match known.update_mode {
         UpdateMode::ReadOnly => Err(InvalidBrokerConfig::ReadOnly(name.to_owned())),
         UpdateMode::ClusterWide if single_broker => Err(InvalidBrokerConfig::ClusterWide(name.to_owned())),
-        UpdateMode::ClusterWide | UpdateMode::PerBroker => Ok(known),
+        UpdateMode::SingleBroker if !single_broker => Err(InvalidBrokerConfig::SingleBroker(name.to_owned())),
+        UpdateMode::ClusterWide | UpdateMode::PerBroker | UpdateMode::SingleBroker => Ok(known),
     }
 }
 

@@ -1,4 +1,4 @@
-//! `dmq broker drain`, `dmq broker remove` and `dmq cluster rebalance`.
+//! `dmq broker cordon`, `drain`, `check-empty` and `remove`, and `dmq cluster rebalance`.
 
 use std::process::{Command, Stdio};
 
@@ -20,6 +20,13 @@ async fn replicas(metadata: &str) -> Vec<(u64, u64)> {
     let brokers = run(metadata, &["broker", "list", "-o", "json"]).await.json();
     let brokers = brokers.as_array().unwrap().iter();
     brokers.map(|it| (it["brokerId"].as_u64().unwrap(), it["replicaPartitions"].as_u64().unwrap())).collect()
+}
+
+/// The ids of the cordoned brokers.
+async fn cordoned(metadata: &str) -> Vec<u64> {
+    let brokers = run(metadata, &["broker", "list", "-o", "json"]).await.json();
+    let cordoned = brokers.as_array().unwrap().iter().filter(|it| it["cordoned"] == true);
+    cordoned.map(|it| it["brokerId"].as_u64().unwrap()).collect()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -45,6 +52,10 @@ async fn a_broker_is_drained_and_removed() {
     assert_eq!(drained.exit, 0, "{}", drained.stderr);
     assert!(drained.stderr.contains("`dmq broker remove 104`"), "{}", drained.stderr);
     assert_eq!(replicas(&metadata).await, [(101, 8), (102, 8), (103, 8), (104, 0)]);
+    let skipped = run(&metadata, &["cluster", "rebalance"]).await;
+    assert_eq!(skipped.stdout, "No replica has to move.\n");
+    assert!(skipped.stderr.contains("`dmq broker uncordon 104`"), "{}", skipped.stderr);
+    assert_eq!(run(&metadata, &["broker", "uncordon", "104"]).await.exit, 0);
     let balanced = run(&metadata, &["cluster", "rebalance"]).await;
     assert_eq!(balanced.exit, 0, "{}", balanced.stderr);
     // Brokers 101 and 104 are on the same rack, so they share its replicas.
@@ -61,6 +72,9 @@ async fn a_broker_is_drained_and_removed() {
     assert_eq!(run(&metadata, &["topic", "create", "single", "-p", "8", "-r", "1"]).await.exit, 0);
     assert_eq!(run(&metadata, &["topic", "delete", "single"]).await.exit, 0);
     assert_eq!(run(&metadata, &["broker", "drain", "104"]).await.exit, 0);
+    let needed = run(&metadata, &["broker", "check-empty", "104"]).await;
+    assert_eq!(needed.exit, 1);
+    assert!(needed.stderr.contains("the deleted topic `single`"), "{}", needed.stderr);
     cluster.terminate("broker-104").await;
     let refused = run(&metadata, &["broker", "remove", "104"]).await;
     assert!(refused.stderr.contains("replica of the deleted topic `single`"), "{}", refused.stderr);
@@ -72,6 +86,51 @@ async fn a_broker_is_drained_and_removed() {
     let refused = run(&metadata, &["broker", "drain", "103"]).await;
     assert_eq!(refused.exit, 1);
     assert!(refused.stderr.contains("start another broker first"), "{}", refused.stderr);
+    assert_eq!(cordoned(&metadata).await, [0; 0], "a refused drain leaves no cordon");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn five_brokers_shrink_to_three_and_grow_again() {
+    let mut cluster = Cluster::start(dmq(), Storage::Sqlite, |spec| spec.brokers = 5).await;
+    let metadata = cluster.observer().urls().join(",");
+    let command = async |line: &str, exit| {
+        let output = run(&metadata, &line.split(' ').collect::<Vec<_>>()).await;
+        assert_eq!(output.exit, exit, "{line}: {}", output.stderr);
+        output
+    };
+    command("topic create orders --assignment 104,103,102;101,104,103", 0).await;
+    let used = command("broker check-empty 104 105 199", 1).await;
+    assert!(used.stderr.ends_with("dmq broker drain 104 105\n"), "{}", used.stderr);
+    command("broker drain 104 105 --dry-run", 0).await;
+    command("broker cordon 104 199", 1).await;
+    assert_eq!(cordoned(&metadata).await, [0; 0]);
+
+    command("broker drain 104 105", 0).await;
+    assert_eq!(cordoned(&metadata).await, [104, 105]);
+    assert!(command("cluster status", 0).await.stdout.contains("ONLINE,cordoned"));
+    command("topic create later -p 5 -r 3", 0).await;
+    command("broker check-empty 104 105 199", 0).await;
+    let warned = command("broker cordon 103", 0).await;
+    assert!(warned.stderr.contains("only 2 brokers can take them"), "{}", warned.stderr);
+    let refused = command("topic create default", 1).await;
+    assert!(refused.stderr.contains("103, 104, 105"), "{}", refused.stderr);
+    command("broker uncordon 103", 0).await;
+
+    cluster.terminate("broker-105").await;
+    let partly = command("broker remove 104 105", 1).await;
+    assert!(partly.stderr.contains("removed broker 105"), "{}", partly.stderr);
+    cluster.terminate("broker-104").await;
+    command("broker remove 104", 0).await;
+    command("broker check-empty 104 105", 0).await;
+    for name in ["broker-104", "broker-105"] {
+        cluster.restart(name).await;
+    }
+    eventually("the brokers register again", DEADLINE, async || {
+        let replicas = replicas(&metadata).await;
+        if replicas.len() == 5 { Ok(()) } else { Err(format!("{replicas:?}")) }
+    })
+    .await;
+    command("topic create wide -r 5", 0).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -92,8 +151,9 @@ async fn brokers_are_balanced_automatically_if_enabled() {
         }
     })
     .await;
-    let refused = run(&metadata, &["broker", "drain", "104"]).await;
-    assert!(refused.stderr.contains("auto.balance.enable=false"), "{}", refused.stderr);
+    let drained = run(&metadata, &["broker", "drain", "104"]).await;
+    assert_eq!(drained.exit, 0, "{}", drained.stderr);
+    assert_eq!(replicas(&metadata).await, [(101, 8), (102, 8), (103, 8), (104, 0)]);
 }
 
 /// The throttled replicas of the topic `big`, and the rate limit of the cluster.

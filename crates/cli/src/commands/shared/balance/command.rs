@@ -2,19 +2,21 @@
 
 use clap::Args;
 use common::BrokerId;
-use metadata_client::{MetadataClient, api};
+use http_api::{BrokerInfo, ClusterImage};
+use metadata_client::MetadataClient;
 use runtime::Tasks;
-use settings::broker_config;
 
 use super::{
-    LINEARIZABLE,
     disks::DiskReader,
     mover::Mover,
-    plan::{ClusterSnapshot, Goal, MovePlan},
+    plan::{ClusterSnapshot, Goal, MovePlan, name_brokers},
     throttle::Throttle,
 };
 use crate::{
-    commands::{broker::find_local_process, shared::execution::DryRunArgs},
+    commands::{
+        broker::{cordon, find_local_process},
+        shared::execution::DryRunArgs,
+    },
     connection::ConnectionArgs,
     exit::Failure,
     output::{count, say},
@@ -37,31 +39,32 @@ pub(crate) struct MoveArgs {
 
 impl MoveArgs {
     /// Shows the plan and carries it out. After Ctrl-C, the moves in progress continue.
-    pub(crate) async fn run(self, goal: Goal, connection: &ConnectionArgs) -> Result<(), Failure> {
+    pub(crate) async fn run(self, goal: Goal<'_>, connection: &ConnectionArgs) -> Result<(), Failure> {
         let client = connection.client()?;
-        let snapshot = ClusterSnapshot::read(&client, connection).await?;
-        let plan = snapshot.plan(goal)?;
+        let mut snapshot = ClusterSnapshot::read(&client, connection).await?;
+        // A drain that is refused here leaves no cordon behind.
+        let mut plan = snapshot.plan(goal)?;
+        if let Goal::Drain(ids) = goal
+            && !self.execution.is_dry_run()
+        {
+            cordon::cordon(&client, ids).await?;
+            // The brokers could get new replicas until now.
+            snapshot = ClusterSnapshot::read(&client, connection).await?;
+            plan = snapshot.plan(goal)?;
+        }
         connection.output.emit(&plan)?;
-        if let Some(reason) = snapshot.explain_racks().filter(|_| goal == Goal::Rebalance) {
-            say!("{reason}");
+        if goal == Goal::Rebalance {
+            explain_imbalance(&snapshot);
         }
         if self.execution.is_dry_run() {
             return Ok(());
-        }
-        if let Goal::Drain(broker) = goal {
-            check_automatic_balancing(&client, broker).await?;
         }
         if !plan.is_empty() {
             self.carry_out(&plan, &client, snapshot.disks()).await?;
         }
         match goal {
             Goal::Rebalance => Ok(()),
-            Goal::Drain(broker) => {
-                let after = ClusterSnapshot::read(&client, connection).await?;
-                let process = client.call(&api::broker(broker)).await.ok();
-                let process = process.and_then(|info| find_local_process(&info));
-                check_drained(broker, after.replicas_on(broker), process)
-            }
+            Goal::Drain(ids) => check_drained(&cordon::read_image(&client).await?, ids),
         }
     }
 
@@ -86,31 +89,41 @@ impl MoveArgs {
     }
 }
 
-/// Refuses to drain a broker if automatic balancing would move replicas back to it.
-async fn check_automatic_balancing(client: &MetadataClient, broker: BrokerId) -> Result<(), Failure> {
-    let setting = broker_config::AUTO_BALANCE_ENABLE;
-    let name = setting.name();
-    let stored = client.call(&api::broker_configs(None).query(&LINEARIZABLE)).await?;
-    if !setting.read(stored.configs.get(name).map(String::as_str)) {
-        return Ok(());
+/// Says why brokers have different numbers of replicas after a rebalance.
+fn explain_imbalance(snapshot: &ClusterSnapshot) {
+    if let Some(reason) = snapshot.explain_racks() {
+        say!("{reason}");
     }
-    Err(Failure::failed(format!(
-        "automatic balancing would move replicas to broker {broker} again; disable it first:\n     \
-         dmq cluster config -c {name}=false"
-    )))
+    for id in snapshot.image().brokers.iter().filter(|broker| broker.cordoned).map(|broker| broker.broker_id)
+    {
+        say!("broker {id} is cordoned and was left out; `dmq broker uncordon {id}` includes it");
+    }
 }
 
-/// Checks that the broker is empty. New topics may have been placed on it during the moves.
-/// `process` is the broker's process id if the broker runs on this machine.
-fn check_drained(broker: BrokerId, replicas: usize, process: Option<u32>) -> Result<(), Failure> {
-    if replicas > 0 {
-        let replicas = count(replicas, "replica");
+/// Checks that the brokers are empty, and prints how to remove them.
+fn check_drained(image: &ClusterImage, ids: &[BrokerId]) -> Result<(), Failure> {
+    let brokers: Vec<&BrokerInfo> = image.brokers.iter().filter(|it| ids.contains(&it.broker_id)).collect();
+    if let Some(broker) = brokers.iter().find(|broker| broker.replica_partitions > 0) {
         return Err(Failure::failed(format!(
-            "broker {broker} has {replicas} again, because topics were created or changed in the meantime; \
-             run the same command again"
+            "broker {} still has {}, because a topic was restored or a move was changed in the meantime; \
+             run the same command again",
+            broker.broker_id,
+            count(broker.replica_partitions, "replica")
         )));
     }
-    let stop = process.map_or_else(|| "stop its process".to_owned(), |id| format!("run `kill {id}`"));
-    say!("broker {broker} has no replicas. To remove it, {stop}, then run `dmq broker remove {broker}`");
+    for reason in cordon::describe_deleted_topics(image, ids) {
+        say!("warning: {reason}");
+    }
+    let (have, them, processes) =
+        if ids.len() == 1 { ("has", "it", "its process") } else { ("have", "them", "their processes") };
+    let local: Option<Vec<String>> =
+        brokers.iter().map(|broker| find_local_process(broker).map(|id| id.to_string())).collect();
+    let stop =
+        local.map_or_else(|| format!("stop {processes}"), |pids| format!("run `kill {}`", pids.join(" ")));
+    say!(
+        "{} {have} no replicas. To remove {them}, {stop}, then run `dmq broker remove {}`",
+        name_brokers(ids),
+        cordon::id_list(ids)
+    );
     Ok(())
 }

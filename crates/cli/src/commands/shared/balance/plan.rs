@@ -7,15 +7,15 @@ use std::{
 
 use common::{BrokerId, BrokerStatus, Partition, PartitionId, TopicName};
 use explain::text;
-use http_api::query::{ClusterQuery, Consistency};
+use http_api::ClusterImage;
 use kafka_client::{TopicPartition, disk_usage::partition_sizes};
-use metadata_client::{MetadataClient, api};
+use metadata_client::MetadataClient;
 use metadata_core::balance::{self, BrokerCapacity, DrainError, PartitionSize, PlannedMove};
 use serde::Serialize;
 
 use super::{disks::DiskReader, racks::explain_racks};
 use crate::{
-    commands::name_of,
+    commands::{broker::cordon, name_of},
     connection::ConnectionArgs,
     exit::Failure,
     output::{Render, Table, comma_separated, count, say},
@@ -23,8 +23,8 @@ use crate::{
 
 /// The goal of the moves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Goal {
-    Drain(BrokerId),
+pub(crate) enum Goal<'a> {
+    Drain(&'a [BrokerId]),
     /// Balance all brokers.
     Rebalance,
 }
@@ -39,13 +39,13 @@ pub(super) struct ClusterSnapshot {
     /// The partitions whose replicas are being moved.
     moving: BTreeSet<PartitionKey>,
     disks: DiskReader,
+    image: ClusterImage,
 }
 
 impl ClusterSnapshot {
     /// Reads the metadata from the controller, and the disk usage from the brokers.
     pub(super) async fn read(client: &MetadataClient, connection: &ConnectionArgs) -> Result<Self, Failure> {
-        let query = ClusterQuery { consistency: Consistency::Linearizable, ..ClusterQuery::default() };
-        let image = client.call(&api::cluster().query(&query)).await?;
+        let image = cordon::read_image(client).await?;
         let disks = DiskReader::new(&image.brokers, connection);
         let usage = disks.read().await?;
         let sizes = partition_sizes(&usage);
@@ -58,7 +58,7 @@ impl ClusterSnapshot {
             BrokerCapacity {
                 broker_id: broker.broker_id,
                 rack: broker.rack.clone(),
-                is_live: is_online && disk.is_some(),
+                is_live: is_online && disk.is_some() && !broker.cordoned,
                 free_bytes: balance::usable_bytes(disk.and_then(|disk| disk.free_bytes)),
                 replica_bytes_max: balance::usable_bytes(disk.and_then(|disk| disk.largest_free_bytes)),
             }
@@ -80,7 +80,7 @@ impl ClusterSnapshot {
                 });
             }
         }
-        Ok(Self { brokers, partitions, moving, disks })
+        Ok(Self { brokers, partitions, moving, disks, image })
     }
 
     /// Explains why a balanced cluster has brokers with different numbers of replicas.
@@ -93,26 +93,22 @@ impl ClusterSnapshot {
         &self.disks
     }
 
-    /// The number of replicas on a broker once all moves in progress have completed.
-    pub(super) fn replicas_on(&self, broker: BrokerId) -> usize {
-        self.partitions.iter().filter(|partition| partition.replicas.contains(&broker)).count()
+    /// The metadata from which the snapshot was made.
+    pub(super) fn image(&self) -> &ClusterImage {
+        &self.image
     }
 
     /// Plans the moves for `goal`.
     ///
     /// # Errors
-    /// Returns an error if the broker does not exist, or the other brokers cannot take its
+    /// Returns an error if a drained broker does not exist, or the other brokers cannot take its
     /// replicas.
-    pub(super) fn plan(&self, goal: Goal) -> Result<MovePlan, Failure> {
+    pub(super) fn plan(&self, goal: Goal<'_>) -> Result<MovePlan, Failure> {
         let moves = match goal {
             Goal::Rebalance => balance::rebalance(&self.brokers, &self.partitions),
-            Goal::Drain(id) if self.brokers.iter().all(|broker| broker.broker_id != id) => {
-                return Err(Failure::failed(format!(
-                    "broker {id} is not registered; `dmq broker list` lists all brokers"
-                )));
-            }
-            Goal::Drain(id) => {
-                balance::drain(&self.brokers, &self.partitions, id).map_err(|error| refusal(id, &error))?
+            Goal::Drain(ids) => {
+                cordon::check_registered(&self.image, ids)?;
+                balance::drain(&self.brokers, &self.partitions, ids).map_err(|error| refusal(ids, &error))?
             }
         };
         let planned: BTreeSet<PartitionKey> =
@@ -132,7 +128,7 @@ pub(super) fn total_bytes(moves: &[PlannedMove]) -> u64 {
     moves.iter().fold(0, |total, planned| total.saturating_add(planned.bytes))
 }
 
-fn refusal(broker: BrokerId, error: &DrainError) -> Failure {
+fn refusal(ids: &[BrokerId], error: &DrainError) -> Failure {
     let next_step = match error {
         DrainError::TooFewBrokers { .. } => {
             "start another broker first, or use fewer replicas: \
@@ -140,7 +136,14 @@ fn refusal(broker: BrokerId, error: &DrainError) -> Failure {
         }
         DrainError::TooLittleSpace { .. } => "free some space or start another broker first",
     };
-    Failure::failed(format!("broker {broker} cannot be drained: {error}\n     {next_step}"))
+    let brokers = name_brokers(ids);
+    Failure::failed(format!("{brokers} cannot be drained: {error}\n     {next_step}"))
+}
+
+/// Returns `broker 104` or `brokers 104, 105`.
+pub(super) fn name_brokers(ids: &[BrokerId]) -> String {
+    let names: Vec<String> = ids.iter().map(BrokerId::to_string).collect();
+    format!("broker{} {}", if ids.len() == 1 { "" } else { "s" }, names.join(", "))
 }
 
 /// The moves to carry out.

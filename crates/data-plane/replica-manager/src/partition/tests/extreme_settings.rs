@@ -81,7 +81,8 @@ fn topics_work_with_extreme_settings() {
 
 #[test]
 fn brokers_work_with_extreme_settings() {
-    for known in broker_config::settings().iter().filter(|it| it.update_mode != UpdateMode::ClusterWide) {
+    let is_set_at_start = |mode| matches!(mode, UpdateMode::ReadOnly | UpdateMode::PerBroker);
+    for known in broker_config::settings().iter().filter(|it| is_set_at_start(it.update_mode)) {
         for value in extremes(known.setting.kind) {
             let text = format!("{}={value}", known.setting.name);
             println!("{text}");

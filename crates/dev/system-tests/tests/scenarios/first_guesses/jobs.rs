@@ -39,6 +39,9 @@ const fn change_after(
     Job { wish, before, guesses, check, expected }
 }
 
+/// Lifts the cordons that earlier guesses have left.
+const UNCORDON: &str = "broker uncordon 102 103 104";
+
 /// The last task, because it needs a broker that is drained and stopped.
 pub(super) const REMOVE_BROKER: Job =
     show("remove a broker for good", "removed broker 104", &["broker delete 104"]);
@@ -680,6 +683,12 @@ pub(super) const JOBS: &[Job] = &[
         ],
     ),
     change(
+        "keep new replicas off a broker",
+        ("broker describe SPARE", "ONLINE,cordoned"),
+        &["broker cordon SPARE"],
+    ),
+    change_after(
+        &[UNCORDON],
         "empty a broker",
         ("broker drain SPARE --dry-run", "No replica has to move."),
         &[
@@ -690,7 +699,10 @@ pub(super) const JOBS: &[Job] = &[
         ],
     ),
     change_after(
-        &["topic create NEW --assignment 101,102;101,102;101,102;101,102;101,102;101,102;101,102;101,102"],
+        &[
+            UNCORDON,
+            "topic create NEW --assignment 101,102;101,102;101,102;101,102;101,102;101,102;101,102;101,102",
+        ],
         "balance the brokers",
         ("cluster rebalance --dry-run", "No replica has to move."),
         &[
