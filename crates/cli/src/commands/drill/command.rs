@@ -58,7 +58,7 @@ pub(crate) struct RunArgs {
     /// upgrade: the `dmq` binary of the earlier release
     #[arg(long, value_name = "PATH", required_if_eq("drill", "upgrade"))]
     old: Option<PathBuf>,
-    /// upgrade: roll back to the earlier release once, before the feature level is raised
+    /// upgrade: first upgrade and roll back in each order of brokers and metadata nodes
     #[arg(long, requires = "old")]
     downgrade: bool,
     /// Include record timings for the console: those around the last fault in the report, and those

@@ -66,6 +66,26 @@ pub(super) async fn restart_broker(run: &mut DrillRun<'_>, broker: BrokerId) -> 
     run.wait_until_in_sync().await
 }
 
+/// Stops a broker and a metadata node, and starts both again. Waits like [`restart_broker`].
+pub(super) async fn restart_together(
+    run: &mut DrillRun<'_>,
+    broker: BrokerId,
+    node: NodeId,
+) -> Result<(), DrillError> {
+    run.expect_offline(broker);
+    let names = [broker_name(broker), node_name(node)];
+    for name in &names {
+        let status = run.cluster.terminate(name).await?;
+        check_exit(run, status);
+    }
+    for name in &names {
+        run.cluster.start(name).await?;
+    }
+    run.cluster.wait_until_ready().await?;
+    run.wait_for_status(broker, BrokerStatus::Online).await?;
+    run.wait_until_in_sync().await
+}
+
 fn check_exit(run: &mut DrillRun<'_>, status: Option<String>) {
     if let Some(status) = status {
         run.check("every process ends with exit code 0", status == "exit code 0", || status);

@@ -1,18 +1,20 @@
-//! The upgrade drill. It replaces the binary of each process while clients use the cluster, in the
-//! order that `docs/operate/operations.md` describes.
+//! The upgrade drill. It replaces the binary of each process while clients use the cluster.
+//! Kubernetes cannot order the restarts of brokers and metadata nodes, so every order must work.
 
 use std::{
     path::Path,
     time::{Duration, Instant},
 };
 
-use common::Partition;
+use common::{BrokerId, NodeId, Partition};
 use http_api::ClusterImage;
 use local_cluster::wait_for;
 use metadata_client::api;
 use tokio::process::Command;
 
-use super::rolling_restart::{add_gaps, nodes_with_leader_last, restart_broker, restart_node};
+use super::rolling_restart::{
+    add_gaps, nodes_with_leader_last, restart_broker, restart_node, restart_together,
+};
 use crate::{
     cluster::{broker_name, node_name},
     error::DrillError,
@@ -41,8 +43,57 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
 /// Options of the drill `upgrade`.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct UpgradeOptions {
-    /// Whether to roll back to the old binary once, before the feature level is raised.
+    /// Whether to upgrade and roll back in each order first, before the feature level is raised.
     pub downgrade: bool,
+}
+
+/// The order in which the processes get another binary.
+#[derive(Debug, Clone, Copy)]
+enum RestartOrder {
+    /// The brokers, then the metadata nodes with the controller last.
+    BrokersFirst,
+    /// The metadata nodes with the controller last, then the brokers.
+    MetadataFirst,
+    /// A broker and a metadata node at the same time, starting with the controller.
+    Interleaved,
+}
+
+/// The processes that are down at the same time.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum RestartStep {
+    Broker(BrokerId),
+    Node(NodeId),
+    Both(BrokerId, NodeId),
+}
+
+impl RestartOrder {
+    const ALL: [Self; 3] = [Self::BrokersFirst, Self::MetadataFirst, Self::Interleaved];
+
+    fn describe(self) -> &'static str {
+        match self {
+            Self::BrokersFirst => "brokers first",
+            Self::MetadataFirst => "metadata nodes first",
+            Self::Interleaved => "brokers and metadata nodes at the same time",
+        }
+    }
+
+    /// Returns steps that restart each process once. The last of `nodes` is the controller.
+    fn steps(self, brokers: &[BrokerId], nodes: &[NodeId]) -> Vec<RestartStep> {
+        let broker_steps = brokers.iter().copied().map(RestartStep::Broker);
+        let node_steps = nodes.iter().copied().map(RestartStep::Node);
+        match self {
+            Self::BrokersFirst => broker_steps.chain(node_steps).collect(),
+            Self::MetadataFirst => node_steps.chain(broker_steps).collect(),
+            Self::Interleaved => {
+                let pairs = brokers.iter().zip(nodes.iter().rev());
+                let pairs = pairs.map(|(broker, node)| RestartStep::Both(*broker, *node));
+                pairs
+                    .chain(broker_steps.skip(nodes.len()))
+                    .chain(node_steps.rev().skip(brokers.len()))
+                    .collect()
+            }
+        }
+    }
 }
 
 /// The clients that run during the upgrade, in addition to the workloads of every drill.
@@ -59,24 +110,26 @@ pub(crate) async fn upgrade(run: &mut DrillRun<'_>, options: UpgradeOptions) -> 
     let mut clients = Clients::start(run).await?;
     let begun = Instant::now();
     let level = feature_level(run).await?;
-    progress!("upgrade from feature level {level}");
-    replace_brokers(run, &mut clients, &new).await?;
-    replace_nodes(run, &new).await?;
+    progress!("the feature level is {level}");
     if options.downgrade {
-        progress!("downgrade");
-        replace_nodes(run, &old).await?;
-        replace_brokers(run, &mut clients, &old).await?;
-        progress!("upgrade again");
-        replace_brokers(run, &mut clients, &new).await?;
-        replace_nodes(run, &new).await?;
+        for order in RestartOrder::ALL {
+            for (action, program) in [("upgrade", &new), ("roll back", &old)] {
+                progress!("{action}: {}", order.describe());
+                replace_all(run, &mut clients, order, program).await?;
+            }
+        }
     }
+    // This order passes through the most combinations of old and new processes.
+    progress!("upgrade: {}", RestartOrder::Interleaved.describe());
+    replace_all(run, &mut clients, RestartOrder::Interleaved, &new).await?;
     let kept = feature_level(run).await?;
     run.check("the feature level stays the same until the upgrade is finalized", kept == level, || {
         format!("it was {level} and is {kept}")
     });
     finalize(run, &new).await?;
     // Some features take effect only when a broker registers again.
-    replace_brokers(run, &mut clients, &new).await?;
+    let brokers = run.cluster.brokers()?.into_iter().map(RestartStep::Broker).collect();
+    replace(run, &mut clients, brokers, &new).await?;
     run.cluster.wait_until_ready().await?;
     let exited = run.cluster.take_exited();
     run.check("no process ends by itself", exited.is_empty(), || format!("{exited:?}"));
@@ -107,30 +160,43 @@ impl Clients {
     }
 }
 
-/// Restarts each broker with the given binary.
-async fn replace_brokers(
+/// Restarts all processes with the given binary.
+async fn replace_all(
     run: &mut DrillRun<'_>,
     clients: &mut Clients,
+    order: RestartOrder,
     program: &Path,
 ) -> Result<(), DrillError> {
-    for broker in run.cluster.brokers()? {
-        progress!("{}: {}", broker_name(broker), program.display());
-        run.cluster.set_program(&broker_name(broker), program)?;
-        wait_until_healthy(run, 1).await?;
-        restart_broker(run, broker).await?;
-        for group in &mut clients.groups {
-            group.record_disruption();
-        }
-    }
-    wait_until_healthy(run, 1).await
+    let steps = order.steps(&run.cluster.brokers()?, &nodes_with_leader_last(run).await?);
+    replace(run, clients, steps, program).await
 }
 
-/// Restarts each metadata node with the given binary, the controller last.
-async fn replace_nodes(run: &mut DrillRun<'_>, program: &Path) -> Result<(), DrillError> {
-    for node in nodes_with_leader_last(run).await? {
-        progress!("{}: {}", node_name(node), program.display());
-        run.cluster.set_program(&node_name(node), program)?;
-        restart_node(run, node).await?;
+/// Restarts the processes of each step with the given binary.
+async fn replace(
+    run: &mut DrillRun<'_>,
+    clients: &mut Clients,
+    steps: Vec<RestartStep>,
+    program: &Path,
+) -> Result<(), DrillError> {
+    for step in steps {
+        let names = match step {
+            RestartStep::Broker(broker) => vec![broker_name(broker)],
+            RestartStep::Node(node) => vec![node_name(node)],
+            RestartStep::Both(broker, node) => vec![broker_name(broker), node_name(node)],
+        };
+        progress!("{}: {}", names.join(" and "), program.display());
+        for name in &names {
+            run.cluster.set_program(name, program)?;
+        }
+        wait_until_healthy(run, 1).await?;
+        match step {
+            RestartStep::Broker(broker) => restart_broker(run, broker).await?,
+            RestartStep::Node(node) => restart_node(run, node).await?,
+            RestartStep::Both(broker, node) => restart_together(run, broker, node).await?,
+        }
+        if !matches!(step, RestartStep::Node(_)) {
+            clients.groups.iter_mut().for_each(Group::record_disruption);
+        }
     }
     wait_until_healthy(run, 1).await
 }
@@ -198,4 +264,31 @@ fn check_errors(run: &mut DrillRun<'_>) {
         let examples: Vec<&str> = errors.iter().take(5).map(String::as_str).collect();
         format!("{} errors; {}", errors.len(), examples.join("; "))
     });
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{
+        RestartStep::{Both, Broker, Node},
+        *,
+    };
+
+    #[test]
+    fn each_order_restarts_every_process_once() {
+        let ([a, b], [follower, controller]) = ([101, 102].map(BrokerId), [1, 2].map(NodeId));
+        let (brokers, nodes) = ([a, b], [follower, controller]);
+        assert_eq!(
+            RestartOrder::ALL.map(|order| order.steps(&brokers, &nodes)),
+            [
+                vec![Broker(a), Broker(b), Node(follower), Node(controller)],
+                vec![Node(follower), Node(controller), Broker(a), Broker(b)],
+                vec![Both(a, controller), Both(b, follower)],
+            ]
+        );
+        assert_eq!(RestartOrder::Interleaved.steps(&[a], &nodes), [Both(a, controller), Node(follower)]);
+        assert_eq!(
+            RestartOrder::Interleaved.steps(&brokers, &[controller]),
+            [Both(a, controller), Broker(b)]
+        );
+    }
 }
