@@ -62,7 +62,9 @@ async fn a_new_broker_registers_and_loads_the_metadata() {
     quorum.create_topic("orders", 2, &[101, 102]);
     quorum.create_topic("elsewhere", 1, &[102, 103]);
     let dir = tempfile::tempdir().unwrap();
-    let broker = BrokerFixture::start_ready(BrokerFixture::settings(quorum.urls(), dir.path())).await;
+    let broker = BrokerFixture::start(BrokerFixture::settings(quorum.urls(), dir.path())).await;
+    eventually("the broker is connected", async || broker.readiness().await.is_connected()).await;
+    assert!(!broker.readiness().await.ready, "no leader has added its replicas to the ISR");
     assert_eq!(broker.dirs(), ["orders-0", "orders-1"]);
     let status = broker.status().await;
     assert_eq!(status.metadata_version, quorum.version());
