@@ -42,6 +42,7 @@
 //! | `throttle` | limits for replication traffic |
 //! | `quotas` | limits for clients |
 //! | `encryption` | encrypted clusters, the change to them, and changed certificates |
+//! | `certificate_secrets` | certificates in Kubernetes Secrets, shared by all processes of a role |
 //! | `permissions` | each request needs exactly the documented permissions |
 //! | `transactions` | transactions are atomic while brokers are killed |
 //! | `kafka_connection`, `producing`, `rest`, `shell` | not scenarios: clients of the others |
@@ -63,6 +64,8 @@ mod addresses;
 mod backups;
 mod browser;
 mod catch_up;
+mod certificate_secrets;
+mod chart;
 mod clients;
 mod cluster_file;
 mod commands;
