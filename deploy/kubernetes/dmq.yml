@@ -712,6 +712,7 @@ spec:
             failureThreshold: 6
           readinessProbe:
             httpGet: {path: /readyz, port: http, scheme: HTTPS}
+            initialDelaySeconds: 30
             periodSeconds: 2
             timeoutSeconds: 5
             failureThreshold: 3

@@ -31,6 +31,9 @@ broker:
   rack: ""
   # A broker keeps serving until it can stop safely, or until 30 s of this time are left.
   terminationGracePeriodSeconds: 300
+  # A broker becomes ready no sooner than this after its start, so the next one stops no sooner.
+  # Use the connect timeout of your clients, which may still wait for the broker's old pod.
+  readyDelaySeconds: 30
   storage:
     size: 100Gi
     # Default: the default storage class.

@@ -60,7 +60,7 @@ spec:
             - {name: external, containerPort: 9094}
             {{- end }}
             {{- end }}
-          {{- include "dmq.probes" $root | nindent 10 }}
+          {{- include "dmq.probes" (list $root $values) | nindent 10 }}
           volumeMounts:
             {{- include "dmq.mounts" $root | nindent 12 }}
             {{- if not $postgres.urlSecret }}
@@ -112,8 +112,9 @@ spec:
 {{- end }}
 {{- end }}
 
+{{/* Takes the root and the values of a role. */}}
 {{- define "dmq.probes" -}}
-{{- $scheme := .Values.security.enabled | ternary "HTTPS" "HTTP" -}}
+{{- $scheme := (first .).Values.security.enabled | ternary "HTTPS" "HTTP" -}}
 # Recovery after a power failure can be slow, so a start may take an hour.
 startupProbe:
   httpGet: {path: /livez, port: http, scheme: {{ $scheme }}}
@@ -127,6 +128,10 @@ livenessProbe:
   failureThreshold: 6
 readinessProbe:
   httpGet: {path: /readyz, port: http, scheme: {{ $scheme }}}
+  {{- /* Disruption budgets would ignore minReadySeconds. */}}
+  {{- with (last .).readyDelaySeconds }}
+  initialDelaySeconds: {{ int . }}
+  {{- end }}
   periodSeconds: 2
   timeoutSeconds: 5
   failureThreshold: 3
