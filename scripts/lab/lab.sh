@@ -150,6 +150,8 @@ create_cgroups() {
         if [[ ,$controllers, = *,cpuset,* ]]; then
             for file in cpus mems; do cat "$parent/cpuset.$file" >"$parent/$name/cpuset.$file"; done
         fi
+        # By default, all processes of the lab together would get the CPU time of one process.
+        if [[ ,$controllers, = *,cpu,* ]]; then echo $((8 * 1024)) >"$parent/$name/cpu.shares"; fi
     done < <(hierarchies)
 }
 
@@ -260,7 +262,7 @@ start_kubernetes() {
         --cert-dir certificates --token-auth-file tokens.csv --authorization-mode RBAC \
         --service-cluster-ip-range 10.215.0.0/24 --service-account-issuer https://kubernetes.default.svc \
         --service-account-key-file accounts.key --service-account-signing-key-file accounts.key \
-        --kubelet-preferred-address-types InternalIP
+        --kubelet-preferred-address-types InternalIP --feature-gates PodTopologyLabelsAdmission=true
     retry 240 kubectl get --raw /readyz
     daemon kube-controller-manager --kubeconfig kubeconfig --leader-elect=false --secure-port 0 \
         --service-account-private-key-file accounts.key --root-ca-file certificates/apiserver.crt \

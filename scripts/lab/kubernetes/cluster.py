@@ -124,9 +124,9 @@ def wait_until_healthy(brokers=3):
     wait_until("the cluster is healthy", lambda: attempt(admin("cluster status")).returncode == 0)
 
 
-def install():
+def install(options=""):
     output("scripts/lab/lab.sh volumes")
-    run(f"helm install dmq {CHART} --wait --timeout {STEP_SECONDS}s --values {HERE / 'values.yaml'}")
+    run(f"helm install dmq {CHART} --wait --timeout {STEP_SECONDS}s --values {HERE / 'values.yaml'} {options}")
     wait_until_healthy()
 
 

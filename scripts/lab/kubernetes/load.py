@@ -39,8 +39,9 @@ class Writer(threading.Thread):
         self.producer = Producer(LOGIN | settings | {"error_cb": self.on_error, "log_level": 0})
 
     def on_error(self, error):
-        if error.code() not in CONNECTION_EVENTS:
+        if error.code() not in CONNECTION_EVENTS or "timed out" in error.str():
             say(f"{self.name}: {error}")
+        if error.code() not in CONNECTION_EVENTS:
             self.errors.append(str(error))
 
     def on_delivery(self, error, message):
@@ -89,6 +90,7 @@ class Load:
                 writer.producer.flush(0 if failure else 60)
                 slowest = max(writer.latencies.values(), default=0)
                 say(f"{writer.name}: {len(writer.latencies)} of {writer.sent} records, slowest write {slowest:.1f} s")
+                del writer.producer
 
     def wait_for_writes(self):
         for writer in self.writers:
@@ -106,12 +108,15 @@ class Load:
             for partition in range(PARTITIONS):
                 assert stored[writer.name, partition] == list(range(partition, writer.sent, PARTITIONS))
 
-    def check_undisturbed(self):
-        """The promise for planned changes."""
+    def check_replicas(self):
         smallest = smallest_isr(self.topic)
         say(f"smallest ISR: {smallest}")
-        self.check_records()
         assert smallest >= 2
+
+    def check_undisturbed(self):
+        """The promise for planned changes."""
+        self.check_replicas()
+        self.check_records()
         for writer in self.writers:
             assert max(writer.latencies.values()) <= SLOWEST_WRITE_SECONDS, writer.name
 

@@ -28,8 +28,13 @@ def test_kcat_reaches_the_cluster_from_outside_only_with_tls_and_a_login():
 
     for wrong in [{"security.protocol": "plaintext"}, {"security.protocol": "ssl"}]:
         assert attempt(kcat(LOGIN | wrong, "-L -m 3")).returncode != 0, wrong
-    assert "Authentication fail" in attempt(kcat(LOGIN | {"sasl.password": "wrong"}, "-L -m 3")).stderr
+    refused = attempt(kcat(LOGIN | {"sasl.password": "wrong"}, "-L -m 3"))
+    assert refused.returncode != 0 and "SASL authentication error" in refused.stderr
     assert "authorization failed" in attempt(kcat(LOGIN, "-P -t forbidden"), "record\n").stderr
+
+
+def test_brokers_take_their_rack_from_the_zone_of_their_node():
+    assert [broker["rack"] for broker in query("broker list")] == ["a"] * 3
 
 
 def test_changed_secrets_take_effect_without_a_restart():

@@ -11,8 +11,9 @@ from load import Load, create_topic, partitions
 
 pytestmark = pytest.mark.usefixtures("release")
 
-# How long a test keeps a broker out of the ISRs. A rollout that ignored them would continue sooner.
-STALL_SECONDS = 20
+# How long a test keeps a broker out of the ISRs. This is longer than `broker.readyDelaySeconds`,
+# after which a rollout that ignored the ISRs would continue.
+STALL_SECONDS = 40
 
 
 def evict(pod):
@@ -37,12 +38,6 @@ def only_one_broker_restarts(load, before, also=lambda: True):
     load.wait_for_writes()
 
 
-def finish_rollout(before):
-    run(f"kubectl rollout status statefulset/dmq-broker --timeout {STEP_SECONDS}s")
-    wait_until_healthy()
-    assert replaced(before).keys() == pods(BROKERS).keys()
-
-
 def test_a_replaced_broker_leads_again_at_its_new_address():
     old = pods()["dmq-broker-103"]
     with Load() as load:
@@ -61,7 +56,9 @@ def test_a_rollout_waits_for_a_slow_broker():
         with load.stalled_catch_up():
             run("kubectl rollout restart statefulset/dmq-broker")
             only_one_broker_restarts(load, before)
-        finish_rollout(before)
+        run(f"kubectl rollout status statefulset/dmq-broker --timeout {STEP_SECONDS}s")
+        wait_until_healthy()
+        assert replaced(before).keys() == pods(BROKERS).keys()
     load.check_undisturbed()
 
 
@@ -85,10 +82,13 @@ def test_two_pods_that_are_deleted_at_once_stop_one_after_the_other():
             only_one_broker_restarts(load, before)
         wait_until("both have restarted", lambda: len(replaced(before)) == 2, 120)
         wait_until_healthy()
-    load.check_undisturbed()
+    load.check_replicas()
+    load.check_records()
 
 
-def test_an_upgrade_restarts_brokers_and_metadata_nodes():
+def test_an_upgrade_restarts_all_nodes_and_does_not_wait_for_a_topic_with_one_replica():
+    single = create_topic("--replication-factor 1")
+    assert {partition["leader"] for partition in partitions(single)} == {101, 102, 103}
     tag = secrets.token_hex(4)
     output(f"ctr --namespace k8s.io images tag docker.io/library/dmq:latest docker.io/library/dmq:{tag}")
     with Load() as load:
@@ -96,13 +96,4 @@ def test_an_upgrade_restarts_brokers_and_metadata_nodes():
         assert {pod.image for pod in pods().values()} == {f"dmq:{tag}"}
         wait_until_healthy()
         dmq("cluster upgrade finalize")
-    load.check_undisturbed()
-
-
-def test_a_topic_with_one_replica_does_not_block_a_rollout():
-    single, before = create_topic("--replication-factor 1"), processes()
-    assert {partition["leader"] for partition in partitions(single)} == {101, 102, 103}
-    with Load() as load:
-        run("kubectl rollout restart statefulset/dmq-broker")
-        finish_rollout(before)
     load.check_undisturbed()

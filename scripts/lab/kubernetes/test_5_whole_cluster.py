@@ -2,7 +2,7 @@
 
 import json
 
-from cluster import BROKERS, dmq, install, output, pods, run, wait_until, wait_until_healthy
+from cluster import BROKERS, dmq, install, output, pods, query, run, wait_until, wait_until_healthy
 from load import Load
 
 # The shutdown itself may take 30 s. A broker that waited for the others would need 270 s.
@@ -25,6 +25,22 @@ def test_uninstalling_does_not_wait_for_the_deadline_and_keeps_the_data(release)
     wait_until("all pods have stopped", lambda: not pods(), STOP_SECONDS)
     install()
     load.check_records()
+
+
+def test_metadata_nodes_keep_their_state_in_postgres(empty_namespace):
+    urls = ""
+    for id in (1, 2, 3):
+        variables = "--env POSTGRES_USER=dmq --env POSTGRES_PASSWORD=secret --env POSTGRES_DB=dmq"
+        run(f"kubectl run db-{id} --image postgres:17 --port 5432 --expose {variables}")
+        urls += f" --from-literal url-{id}=postgres://dmq:secret@db-{id}/dmq?sslmode=disable"
+    run(f"kubectl create secret generic postgres-urls {urls}")
+    install("--set postgres.urlSecret=postgres-urls")
+    assert [node["status"]["storage"] for node in query("raft status")] == ["postgres"] * 3
+    assert "dmq-metadata" not in output("kubectl get pvc")
+    dmq("topic create orders")
+    run("kubectl delete pods --selector app.kubernetes.io/component=metadata")
+    wait_until_healthy()
+    dmq("topic describe orders")
 
 
 def test_the_plain_manifest_starts(empty_namespace):

@@ -37,6 +37,7 @@ const LAB_PACKAGES: &[Package] = &[
     ("iproute2", Dpkg),
     ("busybox-static", Dpkg),
     ("binutils", Program("strip")),
+    ("postgresql", Dpkg),
     ("curl", Program("curl")),
     ("jq", Program("jq")),
     ("kcat", Program("kcat")),
@@ -54,7 +55,7 @@ pub(super) const KUBERNETES: LabTests = LabTests {
 pub(super) const CONTAINERS: LabTests = LabTests {
     phase: "the image and Compose",
     script: "scripts/lab/containers.sh",
-    packages: &[("postgresql", Dpkg), ("default-jdk-headless", Program("javac")), ("maven", Program("mvn"))],
+    packages: &[("default-jdk-headless", Program("javac")), ("maven", Program("mvn"))],
     tools: &[tools::COMPOSE, tools::BUILDX],
 };
 
