@@ -28,6 +28,7 @@ const SUGGESTED: &[(&str, &str)] = &[
     ("apply -f cluster.yaml", "dmq cluster apply -f cluster.yaml"),
     ("get topic orders", "dmq topic describe orders"),
     ("get topics", "dmq topic list"),
+    ("health", "dmq cluster status"),
     ("-o json endpoint health", "dmq cluster status"),
     ("--output=json get topics", "dmq topic list"),
     ("cat or;ders", "dmq consume TOPIC"),

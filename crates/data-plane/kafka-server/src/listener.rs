@@ -175,4 +175,12 @@ mod tests {
         assert!(matches!(listen(second.ports), Err(BindError::InUse { .. })));
         assert!(matches!(bind(port).await, Err(BindError::InUse { .. })));
     }
+
+    #[tokio::test]
+    async fn a_listener_on_all_ipv4_addresses_also_has_the_ipv6_loopback_address() {
+        let listener = bind(ListenerName::PLAINTEXT, "0.0.0.0", 0).await.unwrap();
+        let bound: Vec<_> = listener.ports.iter().map(|port| port.local_addr().unwrap()).collect();
+        let has_ipv6 = std::net::TcpListener::bind((Ipv6Addr::LOCALHOST, 0)).is_ok();
+        assert_eq!(bound.contains(&(Ipv6Addr::LOCALHOST, listener.port()).into()), has_ipv6, "{bound:?}");
+    }
 }

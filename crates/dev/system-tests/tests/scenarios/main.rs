@@ -12,7 +12,7 @@
 //! | `identity` | 10, 11: a node without its disk, and two nodes on one database |
 //! | `quorum` | metadata nodes without brokers: signals, restarts and failover |
 //! | `listeners` | brokers with an internal and an external Kafka listener |
-//! | `addresses` | brokers without an entry, and commands that cannot use the advertised addresses |
+//! | `addresses` | brokers without an entry, and commands behind forwarded ports |
 //! | `replication` | records survive SIGKILL of partition leaders and of all brokers |
 //! | `shutdowns` | brokers that receive SIGTERM at the same time stop one after the other |
 //! | `scripts` | the `curl` examples in `scripts/` |

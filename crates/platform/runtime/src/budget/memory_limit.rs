@@ -10,7 +10,7 @@ const VARIABLE: &str = "DMQ_MEMORY_LIMIT_BYTES";
 /// The part of a memory limit that does not count as [`memory_headroom`].
 const BASE_BYTES: usize = 256 << 20;
 
-/// Version 1 of cgroups reports a number near `i64::MAX` if there is no limit.
+/// Version 1 of cgroups reports a number near `i64::MAX` for unlimited memory.
 const UNLIMITED_BYTES_MIN: u64 = 1 << 62;
 
 /// Read once, so that all pools follow the same limit.
