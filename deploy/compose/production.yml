@@ -1,249 +1,265 @@
-# Three metadata nodes with one Postgres server each (voters that share a server fail together), three brokers in
-# three racks, and a Prometheus server that scrapes all of them. The web console is at http://localhost:8080. Grafana
-# shows dashboards at http://localhost:3000, and Jaeger the traces of requests at http://localhost:16686. Needs Docker
-# Compose 2.23.1 or later.
+# A secure cluster on one machine: three metadata nodes with one Postgres server each, three brokers, and the web
+# console at http://localhost:8080. All clients use TLS and log in. docs/operate/containers.md has the details.
 #
-#   export DMQ_DB_PASSWORD=...      # password of the three databases. Use only letters and digits, because it is part
-#                                   # of a URL
-#   alias production='docker compose --file deploy/compose/production.yml'
-#   production up --build --wait
-#   production exec broker-101 dmq cluster status
-#   production kill metadata-1      # restart it with `production start metadata-1`
-#   production down --volumes
+# Start it from the root of the repository. The service `admin` runs `dmq` as the administrator:
 #
-# The ports are published only on this machine, because connections are not authenticated. Each broker has a Kafka
-# listener for the containers and one for this machine:
+#   export COMPOSE_FILE=deploy/compose/production.yml
+#   docker compose up --wait
+#   docker compose run --rm admin cluster status
 #
-#   kcat -b localhost:19092 -L
+# Add a user, and connect from this machine:
 #
-# Redirects of the metadata nodes contain the names of the containers, which only the containers can resolve.
+#   export DMQ_PASSWORD=$(openssl rand -hex 16)
+#   echo "$DMQ_PASSWORD" | docker compose run --rm -T admin user add alice --password-stdin
+#   docker compose run --rm admin allow alice admin
+#   docker compose cp console:/etc/dmq/security/ca.crt .
+#   dmq --metadata 127.0.0.1:9091 --security-directory . --user alice topic create orders
+#   curl -fs --cacert ca.crt -u "alice:$DMQ_PASSWORD" https://localhost:8081/api/v1/topics/orders/records \
+#        --json '{"records": [{"value": "hello"}]}'
+#   kcat -b 127.0.0.1:19092 -C -t orders -e -X security.protocol=sasl_ssl -X ssl.ca.location=ca.crt \
+#        -X sasl.mechanisms=SCRAM-SHA-256 -X sasl.username=alice -X sasl.password="$DMQ_PASSWORD"
+#
+# Other containers in the network dmq_default connect to broker-101:9092. To delete the cluster with all its data:
+#
+#   docker compose --profile '*' down --volumes
 
 name: dmq
 
-# Sends the traces of one request in 100, and of all elections and metadata changes, to Jaeger.
-x-traces: &traces
-  OTEL_EXPORTER_OTLP_ENDPOINT: http://jaeger:4318
+x-hardened: &hardened
+  read_only: true
+  tmpfs: [/tmp]
+  cap_drop: [ALL]
+  security_opt: ["no-new-privileges:true"]
+  pids_limit: 1024
+  mem_limit: 512m
+  logging:
+    driver: json-file
+    options: { max-size: 20m, max-file: "5" }
+
+x-server: &server
+  <<: *hardened
+  restart: unless-stopped
+
+x-dmq: &dmq
+  image: dmq-production
+  # The service `certificates` builds the image. No registry has it.
+  pull_policy: never
+
+x-environment: &environment
+  DMQ_SERVICES: /etc/dmq/services.json
+  DMQ_LOG_FORMAT: json
+  # Without a value, Compose passes on the variable of its own environment.
+  OTEL_EXPORTER_OTLP_ENDPOINT:
   OTEL_TRACES_SAMPLER_ARG: "0.01"
 
-x-metadata-node: &metadata-node
-  build: ../..
-  image: dmq-production
-  # A metadata node exits if it cannot reconnect to its database.
-  restart: unless-stopped
-  stop_grace_period: 40s
-  environment:
-    <<: *traces
-    DMQ_SERVICES: /etc/dmq/services.json
-    DMQ_DB_PASSWORD: ${DMQ_DB_PASSWORD:?set it to the password of the databases}
-    DMQ_LOG_FORMAT: json
-  configs:
-    - source: services
-      target: /etc/dmq/services.json
+x-services-json: &services-json ./services.json:/etc/dmq/services.json:ro
 
-x-broker: &broker
-  build: ../..
-  image: dmq-production
-  restart: unless-stopped
-  stop_grace_period: 40s
-  environment:
-    <<: *traces
-    DMQ_SERVICES: /etc/dmq/services.json
-    DMQ_LOG_FORMAT: json
-  configs:
-    - source: services
-      target: /etc/dmq/services.json
-  depends_on: [metadata-1, metadata-2, metadata-3]
+x-certificates: &certificates
+  certificates: { condition: service_completed_successfully }
 
 x-health: &health
-  interval: 2s
-  timeout: 2s
-  retries: 60
+  interval: 5s
+  timeout: 10s
+  # A broker is ready when it has recovered its logs and has caught up.
+  start_period: 30m
 
+# A server has no network, and needs no password: only its metadata node mounts the volume with its socket.
 x-postgres: &postgres
+  <<: *server
   image: postgres:17
-  environment:
-    POSTGRES_USER: dmq
-    POSTGRES_DB: dmq
-    POSTGRES_PASSWORD: ${DMQ_DB_PASSWORD:?set it to the password of the databases}
+  user: postgres
+  network_mode: none
+  cpus: 1
+  environment: { POSTGRES_USER: dmq, POSTGRES_DB: dmq, POSTGRES_HOST_AUTH_METHOD: trust }
   healthcheck:
     <<: *health
-    # Connect over TCP. While the image initializes the database, its server listens only on a Unix socket.
-    test: ["CMD", "pg_isready", "--host=localhost", "--username=dmq", "--dbname=dmq"]
+    # While the image initializes the database, a temporary server listens on the socket, but not on TCP.
+    test: [CMD, pg_isready, --host=127.0.0.1, --username=dmq, --dbname=dmq]
+
+x-metadata-node: &metadata-node
+  <<: [*server, *dmq]
+  cpus: 1
+  mem_limit: 1g
+  stop_grace_period: 40s
+  environment: *environment
+
+x-broker: &broker
+  <<: [*server, *dmq]
+  cpus: ${DMQ_BROKER_CPUS:-2}
+  mem_limit: ${DMQ_BROKER_MEMORY:-2g}
+  # A broker serves until the controller grants its shutdown. The shutdown itself takes up to 30 s.
+  stop_grace_period: 300s
+  environment:
+    <<: *environment
+    DMQ_SHUTDOWN_WAIT_MS: "270000"
+  depends_on: [metadata-1, metadata-2, metadata-3]
+
+x-admin: &admin
+  <<: [*hardened, *dmq]
+  environment: { DMQ_SERVICES: /etc/dmq/services.json }
+  volumes: [*services-json, "admin-tls:/etc/dmq/security:ro"]
 
 services:
+  # Creates and renews the certificates, and exits. No other service has the keys of the CAs.
+  certificates:
+    <<: [*hardened, *dmq]
+    build: ../..
+    command: [sh, /etc/dmq/certificates.sh]
+    # It gives the files to the users of the other services.
+    user: "0:0"
+    cap_add: [CHOWN, DAC_OVERRIDE, FOWNER]
+    network_mode: none
+    environment:
+      DMQ_SERVICES: /etc/dmq/services.json
+      # The `advertisedHost` of the listener EXTERNAL in services.json.
+      PUBLIC_HOST: 127.0.0.1
+    volumes:
+      - *services-json
+      - ./certificates.sh:/etc/dmq/certificates.sh:ro
+      - ca:/out/ca
+      - admin-tls:/out/admin
+      - console-tls:/out/console
+      - prometheus-tls:/out/prometheus
+      - grafana-password:/out/grafana
+      - metadata-1-tls:/out/metadata-1
+      - metadata-2-tls:/out/metadata-2
+      - metadata-3-tls:/out/metadata-3
+      - broker-101-tls:/out/broker-101
+      - broker-102-tls:/out/broker-102
+      - broker-103-tls:/out/broker-103
+
+  admin:
+    <<: *admin
+    profiles: [tools]
+
   postgres-1:
     <<: *postgres
-    volumes: ["postgres-1:/var/lib/postgresql/data"]
+    volumes: ["postgres-1:/var/lib/postgresql/data", "postgres-1-socket:/var/run/postgresql"]
   postgres-2:
     <<: *postgres
-    volumes: ["postgres-2:/var/lib/postgresql/data"]
+    volumes: ["postgres-2:/var/lib/postgresql/data", "postgres-2-socket:/var/run/postgresql"]
   postgres-3:
     <<: *postgres
-    volumes: ["postgres-3:/var/lib/postgresql/data"]
+    volumes: ["postgres-3:/var/lib/postgresql/data", "postgres-3-socket:/var/run/postgresql"]
 
   metadata-1:
     <<: *metadata-node
-    command: ["metadata-node", "--id", "1"]
+    command: [metadata-node, --id, "1"]
     ports: ["127.0.0.1:9091:9091"]
-    depends_on: { postgres-1: { condition: service_healthy } }
-    healthcheck:
-      <<: *health
-      test: ["CMD", "curl", "--fail", "--silent", "http://metadata-1:9091/readyz"]
+    volumes: [*services-json, "metadata-1-tls:/etc/dmq/security:ro", "postgres-1-socket:/run/postgresql:ro"]
+    depends_on: { <<: *certificates, postgres-1: { condition: service_healthy } }
+    healthcheck: { <<: *health, test: [CMD, dmq, health, "localhost:9091"] }
   metadata-2:
     <<: *metadata-node
-    command: ["metadata-node", "--id", "2"]
+    command: [metadata-node, --id, "2"]
     ports: ["127.0.0.1:9092:9092"]
-    depends_on: { postgres-2: { condition: service_healthy } }
-    healthcheck:
-      <<: *health
-      test: ["CMD", "curl", "--fail", "--silent", "http://metadata-2:9092/readyz"]
+    volumes: [*services-json, "metadata-2-tls:/etc/dmq/security:ro", "postgres-2-socket:/run/postgresql:ro"]
+    depends_on: { <<: *certificates, postgres-2: { condition: service_healthy } }
+    healthcheck: { <<: *health, test: [CMD, dmq, health, "localhost:9092"] }
   metadata-3:
     <<: *metadata-node
-    command: ["metadata-node", "--id", "3"]
+    command: [metadata-node, --id, "3"]
     ports: ["127.0.0.1:9093:9093"]
-    depends_on: { postgres-3: { condition: service_healthy } }
-    healthcheck:
-      <<: *health
-      test: ["CMD", "curl", "--fail", "--silent", "http://metadata-3:9093/readyz"]
+    volumes: [*services-json, "metadata-3-tls:/etc/dmq/security:ro", "postgres-3-socket:/run/postgresql:ro"]
+    depends_on: { <<: *certificates, postgres-3: { condition: service_healthy } }
+    healthcheck: { <<: *health, test: [CMD, dmq, health, "localhost:9093"] }
 
   broker-101:
     <<: *broker
-    command: ["broker", "--id", "101"]
+    command: [broker, --id, "101"]
     ports: ["127.0.0.1:8081:8081", "127.0.0.1:19092:19092"]
-    volumes: ["broker-101:/var/lib/dmq"]
-    healthcheck:
-      <<: *health
-      test: ["CMD", "curl", "--fail", "--silent", "http://broker-101:8081/readyz"]
+    volumes: [*services-json, "broker-101-tls:/etc/dmq/security:ro", "broker-101:/var/lib/dmq"]
+    healthcheck: { <<: *health, test: [CMD, dmq, health, "localhost:8081"] }
   broker-102:
     <<: *broker
-    command: ["broker", "--id", "102"]
+    command: [broker, --id, "102"]
     ports: ["127.0.0.1:8082:8082", "127.0.0.1:19093:19093"]
-    volumes: ["broker-102:/var/lib/dmq"]
-    healthcheck:
-      <<: *health
-      test: ["CMD", "curl", "--fail", "--silent", "http://broker-102:8082/readyz"]
+    volumes: [*services-json, "broker-102-tls:/etc/dmq/security:ro", "broker-102:/var/lib/dmq"]
+    healthcheck: { <<: *health, test: [CMD, dmq, health, "localhost:8082"] }
   broker-103:
     <<: *broker
-    command: ["broker", "--id", "103"]
+    command: [broker, --id, "103"]
     ports: ["127.0.0.1:8083:8083", "127.0.0.1:19094:19094"]
-    volumes: ["broker-103:/var/lib/dmq"]
-    healthcheck:
-      <<: *health
-      test: ["CMD", "curl", "--fail", "--silent", "http://broker-103:8083/readyz"]
+    volumes: [*services-json, "broker-103-tls:/etc/dmq/security:ro", "broker-103:/var/lib/dmq"]
+    healthcheck: { <<: *health, test: [CMD, dmq, health, "localhost:8083"] }
 
   console:
-    build: ../..
-    image: dmq-production
-    restart: unless-stopped
-    command: ["console", "--host", "0.0.0.0"]
+    <<: [*server, *dmq]
+    # Browsers on this machine arrive from the address of Docker's gateway. The console has no TLS, so publish its
+    # port only on 127.0.0.1.
+    command: [console, --host, 0.0.0.0, --accept-remote-logins]
     ports: ["127.0.0.1:8080:8080"]
-    environment:
-      DMQ_SERVICES: /etc/dmq/services.json
-      DMQ_LOG_FORMAT: json
-    configs:
-      - source: services
-        target: /etc/dmq/services.json
+    cpus: 1
+    environment: { DMQ_SERVICES: /etc/dmq/services.json, DMQ_LOG_FORMAT: json }
+    volumes: [*services-json, "console-tls:/etc/dmq/security:ro"]
+    depends_on: *certificates
+
+  # Allows the user of Prometheus's certificate to read the metrics, and exits.
+  prometheus-permissions:
+    <<: *admin
+    profiles: [monitoring]
+    command: [allow, prometheus, monitor, --timeout, 2m]
     depends_on: [metadata-1, metadata-2, metadata-3]
 
+  # Prometheus and Jaeger have no logins, so their ports are not published. Grafana shows their data.
   prometheus:
+    <<: *server
     image: prom/prometheus:v3.5.0
-    ports: ["127.0.0.1:9090:9090"]
-    configs:
-      - source: prometheus
-        target: /etc/prometheus/prometheus.yml
-      - source: alerts
-        target: /etc/prometheus/alerts.yml
-    depends_on: [metadata-1, metadata-2, metadata-3, broker-101, broker-102, broker-103]
+    profiles: [monitoring]
+    cpus: 1
+    mem_limit: 1g
+    volumes:
+      - ./prometheus.yml:/etc/prometheus/prometheus.yml:ro
+      - ../grafana/alerts.yml:/etc/prometheus/alerts.yml:ro
+      - prometheus-tls:/etc/dmq/security:ro
+      - prometheus:/prometheus
+    depends_on: { prometheus-permissions: { condition: service_completed_successfully } }
 
   # Keeps the latest traces in memory.
   jaeger:
+    <<: *server
     image: jaegertracing/jaeger:2.11.0
-    ports: ["127.0.0.1:16686:16686"]
+    profiles: [monitoring]
+    cpus: 1
+    mem_limit: 1g
 
   grafana:
+    <<: *server
     image: grafana/grafana:12.1.0
+    profiles: [monitoring]
     ports: ["127.0.0.1:3000:3000"]
+    cpus: 1
     environment:
-      GF_AUTH_ANONYMOUS_ENABLED: "true"
+      GF_SECURITY_ADMIN_PASSWORD__FILE: /etc/dmq/grafana/password
       GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH: /etc/dashboards/cluster.json
-    volumes: ["../grafana/dashboards:/etc/dashboards:ro"]
-    configs:
-      - source: grafana-datasources
-        target: /etc/grafana/provisioning/datasources/dmq.yml
-      - source: grafana-dashboards
-        target: /etc/grafana/provisioning/dashboards/dmq.yml
-    depends_on: [prometheus, jaeger]
+    volumes:
+      - ./grafana-datasources.yml:/etc/grafana/provisioning/datasources/dmq.yml:ro
+      - ./grafana-dashboards.yml:/etc/grafana/provisioning/dashboards/dmq.yml:ro
+      - ../grafana/dashboards:/etc/dashboards:ro
+      - grafana-password:/etc/dmq/grafana:ro
+      - grafana:/var/lib/grafana
+    depends_on: *certificates
 
 volumes:
+  ca:
+  admin-tls:
+  console-tls:
   postgres-1:
+  postgres-1-socket:
+  metadata-1-tls:
   postgres-2:
+  postgres-2-socket:
+  metadata-2-tls:
   postgres-3:
+  postgres-3-socket:
+  metadata-3-tls:
   broker-101:
+  broker-101-tls:
   broker-102:
+  broker-102-tls:
   broker-103:
-
-configs:
-  # In this file, `$$` means `$`. The node reads the password from its environment.
-  # Without certificates, every client that reaches a port can read and write everything. Before you publish ports for
-  # other machines, encrypt the connections and limit the users as in docs/operate/security.md.
-  services:
-    content: |
-      {
-        "clusterId": "compose",
-        "security": {"mode": "off"},
-        "services": {
-          "metadata-services": [
-            {"id": 1, "host": "metadata-1", "port": 9091, "url": "http://metadata-1:9091",
-             "database": "postgres://dmq:$${DMQ_DB_PASSWORD}@postgres-1/dmq"},
-            {"id": 2, "host": "metadata-2", "port": 9092, "url": "http://metadata-2:9092",
-             "database": "postgres://dmq:$${DMQ_DB_PASSWORD}@postgres-2/dmq"},
-            {"id": 3, "host": "metadata-3", "port": 9093, "url": "http://metadata-3:9093",
-             "database": "postgres://dmq:$${DMQ_DB_PASSWORD}@postgres-3/dmq"}
-          ],
-          "storage-services": [
-            {"id": 101, "host": "broker-101", "port": 8081, "url": "http://broker-101:8081",
-             "listeners": [{"name": "INTERNAL", "port": 9092},
-                           {"name": "EXTERNAL", "port": 19092, "advertisedHost": "localhost"}],
-             "dataDir": "/var/lib/dmq/broker-101", "rack": "a"},
-            {"id": 102, "host": "broker-102", "port": 8082, "url": "http://broker-102:8082",
-             "listeners": [{"name": "INTERNAL", "port": 9092},
-                           {"name": "EXTERNAL", "port": 19093, "advertisedHost": "localhost"}],
-             "dataDir": "/var/lib/dmq/broker-102", "rack": "b"},
-            {"id": 103, "host": "broker-103", "port": 8083, "url": "http://broker-103:8083",
-             "listeners": [{"name": "INTERNAL", "port": 9092},
-                           {"name": "EXTERNAL", "port": 19094, "advertisedHost": "localhost"}],
-             "dataDir": "/var/lib/dmq/broker-103", "rack": "c"}
-          ]
-        }
-      }
+  broker-103-tls:
   prometheus:
-    content: |
-      global:
-        scrape_interval: 5s
-      rule_files: [/etc/prometheus/alerts.yml]
-      scrape_configs:
-        - job_name: metadata-node
-          static_configs:
-            - targets: ["metadata-1:9091", "metadata-2:9092", "metadata-3:9093"]
-        - job_name: broker
-          static_configs:
-            - targets: ["broker-101:8081", "broker-102:8082", "broker-103:8083"]
-  alerts:
-    file: ../grafana/alerts.yml
-  grafana-datasources:
-    content: |
-      apiVersion: 1
-      datasources:
-        - name: Prometheus
-          type: prometheus
-          url: http://prometheus:9090
-          isDefault: true
-        - name: Jaeger
-          type: jaeger
-          url: http://jaeger:16686
-  grafana-dashboards:
-    content: |
-      apiVersion: 1
-      providers:
-        - name: DistributedMQ
-          options: {path: /etc/dashboards}
+  prometheus-tls:
+  grafana:
+  grafana-password:

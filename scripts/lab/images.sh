@@ -61,10 +61,11 @@ build_postgres() {
 #!/bin/sh
 set -e
 if [ ! -e "$PGDATA/PG_VERSION" ]; then
-    echo "${POSTGRES_PASSWORD:-$(cat "$POSTGRES_PASSWORD_FILE")}" >/tmp/password
-    initdb --no-sync --encoding UTF8 --auth scram-sha-256 --username "$POSTGRES_USER" --pwfile /tmp/password
+    [ "${POSTGRES_HOST_AUTH_METHOD:-}" = trust ] || : "${POSTGRES_PASSWORD:?}"
+    echo "${POSTGRES_PASSWORD:-}" >/tmp/password
+    initdb --no-sync --encoding UTF8 --username "$POSTGRES_USER" --pwfile /tmp/password
     echo "CREATE DATABASE $POSTGRES_DB" | postgres --single postgres
-    echo 'host all all all scram-sha-256' >>"$PGDATA/pg_hba.conf"
+    echo "host all all all ${POSTGRES_HOST_AUTH_METHOD:-scram-sha-256}" >>"$PGDATA/pg_hba.conf"
     echo "listen_addresses = '*'" >>"$PGDATA/postgresql.conf"
 fi
 exec "$@"

@@ -2,7 +2,6 @@
 
 use std::{path::Path, process::Stdio, time::Duration};
 
-use common::PartitionId;
 use kafka_client::{
     Address, Cluster, ClusterOptions, Connection, ConnectionOptions, NewRecord, Producer, ProducerOptions,
 };
@@ -44,7 +43,7 @@ async fn kafka_variables_configure_a_broker_that_keeps_its_records() {
         ("KAFKA_LISTENERS", format!("HOST://127.0.0.1:{kafka},CONTROLLER://:1")),
         ("KAFKA_CONTROLLER_LISTENER_NAMES", "CONTROLLER".to_owned()),
         ("KAFKA_LOG_DIRS", volume.path().display().to_string()),
-        ("KAFKA_NUM_PARTITIONS", "3".to_owned()),
+        ("KAFKA_MESSAGE_MAX_BYTES", "1000".to_owned()),
         ("KAFKA_LOG_DELETION_RETENTION_MS", "1234".to_owned()),
         ("KAFKA_HEAP_OPTS", "-Xmx1g".to_owned()),
     ];
@@ -81,7 +80,10 @@ async fn kafka_variables_configure_a_broker_that_keeps_its_records() {
             value: Some(b"hello"),
             headers: &[],
         };
-        producer.send("orders", Some(PartitionId(2)), &record).await.unwrap().acked().await.unwrap();
+        producer.send("orders", None, &record).await.unwrap().acked().await.unwrap();
+        let large = NewRecord { value: Some(&[b'x'; 2000]), ..record };
+        let refusal = producer.send("orders", None, &large).await.unwrap().acked().await.unwrap_err();
+        assert!(refusal.to_string().contains("MESSAGE_TOO_LARGE"), "{refusal}");
         assert_eq!(dmq("consume orders").await, "hello\n".repeat(run + 1));
         assert!(dmq("cluster config").await.contains("1234"));
 

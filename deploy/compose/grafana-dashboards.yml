@@ -1,0 +1,4 @@
+apiVersion: 1
+providers:
+  - name: DistributedMQ
+    options: { path: /etc/dashboards }
