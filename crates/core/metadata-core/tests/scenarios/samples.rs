@@ -395,6 +395,7 @@ pub(crate) fn commands() -> Vec<Sample<Command>> {
     let assignments = Some(vec![ids(&[101, 102, 103]), ids(&[102, 103, 101])]);
     let settings =
         [("cleanup.policy".to_owned(), Some("compact".to_owned())), ("retention.ms".to_owned(), None)];
+    let fenced = vec![(broker_id, broker_epoch), (BrokerId(102), BrokerEpoch(18))];
     let commands = vec![
         ("", created(configs, assignments, true)),
         ("minimal", created([].into(), None, false)),
@@ -414,12 +415,7 @@ pub(crate) fn commands() -> Vec<Sample<Command>> {
         ("", expected(Some(19092), Some("a"))),
         ("minimal", expected(None, None)),
         ("listeners", expected_with_listeners()),
-        (
-            "",
-            Command::FenceBrokers {
-                brokers: vec![(broker_id, broker_epoch), (BrokerId(102), BrokerEpoch(18))],
-            },
-        ),
+        ("", Command::FenceBrokers { brokers: fenced }),
         ("", Command::UnfenceBroker { broker_id, broker_epoch }),
         ("", Command::DrainBroker { broker_id, broker_epoch }),
         ("", Command::GrantShutdown { broker_id, broker_epoch, stopping: vec![(broker_id, broker_epoch)] }),
