@@ -53,7 +53,7 @@ async fn a_broker_is_drained_and_removed() {
     assert!(drained.stderr.contains("`dmq broker remove 104`"), "{}", drained.stderr);
     assert_eq!(replicas(&metadata).await, [(101, 8), (102, 8), (103, 8), (104, 0)]);
     let skipped = run(&metadata, &["cluster", "rebalance"]).await;
-    assert_eq!(skipped.stdout, "No replica has to move.\n");
+    assert_eq!((skipped.exit, replicas(&metadata).await[3]), (0, (104, 0)), "{}", skipped.stderr);
     assert!(skipped.stderr.contains("`dmq broker uncordon 104`"), "{}", skipped.stderr);
     assert_eq!(run(&metadata, &["broker", "uncordon", "104"]).await.exit, 0);
     let balanced = run(&metadata, &["cluster", "rebalance"]).await;
