@@ -7,17 +7,14 @@ ARG BINARY=compiled
 FROM rust:1.95.0-bookworm AS compiled
 # Use the compiler of this image. Otherwise rustup would also download the components in rust-toolchain.toml.
 ENV RUSTUP_TOOLCHAIN=1.95.0
-RUN apt-get update && apt-get install --yes --no-install-recommends musl-tools && \
-    rustup target add "$(uname -m)-unknown-linux-musl"
+RUN apt-get update && apt-get install --yes --no-install-recommends musl-tools
 WORKDIR /src
 COPY . .
 # For `dmq version`: --build-arg DMQ_COMMIT=$(git rev-parse --short HEAD)
 ARG DMQ_COMMIT
 RUN --mount=type=cache,target=/usr/local/cargo/registry \
     --mount=type=cache,target=/src/target \
-    target="$(uname -m)-unknown-linux-musl" && \
-    cargo build --release --locked --package cli --target "$target" && \
-    strip --strip-debug -o /dmq "target/$target/release/dmq"
+    program=$(deploy/package/compile.sh release) && cp "$program" /dmq
 
 FROM scratch AS prebuilt
 COPY dmq /dmq

@@ -2,9 +2,12 @@
 # Compiles the release binary for this machine to target/binaries/OS_ARCH/dmq, and prints its path.
 # The binary for Linux is static, so it runs on every distribution.
 #
+# usage: compile.sh [dist|release]     the Cargo profile; `release` compiles in half the time of the default
+#
 # Needs rustup (https://rustup.rs) and a C compiler. On Linux: apt-get install build-essential musl-tools
 set -euo pipefail
 cd "$(dirname "$0")/../.."
+profile=${1:-dist}
 
 case $(uname -m) in
 x86_64) cpu=x86_64 arch=amd64 ;;
@@ -30,9 +33,10 @@ rustup target list --installed | grep -x "$target" >/dev/null || rustup target a
 export DMQ_COMMIT=${DMQ_COMMIT:-$(git rev-parse --short HEAD 2>/dev/null || true)}
 # The names of functions stay, for backtraces.
 CARGO_PROFILE_DIST_DEBUG=false CARGO_PROFILE_DIST_STRIP=debuginfo \
-    cargo build --locked --profile dist --target "$target" --package cli
+    CARGO_PROFILE_RELEASE_DEBUG=false CARGO_PROFILE_RELEASE_STRIP=debuginfo \
+    cargo build --locked --profile "$profile" --target "$target" --package cli
 
 directory=$PWD/target/binaries/${os}_$arch
 mkdir -p "$directory"
-install -m 755 "${CARGO_TARGET_DIR:-target}/$target/dist/dmq" "$directory/dmq"
+install -m 755 "${CARGO_TARGET_DIR:-target}/$target/$profile/dmq" "$directory/dmq"
 echo "$directory/dmq"
