@@ -100,7 +100,7 @@ impl DataPlane {
         let replication = replication::start(replication, tasks);
         start_balancer(tasks, &partitions, image, &metadata);
         let services = start_services(settings, tasks, image, partitions, link, metadata)?;
-        // Not the shutdown of the process: `Broker::serve` requests this one after the wait for a grant.
+        // `Broker::serve` requests this shutdown only after the wait for the controller's grant.
         let records = Arc::new(RecordService::new(
             settings.broker_id,
             image,

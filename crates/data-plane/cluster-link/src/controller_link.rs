@@ -159,7 +159,7 @@ impl ControllerLink {
     }
 
     /// Asks the controller to grant a shutdown, and returns when the broker starts leaving. That
-    /// happens without a grant after `wait`, or if there is no controller.
+    /// happens without a grant after `wait`, or if no controller responds.
     pub async fn leave_when_safe(&self, wait: Duration) {
         let mut is_waiting = self.shared.is_waiting_to_leave.subscribe();
         {
