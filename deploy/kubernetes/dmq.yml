@@ -811,7 +811,7 @@ metadata:
     app.kubernetes.io/name: dmq
     app.kubernetes.io/instance: "dmq"
   annotations:
-    helm.sh/hook: pre-install,pre-upgrade
+    helm.sh/hook: pre-install,pre-upgrade,pre-rollback
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
     helm.sh/hook-weight: "-1"
 ---
@@ -824,7 +824,7 @@ metadata:
     app.kubernetes.io/name: dmq
     app.kubernetes.io/instance: "dmq"
   annotations:
-    helm.sh/hook: pre-install,pre-upgrade
+    helm.sh/hook: pre-install,pre-upgrade,pre-rollback
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
     helm.sh/hook-weight: "-1"
 rules:
@@ -848,7 +848,7 @@ metadata:
     app.kubernetes.io/name: dmq
     app.kubernetes.io/instance: "dmq"
   annotations:
-    helm.sh/hook: pre-install,pre-upgrade
+    helm.sh/hook: pre-install,pre-upgrade,pre-rollback
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
     helm.sh/hook-weight: "-1"
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: dmq-issue}
@@ -864,7 +864,7 @@ metadata:
     app.kubernetes.io/name: dmq
     app.kubernetes.io/instance: "dmq"
   annotations:
-    helm.sh/hook: pre-install,pre-upgrade
+    helm.sh/hook: pre-install,pre-upgrade,pre-rollback
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
     helm.sh/hook-output-log-policy: hook-failed
 spec:

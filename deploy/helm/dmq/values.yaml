@@ -15,6 +15,8 @@ fullnameOverride: ""
 clusterId: ""
 # DNS domain of the Kubernetes cluster.
 clusterDomain: cluster.local
+# Further host names that HTTP requests may use, such as that of an Ingress.
+allowedHosts: []
 
 # `required` gives each broker its own node, and likewise each metadata node. With `preferred`,
 # they share nodes if necessary, so the loss of one node can lose data.

@@ -45,7 +45,7 @@ spec:
             - name: POD_INDEX
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
             {{- include "dmq.env" $root | nindent 12 }}
-            - {name: DMQ_ALLOWED_HOSTS, value: {{ include "dmq.internalHosts" $root | quote }}}
+            - {name: DMQ_ALLOWED_HOSTS, value: {{ include "dmq.internalHosts" $root | prepend $root.Values.allowedHosts | join "," | quote }}}
             {{- with include (printf "dmq.%sEnv" $role) $root | trim }}
             {{- nindent 12 . }}
             {{- end }}

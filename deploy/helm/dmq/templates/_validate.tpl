@@ -12,8 +12,8 @@
 {{- $errors := list -}}
 
 {{- $name := include "dmq.name" . -}}
-{{- if not (regexMatch "^[a-z][-a-z0-9]{0,37}$" $name) -}}
-  {{- $errors = append $errors (printf "The names of Services and Jobs cannot begin with `%s`. Set `fullnameOverride` to at most 38 of a-z, 0-9 and -, beginning with a letter." $name) -}}
+{{- if not (regexMatch "^[a-z]([-a-z0-9]{0,36}[a-z0-9])?$" $name) -}}
+  {{- $errors = append $errors (printf "The names of Services and Jobs cannot begin with `%s`. Set `fullnameOverride` to at most 38 of a-z, 0-9 and -, beginning with a letter and not ending with -." $name) -}}
 {{- end -}}
 
 {{- $nodes := int $values.metadata.replicas -}}
@@ -35,10 +35,13 @@
   {{- $errors = append $errors "`podSecurityContext.runAsUser` is 0, but no process needs root. Use any other id." -}}
 {{- end -}}
 
+{{- $valueOf := dict "DMQ_LOG" "log.level" "DMQ_LOG_FORMAT" "log.format" "DMQ_ALLOWED_HOSTS" "allowedHosts" -}}
 {{- range $role := list "broker" "metadata" -}}
   {{- range (get $values $role).env -}}
     {{- if regexMatch "^(POD_INDEX|DMQ_(SERVICES|DATA_DIR|DATABASE|HOST|PORT|KAFKA_PORT|LISTENERS|ADVERTISED_.*|RACK|SHUTDOWN_WAIT_MS))$" .name -}}
       {{- $errors = append $errors (printf "`%s.env` contains %s, but the Services, volumes and probes depend on the chart's value. Remove it." $role .name) -}}
+    {{- else if hasKey $valueOf .name -}}
+      {{- $errors = append $errors (printf "`%s.env` contains %s, which the chart also sets. Use `%s`." $role .name (get $valueOf .name)) -}}
     {{- end -}}
   {{- end -}}
 {{- end -}}
@@ -49,6 +52,10 @@
 
 {{- if and $values.tls.issuerRef (ne $values.tls.source "cert-manager") -}}
   {{- $errors = append $errors (printf "`tls.issuerRef` has no effect with the source `%s`. Set `tls.source` to cert-manager." $values.tls.source) -}}
+{{- end -}}
+
+{{- if and $values.postgres.caSecret (not $values.postgres.urlSecret) -}}
+  {{- $errors = append $errors "`postgres.caSecret` has no effect without `postgres.urlSecret`, so the cluster would use SQLite. Set both." -}}
 {{- end -}}
 
 {{- if and $values.clusterFile.prune (not $values.clusterFile.content) -}}

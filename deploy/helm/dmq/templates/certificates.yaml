@@ -32,11 +32,13 @@ template:
 
 {{- if and .Values.security.enabled (eq .Values.tls.source "job") }}
 {{- $name := include "dmq.name" . }}
+{{- /* A rollback can return to external hosts that the current certificate lacks. */}}
+{{- $events := "pre-install,pre-upgrade,pre-rollback" }}
 {{- /* Hooks run before the resources of the release exist, so the Job has an account of its own. */}}
 {{- range $account := list "issue" "certificates" }}
 {{- $metadata := include "dmq.metadata" (list $ $account) }}
 {{- if eq $account "issue" }}
-  {{- $hook := dict "helm.sh/hook" "pre-install,pre-upgrade" "helm.sh/hook-weight" "-1" }}
+  {{- $hook := dict "helm.sh/hook" $events "helm.sh/hook-weight" "-1" }}
   {{- $_ := set $hook "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
   {{- $metadata = printf "%s\n%s" $metadata (dict "annotations" $hook | toYaml) }}
 {{- end }}
@@ -76,7 +78,7 @@ kind: Job
 metadata:
   {{- include "dmq.metadata" (list . "issue") | nindent 2 }}
   annotations:
-    {{- include "dmq.hook" "pre-install,pre-upgrade" | nindent 4 }}
+    {{- include "dmq.hook" $events | nindent 4 }}
 spec:
   {{- include "dmq.certificateJob" (list . "issue") | nindent 2 }}
 ---

@@ -218,6 +218,10 @@ fn external_addresses_have_a_service_and_a_certificate_with_helm() {
     assert_eq!(port(&release, "dmq-broker-102-external")["nodePort"], 32102);
     assert_eq!(port(&release, "dmq-external")["nodePort"], 32100);
     assert!(release.command("Job", "dmq-issue").contains(&"--broker-host=192.0.2.7"));
+    for kind in ["Job", "ServiceAccount", "Role", "RoleBinding"] {
+        let events = &release.get(kind, "dmq-issue")["metadata"]["annotations"]["helm.sh/hook"];
+        assert_eq!(events, "pre-install,pre-upgrade,pre-rollback", "{kind}");
+    }
 
     let release = Release::new(&format!("{LOAD_BALANCERS},external.port=443,tls.source=cert-manager"));
     assert_eq!(advertised(&release), "EXTERNAL://k102.example:443");
@@ -227,6 +231,13 @@ fn external_addresses_have_a_service_and_a_certificate_with_helm() {
     for host in ["*.shop.svc", "kbootstrap.example", "k102.example"] {
         assert!(strings(&certificate["dnsNames"]).contains(&host), "{host}");
     }
+}
+
+#[test]
+fn allowed_hosts_add_to_the_names_of_the_services_with_helm() {
+    let release = Release::new("allowedHosts={rest.example}");
+    let hosts = release.variable("dmq-broker", "DMQ_ALLOWED_HOSTS")["value"].as_str().unwrap();
+    assert!(hosts.starts_with("*.shop.svc,") && hosts.ends_with(",rest.example"), "{hosts}");
 }
 
 #[test]
@@ -263,6 +274,10 @@ fn unsafe_values_are_refused_with_a_reason_with_helm() {
         ("podSecurityContext.runAsUser=0", "no process needs root"),
         ("metadata.env[0].name=DMQ_DATABASE", "`metadata.env` contains DMQ_DATABASE"),
         ("fullnameOverride=1st", "cannot begin with `1st`"),
+        ("fullnameOverride=dmq-", "cannot begin with `dmq-`"),
+        ("broker.env[0].name=DMQ_ALLOWED_HOSTS", "Use `allowedHosts`"),
+        ("broker.env[0].name=DMQ_LOG", "Use `log.level`"),
+        ("postgres.caSecret=ca", "the cluster would use SQLite"),
         ("security.enabled=false,security.oidc.audience=dmq", "`security.oidc` has no effect"),
         ("tls.issuerRef.name=company", "`tls.issuerRef` has no effect"),
         ("clusterFile.prune=true", "`clusterFile.prune` needs a file"),
@@ -272,6 +287,8 @@ fn unsafe_values_are_refused_with_a_reason_with_helm() {
         (&format!("{NODE_PORTS},external.sourceRanges={{10.0.0.0/8}}"), "does not protect a NodePort"),
         // The schema refuses these.
         ("broker.replica=5", "'replica' not allowed"),
+        ("broker.resources.limit.memory=8Gi", "'limit' not allowed"),
+        ("tls.source=cert-manager,tls.issuerRef.kind=ClusterIssuer", "/tls/issuerRef"),
         ("broker.replicas=0", "/broker/replicas"),
         ("external.protocol=PLAINTEXT", "/external/protocol"),
     ];
