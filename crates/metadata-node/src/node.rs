@@ -443,7 +443,7 @@ fn start_writer(store: &Store, writer: StoreWriter, tasks: &Tasks) {
             written = writer.run() => written,
             () = no_space => Ok(()),
         };
-        // A failed start drops the store before the tasks are stopped. That is no second failure.
+        // A failed start drops the store before it stops the tasks. This is not a second failure.
         if written.is_ok() {
             stop.requested().await;
         }

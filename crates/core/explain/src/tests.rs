@@ -387,7 +387,7 @@ fn node_with_a_lost_database_is_reported_once_with_its_command() {
         cluster.texts(),
         ["metadata node 3 has lost its database, and does not vote until it is replaced"]
     );
-    assert_eq!(cluster.problems()[0].commands, ["dmq raft members replace 3"]);
+    assert_eq!(cluster.problems()[0].next, ["dmq raft members replace 3"]);
 }
 
 /// A group with one member that is 2 minutes behind in `orders:0`.

@@ -227,6 +227,15 @@ fn decide(
             hello.node_id
         )));
     }
+    decide_to_form(id, founders, answers)
+}
+
+/// Decides whether to form a cluster, if no node that has responded knows about one.
+fn decide_to_form(
+    id: NodeId,
+    founders: &BTreeMap<NodeId, String>,
+    answers: &[Hello],
+) -> Result<Decision, AdmissionError> {
     let voters = founders.len();
     if !founders.contains_key(&id) {
         return Ok(Decision::Wait("no node in the cluster has responded yet".to_owned()));

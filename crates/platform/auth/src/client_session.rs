@@ -273,8 +273,8 @@ impl ClientSession {
 }
 
 /// Formats the client as the author of a change: `User:alice at 10.0.0.7 via broker 101`, or
-/// `broker:101` for a broker that acts on its own behalf. With the certificate of its role, a broker
-/// is `broker:* at 10.0.0.1`.
+/// `broker:101` for a broker that acts on its own behalf. With the certificate of its role, a
+/// broker is `broker:* at 10.0.0.1`.
 impl fmt::Display for ClientSession {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.node().filter(|_| self.login.is_none()) {

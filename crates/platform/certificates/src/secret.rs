@@ -109,8 +109,8 @@ impl Authorities {
         has_names && certificate.verify_for_usage(algorithms, &anchors, &[], until, usage, None, None).is_ok()
     }
 
-    /// Replaces the certificate and the key in `files`, and adds missing CAs. Other files, such as a
-    /// revocation list, remain.
+    /// Replaces the certificate and the key in `files`, and adds missing CAs. Other files, such as
+    /// a revocation list, remain.
     ///
     /// # Errors
     /// Returns an error if a name is invalid.

@@ -40,7 +40,7 @@ pub struct ConsoleOptions {
     pub tls: Option<Arc<Tls>>,
     /// Refuse all changes.
     pub is_read_only: bool,
-    /// Accept passwords from other addresses than loopback, although the connection is not encrypted.
+    /// Accept passwords from remote addresses, although the connection is not encrypted.
     pub accepts_remote_logins: bool,
     /// How to start drills. Set only for a local cluster without authentication, because a drill
     /// runs with this process's permissions.

@@ -67,7 +67,7 @@ fn parse(variables: &mut Variables, variable: &str) -> Result<Vec<Listener>, Str
     variables.take_list(variable).iter().map(parse).collect()
 }
 
-/// Refuses listeners with TLS or SASL. The map can have such protocols for names that are not in use.
+/// Refuses listeners with TLS or SASL. The map can have such protocols for unused names.
 fn check_plaintext(variables: &mut Variables, listeners: &[Listener]) -> Result<(), String> {
     let mut protocols = BTreeMap::new();
     for item in variables.take_list(PROTOCOLS) {

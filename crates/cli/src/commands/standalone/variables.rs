@@ -124,7 +124,7 @@ fn check_single_node(variables: &mut Variables, id: BrokerId) -> Result<(), Stri
     if controllers.len() > 1 {
         return refuse("KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS", &controllers);
     }
-    // Testcontainers for Python expects a ZooKeeper in the same container, which no other broker uses.
+    // Testcontainers for Python expects a ZooKeeper of its own in the same container.
     let zookeepers = variables.take_list("KAFKA_ZOOKEEPER_CONNECT");
     if !zookeepers.iter().all(|it| Endpoint::parse(it).is_some_and(|it| is_loopback(it.host()))) {
         let names = zookeepers.join(",");

@@ -42,7 +42,7 @@
 //! | `throttle` | limits for replication traffic |
 //! | `quotas` | limits for clients |
 //! | `encryption` | encrypted clusters, the change to them, and changed certificates |
-//! | `certificate_secrets` | certificates in Kubernetes Secrets, shared by all processes of a role |
+//! | `certificate_secrets` | certificates in Kubernetes Secrets, one for each role |
 //! | `permissions` | each request needs exactly the documented permissions |
 //! | `transactions` | transactions are atomic while brokers are killed |
 //! | `kafka_connection`, `producing`, `rest`, `shell` | not scenarios: clients of the others |

@@ -216,7 +216,7 @@ impl PeerClient {
             {
                 return Err(PeerError::ForeignStorage { id: self.id.node(), known, found: storage_id });
             }
-            // Later generations are recorded from the start, so one without a record is no member.
+            // Later generations are recorded at once, so one without a record is not a member.
             let is_news =
                 if self.member.storage_id.is_some() { has_started } else { self.id.generation() == 0 };
             if is_news {
