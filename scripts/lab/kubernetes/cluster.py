@@ -55,7 +55,7 @@ def run(line, stdin=""):
 
 
 def admin(words):
-    return f"kubectl exec -i deploy/dmq-admin -- dmq {words}"
+    return f"kubectl exec -i deployment/dmq-admin -- dmq {words}"
 
 
 def dmq(words, stdin=""):
@@ -131,7 +131,7 @@ def install(options=""):
 
 
 def add_user():
-    CA_FILE.write_text(run("kubectl exec deploy/dmq-admin -- cat /etc/dmq/security/ca.crt"))
+    CA_FILE.write_text(run("kubectl exec deployment/dmq-admin -- cat /etc/dmq/security/ca.crt"))
     dmq(f"user add {USER} --password-stdin", PASSWORD)
     dmq(f"allow {USER} produce 'test-*'")
     dmq(f"allow {USER} consume 'test-*' --group readers")

@@ -1,8 +1,8 @@
-"""Stopping and starting all processes."""
+"""Stopping all processes, and other ways to install them."""
 
 import json
 
-from cluster import BROKERS, dmq, install, output, pods, query, run, wait_until, wait_until_healthy
+from cluster import BROKERS, HERE, dmq, install, output, pods, query, run, wait_until, wait_until_healthy
 from load import Load
 
 # The shutdown itself may take 30 s. A broker that waited for the others would need 270 s.
@@ -27,14 +27,26 @@ def test_uninstalling_does_not_wait_for_the_deadline_and_keeps_the_data(release)
     load.check_records()
 
 
-def test_metadata_nodes_keep_their_state_in_postgres(empty_namespace):
-    urls = ""
+def start_postgres(directory):
+    """Starts the servers db-1 to db-3, whose CA is in ca.crt."""
+    ca, server = directory / "ca", directory / "server"
+    create = "openssl req -x509 -newkey rsa:2048 -noenc -keyout {0}.key -out {0}.crt -subj /CN={0.name}"
+    output(create.format(ca))
+    extensions = "-addext basicConstraints=CA:false -addext subjectAltName=DNS:db-1,DNS:db-2,DNS:db-3"
+    output(f"{create.format(server)} -CA {ca}.crt -CAkey {ca}.key {extensions}")
+    output(f"kubectl create secret tls postgres-tls --cert {server}.crt --key {server}.key")
     for id in (1, 2, 3):
-        variables = "--env POSTGRES_USER=dmq --env POSTGRES_PASSWORD=secret --env POSTGRES_DB=dmq"
-        run(f"kubectl run db-{id} --image postgres:17 --port 5432 --expose {variables}")
-        urls += f" --from-literal url-{id}=postgres://dmq:secret@db-{id}/dmq?sslmode=disable"
+        output("kubectl create --filename -", (HERE / "postgres.yaml").read_text().replace("NAME", f"db-{id}"))
+    run("kubectl wait --for condition=Ready pods --selector database --timeout 120s")
+
+
+def test_metadata_nodes_keep_their_state_in_postgres(empty_namespace, tmp_path):
+    start_postgres(tmp_path)
+    tls = "sslmode=verify-full&sslrootcert=/etc/dmq/postgres/ca.crt"
+    urls = " ".join(f"--from-literal url-{id}=postgres://dmq:secret@db-{id}/dmq?{tls}" for id in (1, 2, 3))
+    run(f"kubectl create secret generic postgres-ca --from-file ca.crt={tmp_path}/ca.crt")
     run(f"kubectl create secret generic postgres-urls {urls}")
-    install("--set postgres.urlSecret=postgres-urls")
+    install("--set postgres.urlSecret=postgres-urls,postgres.caSecret=postgres-ca")
     assert [node["status"]["storage"] for node in query("raft status")] == ["postgres"] * 3
     assert "dmq-metadata" not in output("kubectl get pvc")
     dmq("topic create orders")
