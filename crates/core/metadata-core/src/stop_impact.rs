@@ -141,6 +141,14 @@ impl State {
         if others.all(|other| stopping.contains(&(other.broker_id, other.broker_epoch))) {
             return Ok(None);
         }
+        self.check_single_shutdown(broker)
+    }
+
+    /// Like [`check_shutdown`](Self::check_shutdown), if the rest of the cluster keeps running.
+    ///
+    /// # Errors
+    /// Returns the reason why the broker must wait.
+    pub fn check_single_shutdown(&self, broker: BrokerId) -> Result<Option<String>, String> {
         let mut impact = StopImpact::default();
         // User topics make better examples than internal topics.
         let names = |is_internal| {

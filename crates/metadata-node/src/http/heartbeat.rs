@@ -75,6 +75,7 @@ pub(super) async fn post(
             shutdown_notice = decision.notice;
         }
         BrokerStatus::Online if want_shutdown => {
+            api.controller.record_shutdown_request((broker_id, broker_epoch));
             let command = Command::DrainBroker { broker_id, broker_epoch };
             (_, metadata_version) = proposer.for_broker(broker_id).propose(command).await?;
             status = BrokerStatus::Draining;
@@ -114,8 +115,18 @@ async fn decide_shutdown(
     broker_epoch: BrokerEpoch,
 ) -> ApiResult<ShutdownDecision> {
     let stopping = api.controller.record_shutdown_request((broker_id, broker_epoch));
-    let state = api.consensus.read(Clone::clone);
-    let check = move || (state.check_shutdown(broker_id, &stopping), stopping);
+    let (state, has_failure) =
+        api.consensus.read(|state| (state.clone(), api.controller.has_recent_failure(state)));
+    // A broker that has just failed may only be paused. The cluster is not stopping then, even if
+    // all ONLINE brokers have asked.
+    let check = move || {
+        let verdict = if has_failure {
+            state.check_single_shutdown(broker_id)
+        } else {
+            state.check_shutdown(broker_id, &stopping)
+        };
+        (verdict, stopping)
+    };
     let (warning, stopping) = match blocking::run(check).await {
         (Ok(warning), stopping) => (warning, stopping),
         (Err(objection), _) => return Ok(ShutdownDecision { granted_at: None, notice: Some(objection) }),

@@ -8,6 +8,7 @@ use std::{
 
 use common::{Broker, BrokerEpoch, BrokerId, BrokerPublicKey, BrokerStatus, MetadataVersion, Term};
 use http_api::RegisterBrokerRequest;
+use metadata_core::State;
 use runtime::{StopSignal, TaskKind, Tasks};
 use tokio::{sync::mpsc, time::Instant};
 
@@ -75,6 +76,11 @@ impl Controller {
         broker: (BrokerId, BrokerEpoch),
     ) -> Vec<(BrokerId, BrokerEpoch)> {
         self.context.consensus.read(|state| self.context.sessions.record_shutdown_request(state, broker))
+    }
+
+    /// Whether a broker has recently become OFFLINE without asking to shut down.
+    pub(crate) fn has_recent_failure(&self, state: &State) -> bool {
+        self.context.sessions.has_recent_failure(state)
     }
 
     /// Returns the last heartbeat of `broker`. `None` on a node that does not lead.

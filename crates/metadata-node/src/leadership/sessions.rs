@@ -8,12 +8,16 @@ use std::{
     time::Duration,
 };
 
-use common::{BrokerEpoch, BrokerId, MetadataVersion, Mutant, Term};
+use common::{BrokerEpoch, BrokerId, BrokerStatus, MetadataVersion, Mutant, Term};
 use metadata_core::{State, sessions::BrokerSessions};
 use runtime::{clock, lock::abort_if_poisoned};
 use tokio::time::Instant;
 
 use crate::raft::{Consensus, SessionClock};
+
+/// A broker that has failed is expected to return for this many session timeouts. By default, that
+/// is 15 s, so a stop of the whole cluster still ends before `--shutdown-wait-ms`.
+const SESSIONS_UNTIL_ABSENT: u32 = 5;
 
 /// Tracks the sessions of all brokers.
 ///
@@ -32,6 +36,8 @@ struct TermSessions {
     heartbeats: BTreeMap<BrokerId, HeartbeatRecord>,
     /// The brokers that have asked to shut down, with the epoch of their last request.
     stopping: BTreeMap<BrokerId, BrokerEpoch>,
+    /// The time of the last heartbeat of each broker. It remains after the end of the session.
+    heard_at: BTreeMap<BrokerId, Duration>,
 }
 
 /// A received heartbeat. Times are Unix milliseconds of the wall clock.
@@ -67,8 +73,13 @@ impl HeartbeatRecord {
 impl SessionTracker {
     pub(super) fn new(session_timeout: Duration, clock: SessionClock) -> Self {
         let sessions = BrokerSessions::new(session_timeout);
-        let inner =
-            TermSessions { term: Term(0), sessions, heartbeats: BTreeMap::new(), stopping: BTreeMap::new() };
+        let inner = TermSessions {
+            term: Term(0),
+            sessions,
+            heartbeats: BTreeMap::new(),
+            stopping: BTreeMap::new(),
+            heard_at: BTreeMap::new(),
+        };
         Self { clock, inner: Mutex::new(inner) }
     }
 
@@ -82,6 +93,7 @@ impl SessionTracker {
                     inner.term = term;
                     inner.heartbeats.clear();
                     inner.stopping.clear();
+                    inner.heard_at.clear();
                     let start =
                         if Mutant::ExpireSessions.is_active() { Duration::ZERO } else { self.clock.now() };
                     inner.sessions.activate(start, state.brokers());
@@ -106,7 +118,9 @@ impl SessionTracker {
         newest: MetadataVersion,
     ) {
         let mut inner = self.lock();
-        inner.sessions.heartbeat(self.clock.now(), broker, epoch);
+        let now = self.clock.now();
+        inner.sessions.heartbeat(now, broker, epoch);
+        inner.heard_at.insert(broker, now);
         let last = inner.heartbeats.get(&broker).copied();
         let heartbeat = HeartbeatRecord::after(last, clock::unix_ms(), metadata_version, newest);
         inner.heartbeats.insert(broker, heartbeat);
@@ -123,6 +137,17 @@ impl SessionTracker {
         stopping.insert(broker, epoch);
         stopping.retain(|id, epoch| state.broker(*id).is_some_and(|it| it.broker_epoch == *epoch));
         stopping.iter().map(|(id, epoch)| (*id, *epoch)).collect()
+    }
+
+    /// Whether a broker has recently become OFFLINE without asking to shut down. Call this under
+    /// the read lock of the state.
+    pub(super) fn has_recent_failure(&self, state: &State) -> bool {
+        let (inner, now) = (self.lock(), self.clock.now());
+        let silence_max = inner.sessions.session_timeout() * SESSIONS_UNTIL_ABSENT;
+        state.brokers().filter(|broker| broker.status == BrokerStatus::Offline).any(|broker| {
+            inner.stopping.get(&broker.broker_id) != Some(&broker.broker_epoch)
+                && inner.heard_at.get(&broker.broker_id).is_some_and(|at| now < *at + silence_max)
+        })
     }
 
     /// Returns the time since the last heartbeat of `broker` or the start of its session, excluding

@@ -154,6 +154,35 @@ fn brokers_do_not_wait_when_all_of_them_stop() {
 }
 
 #[test]
+fn a_short_absence_of_the_third_broker_does_not_end_the_wait() {
+    scenario(async |cluster| {
+        start(cluster).await;
+        let (stopped, waiting) = stop_two(cluster).await;
+        cluster.isolate(103).await;
+        wait_until_offline(cluster, 103).await;
+        sleep_ms(3_000).await;
+        assert_eq!(isr(cluster).await, [BrokerId(waiting.into())]);
+        assert!(is_ready(cluster, waiting).await);
+        cluster.heal().await;
+        eventually("broker 103 is in sync", async || isr(cluster).await.len() == 2).await;
+        take_turns(cluster, stopped, waiting).await;
+    });
+}
+
+#[test]
+fn a_failed_broker_delays_the_stop_of_all_others_for_five_session_timeouts() {
+    scenario(async |cluster| {
+        start(cluster).await;
+        cluster.crash(103).await;
+        let crashed = Stopwatch::start();
+        wait_until_offline(cluster, 103).await;
+        join_all([101, 102].map(|id| cluster.stop(id))).await;
+        // The last heartbeat was up to 500 ms before the crash.
+        crashed.assert_ms(14_500..=15_000 + STOP_MS);
+    });
+}
+
+#[test]
 fn the_wait_ends_after_two_session_timeouts_without_a_controller() {
     scenario(async |cluster| {
         start(cluster).await;
