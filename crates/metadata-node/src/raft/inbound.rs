@@ -339,6 +339,12 @@ impl ConsensusInner {
                 _ => Ok(()),
             },
             None if applied.used_ids.contains(&header.from) => Err(RpcRefusal::Removed(header.from)),
+            // A recovered quorum does not know the generations of the previous one.
+            None if applied.has_used(header.from.node())
+                && find_member(applied.membership.membership(), header.from.node()).is_none() =>
+            {
+                Err(RpcRefusal::Removed(header.from))
+            }
             None => Ok(()),
         })
     }

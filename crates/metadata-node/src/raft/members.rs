@@ -107,6 +107,11 @@ impl Consensus {
             if hello.initialized {
                 return Err(unusable("its database is not empty; start it with an empty one".to_owned()));
             }
+            // An uncommitted change takes effect, too. Without a majority, it would keep the
+            // previous database from restoring the quorum.
+            self.linearizable()
+                .await
+                .map_err(|_| MembershipError::NotController(self.inner.other_leader()))?;
             let successor = Member { storage_id: Some(hello.storage_id), ..Member::at(url) };
             // With one change for both generations, the node is a member at all times.
             let change = ChangeMembers::Batch(vec![

@@ -9,7 +9,9 @@ use super::harness::{Quorum, fresh_addresses};
 use crate::raft::{
     KvWrite,
     identity::NodeIdentity,
+    inbound::RpcRefusal,
     recovery::{self, RecoveryError},
+    types::RaftId,
     wire::MemberStatus,
 };
 
@@ -69,8 +71,11 @@ async fn one_database_is_enough_for_a_new_quorum() {
         assert_eq!(recent, None, "a client that has seen revision {since} reads all keys again");
     }
 
-    let previous = NodeIdentity::new(cluster_id, crate::store::RaftId(2), Uuid::nil())
-        .header_to(crate::store::RaftId(4));
+    let replaced = NodeIdentity::new(cluster_id.clone(), RaftId(2).successor(), Uuid::nil());
+    let refused = quorum.node(4).read_index(&replaced.header_to(RaftId(4))).await;
+    assert!(matches!(refused, Err(RpcRefusal::Removed(_))), "{refused:?}");
+
+    let previous = NodeIdentity::new(cluster_id, RaftId(2), Uuid::nil()).header_to(RaftId(4));
     let hello = quorum.node(4).hello(&previous).unwrap();
     assert!(matches!(hello.committed, MemberStatus::Removed), "the previous quorum cannot join");
 }

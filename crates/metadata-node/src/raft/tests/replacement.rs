@@ -269,6 +269,7 @@ fn replacement_needs_an_empty_node_and_a_majority() {
         let request = request_replacement(others(&quorum, 2), 2);
         timeout(Duration::from_secs(30), request).await.unwrap_err();
         assert!(!quorum.nodes[&2].admitted.is_finished());
+        assert_eq!(quorum.node(remaining).inner.raft_id_of(NodeId(2)), RaftId(2), "nothing was proposed");
 
         quorum.start(stopped).await;
         replace(&mut quorum, 2).await;
