@@ -310,7 +310,13 @@ impl HttpClient {
         let Some((target, path)) = split_url(&request.url) else { return self.start_at_url(request).await };
         let routes = self.routes.to(&target);
         if routes.is_empty() {
-            return self.start_at_url(request).await;
+            let response = self.start_at_url(request).await?;
+            if let Some(id) =
+                response.headers.get(headers::QUORUM_ID).filter(|_| response.status.is_success())
+            {
+                self.routes.record_quorum(&target, id);
+            }
+            return Ok(response);
         }
         let mut failure = None;
         for route in routes {
@@ -341,7 +347,15 @@ impl HttpClient {
         request.url = format!("{}{path}", address.url());
         match route {
             Route::Guess(_, expected) if self.incarnation_at(address).await != Some(*expected) => Ok(None),
-            Route::Direct(_) | Route::Guess(..) => self.start_at_url(request).await.map(Some),
+            Route::Guess(..) => self.start_at_url(request).await.map(Some),
+            Route::Direct(_) => {
+                let quorum_id = self.routes.quorum_of(target);
+                request.headers.extend(quorum_id.map(|id| (HeaderName::from_static(headers::QUORUM_ID), id)));
+                let response = self.start_at_url(request).await?;
+                let is_other_quorum = response.status == StatusCode::SERVICE_UNAVAILABLE
+                    && response.headers.contains_key(headers::QUORUM_ID);
+                Ok((!is_other_quorum).then_some(response))
+            }
             Route::Through(_) => {
                 let Ok(target) = HeaderValue::try_from(target.url()) else { return Ok(None) };
                 request.headers.push((HeaderName::from_static(headers::FORWARD_TO), target));

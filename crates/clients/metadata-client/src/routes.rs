@@ -5,7 +5,7 @@
 //! address takes the first of these routes on which a connection opens:
 //!
 //! 1. The advertised address. If a remote machine advertises a loopback address, the host of that
-//!    machine replaces it.
+//!    machine replaces it. A metadata node of another quorum refuses the request there.
 //! 2. For a metadata node: one of the given nodes, which forwards the request.
 //! 3. For a broker: the given host with the advertised port, if that very process responds there.
 
@@ -15,6 +15,7 @@ use std::{
 };
 
 use common::{Endpoint, IncarnationId, endpoint::is_loopback};
+use http::HeaderValue;
 use http_api::BrokerInfo;
 use runtime::lock::abort_if_poisoned;
 
@@ -29,6 +30,8 @@ struct Addresses {
     advertised: BTreeMap<Endpoint, Process>,
     /// The route of the last successful request to an advertised address.
     working: BTreeMap<Endpoint, Route>,
+    /// The quorum of the given nodes, as they last reported it.
+    quorum_id: Option<HeaderValue>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -103,6 +106,21 @@ impl Routes {
         let working = addresses.working.remove(target);
         routes.sort_by_key(|route| Some(route) != working.as_ref());
         routes
+    }
+
+    /// Records the quorum that the node at `address` has reported, if that is a given address.
+    pub(crate) fn record_quorum(&self, address: &Endpoint, quorum_id: &HeaderValue) {
+        let mut addresses = self.lock();
+        if addresses.is_given(address) {
+            addresses.quorum_id = Some(quorum_id.clone());
+        }
+    }
+
+    /// Returns the quorum to which `target` must belong, if it is a metadata node.
+    pub(crate) fn quorum_of(&self, target: &Endpoint) -> Option<HeaderValue> {
+        let addresses = self.lock();
+        let is_node = matches!(addresses.advertised.get(target), Some(Process::MetadataNode));
+        addresses.quorum_id.clone().filter(|_| is_node)
     }
 
     pub(crate) fn confirm(&self, target: Endpoint, route: Route) {

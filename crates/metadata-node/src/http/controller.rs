@@ -2,9 +2,13 @@
 
 use std::sync::Arc;
 
-use axum::{Json, extract::State};
+use axum::{
+    Json,
+    extract::State,
+    response::{AppendHeaders, IntoResponse},
+};
 use http_api::{
-    ControllerInfo, ErrorCode, Problem, paths,
+    ControllerInfo, ErrorCode, Problem, headers, paths,
     query::{Consistency, ReadQuery},
 };
 
@@ -30,7 +34,7 @@ use crate::raft::STORAGE_FULL;
 pub(super) async fn get(
     State(api): State<Arc<Api>>,
     QueryParams(query): QueryParams<ReadQuery>,
-) -> ApiResult<Json<ControllerInfo>> {
+) -> ApiResult<impl IntoResponse> {
     // The leader is not part of the applied state, so this also works during recovery.
     if query.consistency == Consistency::Linearizable {
         api.wait_for_consistency(query.consistency).await?;
@@ -39,7 +43,9 @@ pub(super) async fn get(
     if hint.leader.is_none() && api.store.is_full() {
         return Err(ProblemResponse::from_code(ErrorCode::StorageUnavailable, STORAGE_FULL));
     }
-    super::api::controller_info(&hint)
-        .map(Json)
-        .ok_or_else(|| ProblemResponse::not_controller(api.node_id, &hint))
+    let controller = super::api::controller_info(&hint)
+        .ok_or_else(|| ProblemResponse::not_controller(api.node_id, &hint))?;
+    // From the client's machine, the controller's URL may lead to another cluster.
+    let quorum_id = api.consensus.read(metadata_core::State::quorum_id);
+    Ok((AppendHeaders(quorum_id.map(|id| (headers::QUORUM_ID, id.to_string()))), Json(controller)))
 }

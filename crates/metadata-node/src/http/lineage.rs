@@ -23,8 +23,10 @@ use super::{
 pub(super) async fn check(State(api): State<Arc<Api>>, request: Request, next: Next) -> ApiResult<Response> {
     let [quorum_id, position] = [headers::QUORUM_ID, headers::METADATA_POSITION]
         .map(|name| Some(String::from_utf8_lossy(request.headers().get(name)?.as_bytes())));
-    if let Some(quorum_id) = quorum_id {
-        check_quorum(&api, &quorum_id)?;
+    if let Some(quorum_id) = quorum_id
+        && let Err(refusal) = check_quorum(&api, &quorum_id)
+    {
+        return Ok(([(headers::QUORUM_ID, quorum_id.into_owned())], refusal).into_response());
     }
     if let Some(position) = position
         && let Some(refusal) = check_position(&api, &position).await?

@@ -4,6 +4,7 @@ mod access;
 mod bad_input;
 mod contract;
 mod followers;
+mod forwarding;
 mod fuzz;
 pub(crate) mod harness;
 mod kv;
