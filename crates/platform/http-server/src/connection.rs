@@ -318,8 +318,9 @@ impl TimeoutStream {
             }
             (ReadState::Idle, _, since) => (since + idle_timeout, Some("idle for too long")),
             // Reaching this deadline is not an error. However, hyper keeps a read pending and may
-            // not poll it again after sending the response, so the timer has to wake it.
-            (ReadState::Active, _, since) => (since + idle_timeout, None),
+            // not poll it again after sending the response, so the timer has to wake it. A
+            // deadline in the past would wake it in an endless loop.
+            (ReadState::Active, ..) => (Instant::now() + idle_timeout, None),
         }
     }
 
@@ -343,18 +344,13 @@ impl TimeoutStream {
 
     /// Returns an error when the deadline of the current state has passed.
     fn poll_deadline(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let (mut deadline, error) = self.deadline();
+        let (deadline, error) = self.deadline();
         if self.timer.deadline() > deadline {
             self.timer.as_mut().reset(deadline);
         }
         while self.timer.as_mut().poll(cx).is_ready() {
-            let now = Instant::now();
-            match error {
-                Some(message) if now >= deadline => {
-                    return Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, message)));
-                }
-                None if now >= deadline => deadline = now + self.limits.idle_timeout,
-                _ => {}
+            if let Some(message) = error.filter(|_| Instant::now() >= deadline) {
+                return Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, message)));
             }
             self.timer.as_mut().reset(deadline);
         }
@@ -417,7 +413,41 @@ impl AsyncWrite for TimeoutStream {
 
 #[cfg(test)]
 mod tests {
+    use std::task::{Wake, Waker};
+
     use super::*;
+
+    #[derive(Default)]
+    struct WakeCounter(AtomicU64);
+
+    impl Wake for WakeCounter {
+        fn wake(self: Arc<Self>) {
+            self.0.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+
+    /// The check of a certificate, or the events of a stream, poll a connection at any time.
+    #[tokio::test(start_paused = true)]
+    async fn a_request_that_outlasts_the_idle_timeout_does_not_wake_its_own_task() {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let socket = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let (limits, activity) = (HttpLimits::default(), Arc::new(Activity::default()));
+        let mut stream = TimeoutStream::new(Stream::Plain(socket), limits, Arc::clone(&activity));
+        let _request = ActiveRequest::begin(activity);
+        let wakes = Arc::new(WakeCounter::default());
+        let waker = Waker::from(Arc::clone(&wakes));
+        for _ in 0..3 {
+            let before = wakes.0.load(Ordering::Relaxed);
+            for _ in 0..10 {
+                let mut context = Context::from_waker(&waker);
+                assert!(
+                    Pin::new(&mut stream).poll_read(&mut context, &mut ReadBuf::new(&mut [0])).is_pending()
+                );
+            }
+            assert_eq!(wakes.0.load(Ordering::Relaxed), before);
+            tokio::time::sleep(limits.idle_timeout + Duration::from_secs(1)).await;
+        }
+    }
 
     #[test]
     fn clients_with_tls_get_urls_with_tls() {
