@@ -8,7 +8,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use common::{BrokerEpoch, BrokerId, BrokerStatus, MinInsyncReplicas, Partition, TopicName};
+use common::{Broker, BrokerEpoch, BrokerId, BrokerStatus, MinInsyncReplicas, Partition, TopicName};
 
 use crate::{State, election::ElectionRules};
 
@@ -149,6 +149,27 @@ impl State {
     /// # Errors
     /// Returns the reason why the broker must wait.
     pub fn check_single_shutdown(&self, broker: BrokerId) -> Result<Option<String>, String> {
+        let impact = self.stop_impact(broker);
+        impact.objection().map_or_else(|| Ok(impact.warning()), Err)
+    }
+
+    /// Whether `broker` is the first of several waiting brokers, and waits only for failed ones.
+    ///
+    /// Unless it stops now, all of them reach their deadlines together, and partitions without a
+    /// failed replica lose several at once. `stopping` lists all brokers that have asked to shut
+    /// down. The result is true for at most one broker, so the decision needs no Raft entry.
+    pub fn is_first_to_stop(&self, broker: BrokerId, stopping: &[(BrokerId, BrokerEpoch)]) -> bool {
+        let has_asked = |it: &Broker| stopping.contains(&(it.broker_id, it.broker_epoch));
+        let is_online = |it: &Broker| it.status == BrokerStatus::Online;
+        let has_failed = |id: &BrokerId| self.broker(*id).is_none_or(|it| !is_online(it) && !has_asked(it));
+        let waiting: BTreeSet<_> =
+            self.brokers().filter(|it| is_online(it) && has_asked(it)).map(|it| it.broker_id).collect();
+        waiting.len() > 1
+            && waiting.first() == Some(&broker)
+            && self.stop_impact(broker).objections.values().flat_map(|it| &it.missing).all(has_failed)
+    }
+
+    fn stop_impact(&self, broker: BrokerId) -> StopImpact {
         let mut impact = StopImpact::default();
         // User topics make better examples than internal topics.
         let names = |is_internal| {
@@ -161,6 +182,6 @@ impl State {
                     .add(broker, (&topic.topic_name, partition), min_insync, |id| self.brokers.is_online(id));
             }
         }
-        impact.objection().map_or_else(|| Ok(impact.warning()), Err)
+        impact
     }
 }

@@ -68,7 +68,8 @@ pub(super) async fn post(
     match status {
         _ if !is_from_broker => {}
         BrokerStatus::Online if want_shutdown && only_if_safe => {
-            let decision = decide_shutdown(&api, proposer, broker_id, broker_epoch).await?;
+            let is_urgent = request.as_ref().is_some_and(|request| request.deadline_is_near);
+            let decision = decide_shutdown(&api, proposer, broker_id, broker_epoch, is_urgent).await?;
             if let Some(version) = decision.granted_at {
                 (status, metadata_version) = (BrokerStatus::Draining, version);
             }
@@ -113,6 +114,7 @@ async fn decide_shutdown(
     proposer: Proposer,
     broker_id: BrokerId,
     broker_epoch: BrokerEpoch,
+    is_urgent: bool,
 ) -> ApiResult<ShutdownDecision> {
     let stopping = api.controller.record_shutdown_request((broker_id, broker_epoch));
     let (state, has_failure) =
@@ -125,13 +127,18 @@ async fn decide_shutdown(
         } else {
             state.check_shutdown(broker_id, &stopping)
         };
-        (verdict, stopping)
+        match verdict {
+            Ok(warning) => Ok((Command::GrantShutdown { broker_id, broker_epoch, stopping }, warning)),
+            Err(objection) if is_urgent && state.is_first_to_stop(broker_id, &stopping) => {
+                Ok((Command::DrainBroker { broker_id, broker_epoch }, Some(objection)))
+            }
+            Err(objection) => Err(objection),
+        }
     };
-    let (warning, stopping) = match blocking::run(check).await {
-        (Ok(warning), stopping) => (warning, stopping),
-        (Err(objection), _) => return Ok(ShutdownDecision { granted_at: None, notice: Some(objection) }),
+    let (command, warning) = match blocking::run(check).await {
+        Ok(decision) => decision,
+        Err(objection) => return Ok(ShutdownDecision { granted_at: None, notice: Some(objection) }),
     };
-    let command = Command::GrantShutdown { broker_id, broker_epoch, stopping };
     Ok(match proposer.for_broker(broker_id).propose(command).await? {
         (CommandOutcome::Done { changed: true }, version) => {
             ShutdownDecision { granted_at: Some(version), notice: warning }

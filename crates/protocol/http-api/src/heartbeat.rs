@@ -21,6 +21,10 @@ pub struct HeartbeatRequest {
     /// replica, unless all brokers are shutting down.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub only_if_safe: bool,
+    /// With `onlyIfSafe`: the broker will soon stop without a grant. If other brokers wait, too,
+    /// the controller lets them stop one at a time, although a failed broker is still missing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub deadline_is_near: bool,
     /// Replicas on the broker, for information only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub partitions: Option<Vec<HeldPartition>>,

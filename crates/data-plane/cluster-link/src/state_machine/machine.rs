@@ -281,6 +281,7 @@ impl LinkStateMachine {
                     metadata_version: self.catchup.have(),
                     want_shutdown: is_leaving || only_if_safe,
                     only_if_safe,
+                    deadline_is_near: self.shutdown_wait.as_ref().is_some_and(|wait| now >= wait.last_third),
                     partitions: None,
                 };
                 Action::Heartbeat { url: controller.url.clone(), request }

@@ -21,6 +21,9 @@ const SESSIONS_WITHOUT_CONTROLLER: u32 = 2;
 #[derive(Debug, Clone)]
 pub(super) struct ShutdownWait {
     deadline: Time,
+    /// From then on, heartbeats report that the deadline is near. The rest of the wait is the time
+    /// in which another broker can restart first.
+    pub(super) last_third: Time,
     /// The last reason for the wait that the controller reported.
     pub(super) reason: Option<String>,
     next_log: Time,
@@ -39,7 +42,8 @@ impl LinkStateMachine {
         if let Phase::Following { next_heartbeat, .. } = &mut self.phase {
             *next_heartbeat = now;
         }
-        self.shutdown_wait = Some(ShutdownWait { deadline: now + wait, reason: None, next_log: now });
+        let (deadline, last_third) = (now + wait, now + wait / 3 * 2);
+        self.shutdown_wait = Some(ShutdownWait { deadline, last_third, reason: None, next_log: now });
     }
 
     /// Returns the time at which the broker stops waiting, unless a controller responds first.

@@ -170,6 +170,27 @@ fn a_short_absence_of_the_third_broker_does_not_end_the_wait() {
 }
 
 #[test]
+fn brokers_that_wait_for_a_failed_one_do_not_reach_their_deadlines_together() {
+    scenario(async |cluster| {
+        start(cluster).await;
+        cluster.launch_broker(cluster.broker_settings(104, &[])).await;
+        cluster.wait_until_ready(104).await;
+        create_topic(cluster, "other", 1, &[101, 102, 104]).await;
+        cluster.crash(104).await;
+        wait_until_offline(cluster, 104).await;
+        let stopping = Stopwatch::start();
+        select_all([101, 102].map(|id| Box::pin(cluster.stop(id)))).await;
+        stopping.assert_ms(WAIT_MS / 3 * 2..=WAIT_MS / 3 * 2 + STOP_MS);
+        sleep_ms(3_000).await;
+        assert_eq!(isr(cluster).await, [BrokerId(102), BrokerId(103)]);
+        cluster.start(101).await;
+        cluster.stop(102).await;
+        stopping.assert_ms(WAIT_MS..=WAIT_MS + STOP_MS);
+        assert_eq!(isr(cluster).await.len(), 2);
+    });
+}
+
+#[test]
 fn a_failed_broker_delays_the_stop_of_all_others_for_five_session_timeouts() {
     scenario(async |cluster| {
         start(cluster).await;

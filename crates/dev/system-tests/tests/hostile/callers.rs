@@ -99,6 +99,7 @@ async fn forged_requests_to_controllers_change_nothing(cluster: &mut Cluster) {
             metadata_version: None,
             want_shutdown,
             only_if_safe: false,
+            deadline_is_near: false,
             partitions: None,
         };
         api::heartbeat(victim, &request)
