@@ -359,11 +359,14 @@ impl HttpClient {
             Route::Through(_) => {
                 let Ok(target) = HeaderValue::try_from(target.url()) else { return Ok(None) };
                 request.headers.push((HeaderName::from_static(headers::FORWARD_TO), target));
+                let is_read = request.method == Method::GET;
                 let response = self.start_at_url(request).await?;
                 // The given node's refusals and unknown outcomes are final, too. Its 503 means that
                 // it has not delivered the request, and its 200 that it does not forward this path.
-                let is_final = response.headers.contains_key(headers::FORWARD_TO)
-                    || !(response.status.is_success() || response.status == StatusCode::SERVICE_UNAVAILABLE);
+                // A write that has succeeded must not be sent again.
+                let is_undelivered = response.status == StatusCode::SERVICE_UNAVAILABLE
+                    || (is_read && response.status.is_success());
+                let is_final = response.headers.contains_key(headers::FORWARD_TO) || !is_undelivered;
                 Ok(is_final.then_some(response))
             }
         }
