@@ -29,7 +29,7 @@ done
 [ -n "$departing" ] || exit 0
 dmq broker check-empty $departing && exit 0
 echo "Refused: the upgrade removes the brokers$departing, which may still have replicas. Drain them first:"
-echo "kubectl --namespace {{ .Release.Namespace }} exec deploy/{{ include "dmq.name" . }}-admin -- dmq broker drain$departing"
+echo "kubectl --namespace {{ .Release.Namespace }} exec deployment/{{ include "dmq.name" . }}-admin -- dmq broker drain$departing"
 exit 1
 {{- end }}
 

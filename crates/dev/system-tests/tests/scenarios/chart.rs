@@ -326,7 +326,7 @@ fn an_upgrade_cannot_remove_replicas_or_change_fixed_values_with_helm() {
         assert_eq!(check_upgrade(config, &format!("broker.replicas={brokers}")), None);
     }
     let cases = [
-        ("broker.replicas=3", "exec deploy/dmq-admin -- dmq broker drain 104 105\n"),
+        ("broker.replicas=3", "exec deployment/dmq-admin -- dmq broker drain 104 105\n"),
         ("metadata.replicas=5", "metadata.replicas cannot change from 3 to 5"),
         ("postgres.urlSecret=urls", "cannot change from SQLite to Postgres"),
         ("security.enabled=false", "security.enabled cannot change from true to false"),
