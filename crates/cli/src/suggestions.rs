@@ -96,7 +96,7 @@ pub(crate) fn suggest_command(mut error: clap::Error, args: &[String]) -> clap::
     let tips = match error.kind() {
         ErrorKind::InvalidSubcommand | ErrorKind::UnknownArgument => find_tips(&words),
         // Without an address, the user wants to know the health of the cluster.
-        ErrorKind::MissingRequiredArgument if words == ["health"] => find_tips(&words),
+        ErrorKind::MissingRequiredArgument if words.first() == Some(&"health") => find_tips(&words),
         ErrorKind::InvalidValue => correct_offset(&words).map(tip).into_iter().collect(),
         _ => Vec::new(),
     };

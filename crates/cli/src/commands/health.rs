@@ -8,8 +8,9 @@ use std::{
 use clap::Args;
 use common::Endpoint;
 use futures_util::future::join_all;
-use http_api::{Readiness, paths};
-use metadata_client::{ForwardClient, ForwardRequest, HttpResponse};
+use http_api::{Check, Readiness, paths};
+use itertools::Itertools as _;
+use metadata_client::{ForwardClient, ForwardRequest};
 use serde::Serialize;
 
 use crate::{
@@ -28,7 +29,7 @@ const RESPONSE_BYTES_MAX: usize = 1 << 20;
 #[derive(Debug, Args)]
 pub(crate) struct HealthCommand {
     /// REST address of a broker or a metadata node, for example localhost:8081
-    #[arg(required = true, value_name = "HOST:PORT", value_parser = parse_address)]
+    #[arg(required = true, value_name = "HOST:PORT", value_delimiter = ',', value_parser = parse_address)]
     addresses: Vec<Endpoint>,
     /// Only check that the processes are running
     #[arg(long)]
@@ -73,8 +74,11 @@ impl HealthCommand {
         let check = async |address: &Endpoint| {
             let request = ForwardRequest::get(format!("{}{path}", address.url()));
             let (status, detail) = match client.read(request, timeout, RESPONSE_BYTES_MAX).await {
-                Ok(response) if response.status.is_success() => (healthy, checks(&response)),
-                Ok(response) => (HealthStatus::Unready, refusal(&response, advice)),
+                Ok(response) if response.status.is_success() => (healthy, describe_checks(&response.body)),
+                Ok(response) => (
+                    HealthStatus::Unready,
+                    describe_refusal(response.status.as_u16(), &response.body, advice),
+                ),
                 Err(error) => (HealthStatus::Unreachable, error.to_string()),
             };
             ProcessHealth { address: address.to_string(), status, detail }
@@ -90,18 +94,26 @@ impl HealthCommand {
     }
 }
 
-/// Describes the checks that a process reports without a login.
-fn checks(response: &HttpResponse) -> String {
-    let checks = response.json::<Readiness>().map(|readiness| readiness.checks).unwrap_or_default();
-    checks.iter().map(|check| format!("{}: {}", check.name, check.detail)).collect::<Vec<_>>().join("; ")
+/// Describes the failed and the degraded checks. Those whose reasons are hidden share one sentence.
+fn describe_checks(body: &[u8]) -> String {
+    let mut checks = serde_json::from_slice::<Readiness>(body).map(|it| it.checks).unwrap_or_default();
+    checks.retain(Check::has_problem);
+    let describe = |same: &[Check]| {
+        let names = same.iter().map(|check| &check.name).join(", ");
+        Some(format!("{names}: {}", same.first()?.detail))
+    };
+    checks.chunk_by(|one, other| one.detail == other.detail).filter_map(describe).join("; ")
 }
 
-fn refusal(response: &HttpResponse, tls_advice: Option<&str>) -> String {
-    match (response.status.as_u16(), tls_advice) {
-        (503, _) => checks(response),
-        (400, Some(advice)) => advice.to_owned(),
-        (status, _) => match response.json::<http_api::Problem>() {
+fn describe_refusal(status: u16, body: &[u8], tls_advice: Option<&str>) -> String {
+    let text = String::from_utf8_lossy(body);
+    match (status, tls_advice) {
+        (503, _) => describe_checks(body),
+        (400, Some(advice)) if text.contains("TLS") => advice.to_owned(),
+        _ => match serde_json::from_slice::<http_api::Problem>(body) {
             Ok(problem) => problem.detail,
+            // A Kafka listener explains the mistake in one line of text.
+            Err(_) if status == 400 && text.lines().count() == 1 => text.trim().to_owned(),
             Err(_) => format!("HTTP status {status}"),
         },
     }
@@ -114,5 +126,30 @@ impl Render for HealthReport {
             table.row([address.clone(), super::name_of(status), detail.clone()]);
         }
         table.write(out)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_checks_with_problems_are_listed_and_no_reason_is_repeated() {
+        let body = br#"{"ready": false, "checks": [
+            {"name": "leader", "ok": false, "detail": "hidden"},
+            {"name": "applied", "ok": true, "detail": "hidden"},
+            {"name": "storage", "ok": false, "detail": "hidden"},
+            {"name": "disk", "ok": true, "degraded": true, "detail": "almost full"}]}"#;
+        assert_eq!(describe_refusal(503, body, None), "leader, storage: hidden; disk: almost full");
+    }
+
+    #[test]
+    fn a_kafka_port_is_not_mistaken_for_a_port_with_tls() {
+        let describe = |body: &str| describe_refusal(400, body.as_bytes(), Some("use TLS"));
+        assert_eq!(
+            describe("This port accepts only Kafka clients.\n"),
+            "This port accepts only Kafka clients."
+        );
+        assert_eq!(describe("This port accepts only TLS."), "use TLS");
     }
 }

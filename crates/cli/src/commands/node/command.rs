@@ -31,7 +31,7 @@ pub(crate) enum NodeCommand {
     CanStop {
         /// ID of the broker or metadata node
         id: u64,
-        /// Wait until it can be stopped
+        /// Wait until it can be stopped, without a time limit; --timeout applies to each request
         #[arg(long)]
         wait: bool,
     },

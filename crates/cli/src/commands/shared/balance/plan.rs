@@ -131,7 +131,7 @@ pub(super) fn total_bytes(moves: &[PlannedMove]) -> u64 {
 fn refusal(ids: &[BrokerId], error: &DrainError) -> Failure {
     let next_step = match error {
         DrainError::TooFewBrokers { .. } => {
-            "start another broker first, or use fewer replicas: \
+            "start another broker first, uncordon one, or use fewer replicas: \
              `dmq topic reassign TOPIC:PARTITION=IDS` sets the replicas of a partition"
         }
         DrainError::TooLittleSpace { .. } => "free some space or start another broker first",
