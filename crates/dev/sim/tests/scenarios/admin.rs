@@ -242,6 +242,7 @@ fn invalid_settings_are_refused_with_name_value_and_reason() {
             ("101", "num.flush.threads", "8"),
             ("101", "node.id", "102"),
             ("101", "min.insync.replicas", "1"),
+            ("", "cordoned.log.dirs", "*"),
             ("", "log.retention", "1"),
             ("", "log.retention.ms", "soon"),
         ] {
@@ -268,8 +269,9 @@ fn invalid_settings_are_refused_with_name_value_and_reason() {
         assert_eq!(code, ErrorCode::INVALID_REQUEST);
         for config in cluster.describe_configs(BROKER, "101").await {
             assert!(config.documentation.is_some() && config.value.is_some(), "{}", config.name);
+            let scope = if config.name == "cordoned.log.dirs" { "101" } else { "" };
             let result = cluster
-                .alter_configs(BROKER, "", &[(&config.name, SET, config.value.as_deref().unwrap())])
+                .alter_configs(BROKER, scope, &[(&config.name, SET, config.value.as_deref().unwrap())])
                 .await;
             assert_eq!(result.0.is_none(), !config.read_only, "{}: {result:?}", config.name);
             assert_eq!(result.1.contains("read-only"), config.read_only, "{}: {result:?}", config.name);

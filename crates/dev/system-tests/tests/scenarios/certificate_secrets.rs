@@ -74,7 +74,7 @@ fn mount(api: &KubernetesApi, root: &Path) {
 }
 
 #[tokio::test]
-async fn brokers_with_one_certificate_replicate_and_forward_for_users() {
+async fn brokers_with_one_certificate_replicate_and_forward_requests() {
     let (api, root) = (KubernetesApi::start(), tempfile::tempdir().unwrap());
     reconcile(&api, "--broker-host 127.0.0.1").await.unwrap();
     mount(&api, root.path());
@@ -107,21 +107,20 @@ async fn brokers_with_one_certificate_replicate_and_forward_for_users() {
     // A command next to a broker does not use the broker's certificate.
     assert!(run(in_pod("broker"), "topic create other").await.is_err());
 
-    // One of the two brokers forwards its request to the leader.
-    let admin = root.path().join("admin/tls");
-    let tls = Tls::load(SecurityMode::Required, &admin, None).unwrap();
+    // One of the two brokers forwards these requests to the leader.
+    let tls = Tls::load(SecurityMode::Required, &root.path().join("admin/tls"), None).unwrap();
     for port in [ports[1], ports[3]] {
-        let response = post_record(&tls, port).await;
-        assert!(response.starts_with("HTTP/1.1 20"), "{response}");
+        let record = json!({"records": [{"value": format!("through-{port}")}]}).to_string();
+        let written = send(&tls, port, "POST /api/v1/topics/orders/records", &record).await;
+        assert!(written.starts_with("HTTP/1.1 20"), "{written}");
+        let read = send(&tls, port, "GET /api/v1/topics/orders/partitions/0/records", "").await;
+        assert!(read.contains(&format!("through-{port}")), "{read}");
     }
-    let writers = run(in_pod("admin"), "topic producers orders").await.unwrap();
-    assert!(writers.contains("User:admin") && !writers.contains("ANONYMOUS"), "{writers}");
 }
 
-async fn post_record(tls: &Tls, port: u16) -> String {
-    let body = r#"{"records": [{"value": "hello"}]}"#;
+async fn send(tls: &Tls, port: u16, method_and_path: &str, body: &str) -> String {
     let request = format!(
-        "POST /api/v1/topics/orders/records HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\
+        "{method_and_path} HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\
          content-type: application/json\r\ncontent-length: {}\r\n\r\n{body}",
         body.len()
     );

@@ -10,7 +10,12 @@ use metadata_client::api;
 use serde_json::{Value, json};
 use testkit::{Cluster, DEADLINE, Storage, eventually};
 
-use crate::{dmq, metrics::Scrape, topic};
+use crate::{
+    dmq,
+    metrics::Scrape,
+    shell::{self, Shell},
+    topic,
+};
 
 /// The beginnings of the names of all metrics. Prometheus itself creates others, such as `up`.
 const PREFIXES: [&str; 3] = ["dmq_", "kafka_", "process_"];
@@ -144,6 +149,8 @@ async fn dashboards_and_alerts_use_existing_metrics() {
     let poll = json!({"topics": ["orders"], "maxRecords": 1, "maxWaitMs": 30_000, "leaseMs": 60_000});
     let polled = post("groups/billing/poll", poll).await;
     post("groups/billing/ack", json!({"lease": polled["lease"]})).await;
+    // The bytes that a topic has sent exist when a Kafka client has read it.
+    shell::records(&Shell::new(&mut cluster), "orders").await;
 
     let queries = queries();
     assert!(queries.len() > 40, "{} queries", queries.len());

@@ -8,7 +8,12 @@ use kafka_client::NewRecord;
 use metadata_client::api;
 use testkit::{Cluster, DEADLINE, Storage, wait_until, within_one_term};
 
-use crate::{dmq, producing::producer, topic};
+use crate::{
+    dmq,
+    producing::producer,
+    shell::{self, Shell},
+    topic,
+};
 
 const RECORDS: f64 = 20.0;
 
@@ -87,11 +92,9 @@ async fn metrics_follow_the_load_and_are_documented() {
     // As in Kafka, the traffic to followers has its own counter.
     let written = Scrapes::fetch(&http, &urls).await;
     assert_eq!(written.sum("kafka_server_brokertopicmetrics_bytesout_total{topic=\"measured\"}"), 0.0);
-    // The two brokers that do not lead the partition read it as Kafka consumers.
-    for url in &urls {
-        let records = format!("{url}/api/v1/topics/measured/partitions/0/records");
-        http.get(records).send().await.unwrap().error_for_status().unwrap();
-    }
+    shell::records(&Shell::new(&mut cluster), "measured").await;
+    let records = format!("{}/api/v1/topics/measured/partitions/0/records", urls[0]);
+    http.get(records).send().await.unwrap().error_for_status().unwrap();
     let after = Scrapes::fetch(&http, &urls).await;
 
     let grew = |series: &str| after.sum(series) - before.sum(series);

@@ -163,7 +163,7 @@ async fn log_with_a_gap_is_refused(database: TestDatabase) {
     database.sql("DELETE FROM raft_log WHERE idx = 4").await;
     let (error, text) = refusal(database.config()).await;
     assert!(matches!(error, OpenError::Damaged { .. }), "{text}");
-    assert_names(&text, &["8 entries from 1 to 9", "restore its newest copy"]);
+    assert_names(&text, &["8 entries from 1 to 9", "dmq raft members replace"]);
 }
 
 async fn incomplete_vote_is_refused(database: TestDatabase) {

@@ -64,7 +64,8 @@ const VARYING: &[&str] = &[
 ];
 
 /// Headers with such values.
-const VARYING_HEADERS: [&str; 4] = ["date:", "content-length:", "x-controller-url:", "x-cluster-id:"];
+const VARYING_HEADERS: [&str; 5] =
+    ["date:", "content-length:", "x-controller-url:", "x-cluster-id:", "x-quorum-id:"];
 
 /// A cluster with its users.
 struct Twin {
