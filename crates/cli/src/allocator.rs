@@ -1,24 +1,16 @@
-//! The memory allocator: glibc's, with mimalloc for the small blocks of a metadata node.
+//! The memory allocator: that of the C library, with mimalloc for the small blocks of servers.
 //!
 //! mimalloc makes a controller faster, but keeps more free memory, above all in large blocks.
-//! Brokers gain nothing from it.
+//! Brokers use it only with musl, whose allocator has one lock for all threads.
 
 use std::{
     alloc::{GlobalAlloc, Layout, System},
-    num::NonZero,
     ptr,
     sync::atomic::{AtomicBool, Ordering},
-    thread,
 };
 
 use mimalloc::{MiMalloc, sys::mi_any_heap_contains};
-use nix::{
-    libc::{M_ARENA_MAX, c_int, mallopt},
-    sys::prctl,
-};
-
-/// The part of the memory limit that allows one arena.
-const BYTES_PER_ARENA: usize = 256 << 20;
+use nix::sys::prctl;
 
 /// The largest block that mimalloc allocates. This includes the futures of most requests.
 const SMALL_BYTES_MAX: usize = 8 << 10;
@@ -96,7 +88,15 @@ pub(crate) fn enable_mimalloc() {
 /// allocate them on many threads, so with more arenas the resident memory would exceed these
 /// limits. Returning free blocks to the system instead makes reading a backlog 60 to 90 % more
 /// expensive.
+#[cfg(target_env = "gnu")]
 pub(crate) fn limit_arenas() {
+    use std::{num::NonZero, thread};
+
+    use nix::libc::{M_ARENA_MAX, c_int, mallopt};
+
+    /// The part of the memory limit that allows one arena.
+    const BYTES_PER_ARENA: usize = 256 << 20;
+
     let cores = thread::available_parallelism().map_or(1, NonZero::get);
     let arenas = cores.min(runtime::budget::memory_limit() / BYTES_PER_ARENA).max(1);
     #[expect(unsafe_code, reason = "takes only numbers, and is called before any thread starts")]

@@ -1,7 +1,7 @@
 //! `dmq`: the single DistributedMQ executable. Results go to standard output, messages to standard
 //! error. Exit codes are in [`exit`].
 
-#[cfg(all(target_os = "linux", target_env = "gnu"))]
+#[cfg(target_os = "linux")]
 mod allocator;
 mod args;
 mod commands;

@@ -25,7 +25,7 @@ impl MetadataNodeCommand {
         if let Err(failure) = refuse_directory_of_server(connection) {
             return failure.report();
         }
-        #[cfg(all(target_os = "linux", target_env = "gnu"))]
+        #[cfg(target_os = "linux")]
         crate::allocator::enable_mimalloc();
         let server = metadata_node::run(self.options);
         runtime::executor::run_server(&self.log, WORKER_THREADS, server)
