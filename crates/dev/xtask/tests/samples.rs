@@ -238,3 +238,14 @@ fn the_image_uses_the_pinned_toolchain() {
         assert!(dockerfile.lines().any(|it| it == line), "{line}");
     }
 }
+
+/// This needs no Docker engine.
+#[test]
+fn both_files_are_valid_with_compose() {
+    for file in ["docker-compose.yml", "deploy/compose/production.yml"] {
+        let mut compose = std::process::Command::new("docker-compose");
+        compose.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../.."));
+        let output = compose.args(["--file", file, "--profile", "*", "config", "--quiet"]).output().unwrap();
+        assert!(output.status.success(), "{file}: {}", String::from_utf8_lossy(&output.stderr));
+    }
+}
