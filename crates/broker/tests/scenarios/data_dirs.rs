@@ -50,12 +50,15 @@ fn partition_in(dir: &Path, topic: &str) -> Option<i32> {
     (0..2).find(|partition| dir.join(format!("{topic}-{partition}")).exists())
 }
 
-/// Waits until each data directory has a log of the topic `copies`. The broker creates a replica's
-/// directory some time before its log.
-async fn wait_for_copies(dirs: [&Path; 2]) {
-    let has_log =
-        |dir: &&Path| (0..2).any(|partition| dir.join(format!("copies-{partition}/checkpoint")).exists());
-    eventually("both directories have a log", async || dirs.iter().all(has_log)).await;
+/// Waits until each data directory has an open log of the topic `copies`. Its files exist earlier,
+/// but a replica that is not durable yet moves to another disk before the failure is reported.
+async fn wait_for_copies(broker: &BrokerFixture, dirs: [&Path; 2]) {
+    eventually("both directories have a log", async || {
+        let results = Client::new(broker).call(4, &DescribeLogDirsRequest { topics: None }).results;
+        let with_copies = results.iter().filter(|dir| dir.topics.iter().any(|topic| topic.name == "copies"));
+        with_copies.filter(|dir| dirs.contains(&Path::new(&dir.log_dir))).count() == dirs.len()
+    })
+    .await;
 }
 
 /// The partitions that Kafka clients see in this data directory.
@@ -144,7 +147,7 @@ async fn replicas_of_a_failed_disk_are_created_again_on_another_one() {
     quorum.register_broker(102);
     quorum.create_topic("copies", 2, &[102, 101]);
     let failed_dir = root.path().join("b");
-    wait_for_copies([&root.path().join("a"), &failed_dir]).await;
+    wait_for_copies(&broker, [&root.path().join("a"), &failed_dir]).await;
     let lost = partition_in(&failed_dir, "copies").unwrap();
     broker.stop().await.unwrap();
     break_disk(&failed_dir);
@@ -178,7 +181,7 @@ async fn check_later_failure(failed: &str, other: &str) {
     }
     quorum.create_topic("copies", 2, &[102, 101]);
     let [other_dir, failed_dir] = [other, failed].map(|name| root.path().join(name));
-    wait_for_copies([&other_dir, &failed_dir]).await;
+    wait_for_copies(&broker, [&other_dir, &failed_dir]).await;
     let lost = format!("copies-{}", partition_in(&failed_dir, "copies").unwrap());
     let kept = partition_in(&failed_dir, "orders").unwrap();
     break_disk(&failed_dir);
@@ -211,7 +214,7 @@ async fn a_first_directory_that_returns_alone_is_an_older_copy() {
     quorum.register_broker(102);
     quorum.create_topic("copies", 2, &[102, 101]);
     let [first, other] = ["a", "b"].map(|name| root.path().join(name));
-    wait_for_copies([&first, &other]).await;
+    wait_for_copies(&broker, [&first, &other]).await;
     let lost = format!("copies-{}", partition_in(&first, "copies").unwrap());
     break_disk(&first);
     eventually("the replica exists on the other disk", async || other.join(&lost).exists()).await;
