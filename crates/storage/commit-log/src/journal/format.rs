@@ -107,7 +107,8 @@ impl Entry {
         let (log, incarnation) = (LogId(u128::from_be_bytes(reader.take()?)), reader.i64()?);
         let [segment, start, end] = [reader.i64()?, reader.i64()?, reader.i64()?].map(Offset);
         let (bytes, crc) = (reader.u32()?, reader.u32()?);
-        let is_valid = Offset(0) <= segment && segment <= start && start < end;
+        // A recovery makes entries obsolete with a higher incarnation, so one must exist.
+        let is_valid = Offset(0) <= segment && segment <= start && start < end && incarnation < i64::MAX;
         is_valid.then_some(Self { log, incarnation, segment, offsets: start..end, bytes, crc })
     }
 }
