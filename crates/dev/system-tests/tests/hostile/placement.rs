@@ -1,6 +1,6 @@
 //! Topics and groups that are created while a broker is absent, and clusters with IPv6 addresses.
 
-use common::{BrokerId, PartitionId, TopicName, topic_name::CONSUMER_OFFSETS_TOPIC};
+use common::{BrokerId, PartitionId, TopicName};
 use http_api::{
     AlterTopicRequest, CreateTopicRequest, TopicInfo,
     reassignments::{ReassignRequest, ReassignmentRequest},
@@ -88,9 +88,8 @@ fn topic(name: String, replicas: Option<Vec<Vec<BrokerId>>>) -> CreateTopicReque
     }
 }
 
-/// Creates topics in every supported way while a broker is absent, and uses them. Returns their
-/// names.
-async fn create_without(cluster: &Cluster, absent: BrokerId) -> Vec<String> {
+/// Creates topics in every supported way while a broker is absent, and uses them.
+async fn create_without(cluster: &Cluster, absent: BrokerId) {
     let clients = Clients::new(cluster, Some(absent));
     let name = |kind: &str| format!("{kind}-without-{absent}");
     let client = cluster.client();
@@ -122,22 +121,19 @@ async fn create_without(cluster: &Cluster, absent: BrokerId) -> Vec<String> {
     // Two in-sync replicas are enough for `acks=all` and for the offsets of a group.
     clients.write(&name("kafka"), "first").await;
     assert_eq!(clients.read_in_group(&name("group"), &name("kafka")).await, ["first"]);
-    ["rest", "assigned", "moved", "kafka"].map(name).into()
 }
 
 async fn topics(cluster: &Cluster) -> Vec<TopicInfo> {
     cluster.client().call(&api::topics()).await.unwrap()
 }
 
-/// Waits until these topics and the offsets topic have three in-sync replicas in each partition.
-async fn wait_until_replicated(cluster: &Cluster, mut names: Vec<String>) {
-    names.push(CONSUMER_OFFSETS_TOPIC.to_owned());
+/// Waits until each partition has three in-sync replicas. This includes the internal topics,
+/// because [`create_without`] checks them too.
+async fn wait_until_replicated(cluster: &Cluster) {
     wait_until("all topics have three replicas in sync", DEADLINE * 2, async || {
         let topics = topics(cluster).await;
-        names.iter().all(|name| {
-            let topic = topics.iter().find(|topic| topic.topic_name.as_str() == name).unwrap();
-            topic.partitions.iter().all(|it| it.isr.len() == 3 && it.replicas.len() == 3)
-        })
+        let mut partitions = topics.iter().flat_map(|topic| &topic.partitions);
+        partitions.all(|it| it.isr.len() == 3 && it.replicas.len() == 3)
     })
     .await;
 }
@@ -149,10 +145,10 @@ async fn wait_until_replicated(cluster: &Cluster, mut names: Vec<String>) {
 async fn topics_and_groups_start_while_a_broker_is_absent() {
     let (late, killed) = (BROKERS[2], BROKERS[0]);
     let mut cluster = start("127.0.0.1", &[late]).await;
-    let mut created = create_without(&cluster, late).await;
+    create_without(&cluster, late).await;
     cluster.restart(&broker_name(late)).await;
     cluster.wait_until_ready().await;
-    wait_until_replicated(&cluster, created.clone()).await;
+    wait_until_replicated(&cluster).await;
 
     cluster.kill(&broker_name(killed)).await;
     wait_until("the controllers notice that the broker is gone", DEADLINE, async || {
@@ -160,10 +156,10 @@ async fn topics_and_groups_start_while_a_broker_is_absent() {
         info.status == common::BrokerStatus::Offline
     })
     .await;
-    created.extend(create_without(&cluster, killed).await);
+    create_without(&cluster, killed).await;
     cluster.restart(&broker_name(killed)).await;
     cluster.wait_until_ready().await;
-    wait_until_replicated(&cluster, created).await;
+    wait_until_replicated(&cluster).await;
 }
 
 /// Clients receive the plain address (`::1`), and URLs contain brackets. Kafka clients, REST
