@@ -1,72 +1,23 @@
 /**
- * Tests the console in Chromium with a real cluster. `run.sh` starts it and sets these variables:
- * CONSOLE, the address of the console; CLUSTER_DIR, the directory of the cluster; DMQ, the program;
- * NODE_PATH, the directory of the packages.
+ * Tests the console in Chromium with a real cluster. `run.sh` starts it; see `support.js`.
  *
  * The tests share the cluster, and the first ones need it without topics. Each test has its own page,
  * waits for a healthy cluster and creates its data, so that a failure does not affect later tests.
  */
 const assert = require('node:assert/strict');
 const { spawn, spawnSync } = require('node:child_process');
-const fs = require('node:fs');
-const { after, afterEach, before, beforeEach, test } = require('node:test');
-const { chromium } = require('playwright-core');
+const { beforeEach, test } = require('node:test');
+const { button, call, checkPage, headline, isHealthy, newPage, pidsOf, row, until, useBrowser, visit } = require('./support.js');
 
 const { CONSOLE, CLUSTER_DIR, DMQ, NODE_PATH } = process.env;
-const AXE = fs.readFileSync(require.resolve('axe-core/axe.min.js'), 'utf8');
-const DESKTOP = { width: 1440, height: 900 };
-const PHONE = { width: 390, height: 844 };
 
-let browser, page;
-/** Errors of the pages, including violations of the content security policy. */
-let errors = [];
+let page;
 
-before(async () => {
-  // Chromium's sandbox does not work as root.
-  const args = process.getuid() === 0 ? ['--no-sandbox'] : [];
-  browser = await chromium.launch({ executablePath: '/usr/bin/chromium', args });
-});
+useBrowser();
 beforeEach(async () => {
   await until('/api/v1/overview', isHealthy);
-  page = await browser.newPage({ viewport: DESKTOP, baseURL: CONSOLE });
-  page.setDefaultTimeout(20_000);
-  page.on('pageerror', error => errors.push(error.message));
-  page.on('console', message => {
-    // Responses with an error status are part of some tests.
-    if (message.type() === 'error' && !message.text().startsWith('Failed to load resource')) errors.push(message.text());
-  });
+  page = await newPage();
 });
-after(() => browser?.close());
-afterEach(async () => {
-  await page?.close();
-  assert.deepEqual(errors.splice(0), []);
-});
-
-const isHealthy = ({ nodes, brokers, topics }) => nodes.some(it => it.state === 'LEADER') && nodes.every(it => !it.error)
-  && brokers.length === 3 && brokers.every(it => it.status === 'ONLINE') && !topics.underReplicated;
-
-/** Waits for the headline of the page. @param {RegExp} text */
-const headline = text => page.locator('main h1', { hasText: text }).waitFor();
-const row = text => page.locator('main tbody tr', { hasText: text }).first();
-const button = name => page.getByRole('button', { name, exact: true });
-
-/** Sends a request, and returns the JSON of its response. */
-async function call(path, body, method = 'POST') {
-  const response = await fetch(CONSOLE + path, body && { method, headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) });
-  const text = await response.text();
-  assert.ok(response.ok, `${path}: ${text}`);
-  return text && JSON.parse(text);
-}
-
-/** Repeats a request until its response has a property. */
-async function until(path, condition) {
-  for (const deadline = Date.now() + 20_000; Date.now() < deadline;) {
-    const response = await fetch(CONSOLE + path);
-    if (response.ok && condition(await response.json())) return;
-    await new Promise(resolve => setTimeout(resolve, 50));
-  }
-  assert.fail(`${path} did not have the expected response within 20 s: ${condition}`);
-}
 
 const exists = async path => (await fetch(CONSOLE + path)).ok;
 const consumeArgs = ['consume', 'orders', '--group', 'billing', '--services', `${CLUSTER_DIR}/services.json`];
@@ -87,40 +38,6 @@ async function needBilling() {
   await call('/api/v1/topics/orders/records', { records: [{ partition: 0, value: 'unread' }] });
 }
 
-/** Opens another page of the console. Like a link, this does not load the scripts again. */
-const visit = path => page.evaluate(async path => {
-  history.pushState(null, '', path);
-  dispatchEvent(new PopStateEvent('popstate'));
-  // The second frame shows the new page.
-  for (let i = 0; i < 2; i++) await new Promise(requestAnimationFrame);
-}, path);
-
-/** The process ids of members of the cluster, such as `metadata-1`. */
-function pidsOf(names) {
-  const { members } = JSON.parse(fs.readFileSync(`${CLUSTER_DIR}/data/cluster.json`, 'utf8'));
-  return names.map(name => members.find(member => member.name === name).pid);
-}
-
-/** Checks the accessibility and the width of the current page: with a large screen in light colors, and with a phone in dark ones. */
-async function inspect(name) {
-  if (!await page.evaluate('Boolean(globalThis.axe)')) await page.evaluate(AXE);
-  for (const [colorScheme, size] of [['light', DESKTOP], ['dark', PHONE]]) {
-    await page.emulateMedia({ colorScheme });
-    await page.setViewportSize(size);
-    const { width, widest, findings } = await page.evaluate(async () => {
-      const { violations } = await globalThis.axe.run({ preload: false, resultTypes: ['violations'] });
-      const findings = violations.flatMap(({ id, nodes }) => nodes.map(node => `${id}: ${node.html}`));
-      const isTooWide = element => element.getBoundingClientRect().right > innerWidth;
-      const widest = [...document.querySelectorAll('main *')].filter(isTooWide).slice(0, 3);
-      return { width: document.documentElement.scrollWidth, widest: widest.map(it => it.outerHTML.slice(0, 200)), findings };
-    });
-    assert.deepEqual(findings, [], `${name}, ${colorScheme}, ${size.width} px`);
-    assert.ok(width <= size.width, `${name} is ${width} px wide on a screen of ${size.width} px: ${widest.join('\n')}`);
-  }
-  await page.emulateMedia({ colorScheme: 'light' });
-  await page.setViewportSize(DESKTOP);
-}
-
 test('the scripts have no type errors', () => {
   const { status, stdout } = spawnSync(`${NODE_PATH}/.bin/tsc`, ['--project', `${__dirname}/../../crates/tools/console`], { encoding: 'utf8' });
   assert.equal(status, 0, stdout);
@@ -129,14 +46,14 @@ test('the scripts have no type errors', () => {
 test('the first record is produced from the page', async () => {
   await page.goto('/');
   await headline(/^Your cluster is ready for its first record/);
-  await inspect('the first page');
+  await checkPage(page, 'the first page');
   await button('Produce').click();
   await page.waitForURL('/topics/orders');
   const panel = page.getByRole('complementary', { name: 'Record' });
   await panel.getByText('"total": 12.50').waitFor();
   await panel.getByText(/^Received by broker 10\d/).waitFor();
   await panel.getByText('Committed', { exact: true }).waitFor();
-  await inspect('a record');
+  await checkPage(page, 'a record');
 });
 
 test('keys, values and headers are never markup', async () => {
@@ -218,10 +135,10 @@ test('a stuck consumer group is explained', async t => {
   await headline(/^billing is 1\d min behind \(\d records?\) because .*waiting for member/);
   assert.equal((await call('/api/v1/groups/billing?explain')).explanation.healthy, false);
   // The session of the first member ends after 45 s, so the slow checks come last.
-  await inspect('a group that is behind');
+  await checkPage(page, 'a group that is behind');
   await visit('/');
   await row('billing').waitFor();
-  await inspect('the overview');
+  await checkPage(page, 'the overview');
 });
 
 test('a killed controller is visible without a reload', async t => {
@@ -255,12 +172,12 @@ test('the timeline shows the cluster before a change', async () => {
   await row('Topic orders created').getByTitle('The cluster after this event').click();
   await headline(/3 of 3 brokers were online\.$/);
   await page.getByText('3 partitions, now 5').waitFor();
-  await inspect('the past');
+  await checkPage(page, 'the past');
   // Links keep the time.
   await page.getByRole('navigation', { name: 'Pages', exact: true }).getByRole('link', { name: 'Topics' }).click();
   await row('orders').getByRole('link').click();
   await headline(/^At .*, orders had 3 partitions/);
-  await inspect('an earlier topic');
+  await checkPage(page, 'an earlier topic');
   await page.goBack();
   await page.goBack();
   await page.getByRole('main').getByRole('link', { name: 'Back to live' }).click();
@@ -343,7 +260,7 @@ test('all pages are accessible in both themes and fit on a phone', async () => {
   for (const path of [...paths, ...tabs]) {
     await visit(path);
     await page.waitForFunction(() => !/Loading…|Reading the history…/.test(document.querySelector('main').textContent));
-    await inspect(path);
+    await checkPage(page, path);
   }
 });
 

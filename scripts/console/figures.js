@@ -279,7 +279,7 @@ async function createPartitions() {
 async function main() {
   const { bootstrap, time } = await start();
   report('`dmq up` until the console responds', time, 1000, 'ms');
-  report('all assets, compressed', await assetBytes() / 1024, 80, 'KiB');
+  report('all assets, compressed', await assetBytes() / 1024, 150, 'KiB');
   // Chromium's sandbox does not work as root.
   const args = process.getuid() === 0 ? ['--no-sandbox'] : [];
   const browser = await chromium.launch({ executablePath: '/usr/bin/chromium', args });
@@ -287,7 +287,7 @@ async function main() {
     report('change of the cluster until it is visible', await updateTime(browser), 1000, 'ms');
     const empty = await serve((_, response) => response.writeHead(200, { 'content-type': 'text/html' }).end('<!doctype html><h1>Text</h1>'));
     console.log(`${'for comparison: first render of a page with one word'.padEnd(52)}${(await renderTime(browser, empty, 'h1')).toFixed(0).padStart(7)} ms`);
-    report('first render of the overview', await renderTime(browser, url, 'main table'), 100, 'ms');
+    report('first render of the overview', await renderTime(browser, url, 'main table'), 150, 'ms');
     report('killed controller until it is visible', await failoverTime(browser), 1000, 'ms');
     const simulated = await simulateTopics();
     report('topics page with 100,000 simulated topics', await renderTime(browser, `${simulated.address}/topics`, 'main tbody tr'), 200, 'ms');

@@ -7,6 +7,7 @@ import { copyCommand, frame } from './frame.js';
 import { showAction } from './dialog.js';
 import { follow, OUTDATED_MS } from './live.js';
 import { openPalette } from './palette.js';
+import { keepTablesFitted } from './lists.js';
 import { loginView } from './login.js';
 import { reportPage } from './report.js';
 import { overviewPage } from './overview.js';
@@ -196,6 +197,7 @@ async function begin() {
   else if (page.loads === 'first') await Promise.race([refresh(), limit]);
   else refresh();
   markDrawn();
+  keepTablesFitted();
   // A frame would come later.
   show();
 }

@@ -8,6 +8,47 @@ import { count, exact } from './format.js';
 const ROWS = 100;
 
 /**
+ * The largest width for which columns, limited to it, need `excess` less in total. The widest
+ * columns shrink first, so a long value never displaces a short one.
+ * @param {number[]} widths @param {number} excess
+ */
+export function widthLimit(widths, excess) {
+  const sorted = [...widths].sort((a, b) => b - a);
+  let rest = -excess;
+  for (const [i, width] of sorted.entries()) {
+    rest += width;
+    if (rest / (i + 1) >= (sorted[i + 1] ?? 0)) return Math.floor(rest / (i + 1));
+  }
+  return 0;
+}
+
+/**
+ * Shortens the cells of the class `cut` in tables that are too wide. CSS alone cannot do this: it
+ * shrinks all such columns by the same factor.
+ */
+function fitTables() {
+  const tables = [...document.querySelectorAll('table')].filter(table => table.querySelector('.cut'));
+  for (const table of tables) table.style.removeProperty('--cut');
+  // All tables are measured before any is changed, which needs only one layout.
+  const limits = tables.map(table => {
+    const parent = /** @type {HTMLElement} */ (table.parentElement), style = getComputedStyle(parent);
+    // In a grid, the table has the first column.
+    const room = parseFloat(style.gridTemplateColumns) || parent.clientWidth - parseFloat(style.paddingLeft) - parseFloat(style.paddingRight);
+    const excess = table.offsetWidth - room;
+    if (excess < 1) return null;
+    const cells = /** @type {HTMLElement[]} */ ([...table.querySelectorAll('.cut')]);
+    return widthLimit([...new Map(cells.map(cell => [cell.offsetLeft, cell.offsetWidth])).values()], excess + 1);
+  });
+  tables.forEach((table, i) => { if (limits[i] != null) table.style.setProperty('--cut', `${limits[i]}px`); });
+}
+
+/** Fits all tables after each change of the page or the window, before the browser draws them. */
+export function keepTablesFitted() {
+  new MutationObserver(fitTables).observe(document.body, { subtree: true, childList: true, characterData: true, attributeFilter: ['open'] });
+  addEventListener('resize', fitTables);
+}
+
+/**
  * @template Row
  * @typedef {object} List
  * @property {string} title

@@ -250,7 +250,7 @@ export function records(topic, search) {
         <tbody>${repeat(rows, idOf, row => {
           const key = decode(row.key, SHOWN_CHARS), value = decode(row.value, SHOWN_CHARS);
           return html`<tr class=${idOf(row) === selected ? 'sel' : ''} @click=${() => choose(row)}><td><button data-row class="plain" aria-expanded=${String(idOf(row) === selected)} title=${utc(row.timestamp)}>${exactTime(row.timestamp)}</button></td>
-            <td class="num dim wide">${row.partition}</td><td class="num dim wide">${exact(row.offset)}</td><td class="key wide"><code>${key?.text ?? ''}</code></td>
+            <td class="num dim wide">${row.partition}</td><td class="num dim wide">${exact(row.offset)}</td><td class="cut wide"><code>${key?.text ?? ''}</code></td>
             <td class="cut"><code>${value?.text ?? 'null'}</code></td><td class="num dim">${bytes(value?.size ?? 0)}</td></tr>`;
         })}</tbody></table>${current ? detail(current) : nothing}</div>
         ${found.data && !rows.length && !running ? html`<p class="dim">There are no records here.</p>` : nothing}`;

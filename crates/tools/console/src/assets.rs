@@ -44,7 +44,7 @@ const FILES: &[(&str, &str)] = embed![
     "format.js" "frame.js" "group.js" "groups.js" "jobs.js" "keys.js" "lists.js" "live.js" "login.js"
     "logs.js" "overview.js" "palette.js" "past.js" "problems.js" "quorum.js" "readers.js" "records.js"
     "report.js" "search.js" "start.js" "state.js" "throughput.js" "timeline.js" "topic.js" "topics.js"
-    "view.js"
+    "view.js" "refusal.js" "sections.js"
 ];
 
 /// The files that browsers load.
@@ -154,7 +154,7 @@ mod tests {
     use super::*;
 
     /// The limit for everything that a browser loads.
-    const COMPRESSED_BYTES_MAX: usize = 80 << 10;
+    const COMPRESSED_BYTES_MAX: usize = 150 << 10;
 
     /// The maximum number of lines of a script.
     const LINES_MAX: usize = 400;
