@@ -27,7 +27,7 @@ use replica_manager::{
     data_dir::{DataDir, DataDirError},
     data_dirs::DataDirs,
 };
-use rest_gateway::{Context, GatewayMetrics, KvGateway, ListLimits, ReportedGroups};
+use rest_gateway::{Context, GatewayMetrics, KvGateway, ListLimits, ReportedGroups, WorkerTable};
 use runtime::{
     Shutdown, StartError, TaskKind, Tasks,
     budget::{LongWork, PoolCollector, memory_limit},
@@ -245,6 +245,7 @@ fn rest_context(
         wait_queues: gateway_metrics.wait_queues(),
         group_lists: ListLimits::default(),
         reported_groups: ReportedGroups::default(),
+        group_workers: WorkerTable::default(),
         metrics,
         gateway_metrics,
     })

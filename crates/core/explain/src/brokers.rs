@@ -131,23 +131,26 @@ fn impaired(broker: &BrokerInfo, check: &Check) -> Option<Problem> {
         CLOCK_CHECK | CLOCK_JUMP_CHECK => {
             (ProblemKind::ClockWrong, "timedatectl   # on its machine".to_owned())
         }
+        // The pause protects records from outdated settings, and only the operator knows the right
+        // ones.
         CLEANUP_CHECK => (
             ProblemKind::BrokerImpaired,
-            "dmq cluster config --reset log.cleanup.paused   # first check the settings of all topics"
-                .to_owned(),
+            "dmq topic list   # check the retention of all topics before you end the pause".to_owned(),
         ),
-        UNSURE_CHECK => (
-            ProblemKind::BrokerImpaired,
-            "dmq cluster config -c unsure.replica.wait.ms=0   # if the other broker will not return"
-                .to_owned(),
-        ),
+        // Ending the wait can lose records, and the other broker may still return.
+        UNSURE_CHECK => {
+            (ProblemKind::BrokerImpaired, "dmq broker list   # start the brokers that are OFFLINE".to_owned())
+        }
         TIER_CHECK => (
             ProblemKind::BrokerImpaired,
             "dmq tier check URL   # on its machine, with its `remote.storage.url`".to_owned(),
         ),
         disk::CHECK => (
             ProblemKind::DiskFull,
-            "dmq topic alter TOPIC --retention 1d   # deletes records after a day".to_owned(),
+            format!(
+                "dmq broker describe {}   # enlarge its disk, or move replicas to other brokers",
+                broker.broker_id
+            ),
         ),
         disk::FAILED_CHECK => (
             ProblemKind::DiskFailed,

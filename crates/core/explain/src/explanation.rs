@@ -40,7 +40,7 @@ impl Explanation {
     /// Explains a topic, which can be newer than `image`.
     pub fn of_topic(image: &ClusterImage, topic: &TopicInfo) -> Self {
         let topics = slice::from_ref(topic);
-        let mut problems = partitions::without_leader(topics);
+        let mut problems = partitions::without_leader(image, topics);
         // `min.insync.replicas` is unknown without the complete image. The affected partitions are
         // still reported as under-replicated.
         if is_complete(image) {

@@ -5,6 +5,7 @@ use http_api::groups::{GroupExplanation, GroupInfo, GroupListEntry, GroupMember,
 use crate::{
     ObservedGroups, Problem, ProblemKind,
     text::{are, count, duration, printable, shell_word},
+    workers::Workload,
 };
 
 /// A group is behind if its first unread record is older than this.
@@ -27,10 +28,6 @@ pub fn explain(group: &GroupInfo, now_ms: u64) -> GroupExplanation {
         return GroupExplanation { healthy: false, text, next };
     }
     let name = printable(&group.summary.group_id);
-    if group.summary.group_type == SHARE {
-        let text = format!("{name} is a share group; `kafka-share-groups.sh --describe` shows its progress");
-        return GroupExplanation { healthy: true, text, next: Vec::new() };
-    }
     if let Some((missed, topic)) = missed_records(group) {
         let text = format!("{name} missed {missed}: its committed offset is below the start of {topic}");
         let show = format!("dmq topic config {topic}   # retention.ms and retention.bytes");
@@ -43,6 +40,7 @@ pub fn explain(group: &GroupInfo, now_ms: u64) -> GroupExplanation {
     }
     let oldest_ms = committed().filter_map(|offset| offset.lag_ms).max();
     let text = match oldest_ms {
+        _ if committed().next().is_none() && is_shared(group) => format!("{name} has not read a record yet"),
         _ if committed().next().is_none() => format!("{name} has not committed an offset yet"),
         _ if group.lag == 0 => format!("{name} has read all records"),
         Some(oldest_ms) => {
@@ -83,6 +81,10 @@ pub(crate) fn problems(groups: &ObservedGroups, now_ms: u64) -> Vec<Problem> {
     problems.into_iter().map(Problem::into_warning).collect()
 }
 
+fn is_shared(group: &GroupInfo) -> bool {
+    group.summary.group_type == SHARE
+}
+
 fn list() -> String {
     "dmq group list".to_owned()
 }
@@ -107,6 +109,10 @@ fn behind(group: &GroupInfo, now_ms: u64) -> Option<Problem> {
 /// Returns a sentence fragment and the name of a topic that contained them, or `None` if there are
 /// none.
 fn missed_records(group: &GroupInfo) -> Option<(String, &str)> {
+    // A share group can have finished records after its offset.
+    if is_shared(group) {
+        return None;
+    }
     let missed = |offset: &GroupOffset| offset.log_start_offset?.checked_sub(offset.offset?);
     let missed = group.offsets.iter().filter_map(|offset| Some((missed(offset)?, offset.topic.as_str())));
     let missed: Vec<(i64, &str)> = missed.filter(|(number, _)| *number > 0).collect();
@@ -120,9 +126,11 @@ fn find_cause(group: &GroupInfo, slowest: &GroupOffset, now_ms: u64) -> (String,
     let id = shell_word(&group.summary.group_id);
     let describe = format!("dmq group describe {id}");
     let GroupOffset { topic, partition, .. } = slowest;
+    if is_shared(group) {
+        return (share_group_cause(group), vec![format!("{describe} --watch")]);
+    }
     if group.members.is_empty() {
-        let delete = format!("dmq group delete {id}   # if it is no longer used");
-        return (" because it has no members".to_owned(), vec![describe, delete]);
+        return (cause_without_members(group, now_ms), vec![describe]);
     }
     if group.summary.state != STABLE {
         return (format!(" because it has been {}", state_with_names(group)), vec![describe]);
@@ -138,6 +146,48 @@ fn find_cause(group: &GroupInfo, slowest: &GroupOffset, now_ms: u64) -> (String,
         return (cause, vec![show, describe]);
     }
     ("; it is committing offsets, but has not caught up yet".to_owned(), vec![format!("{describe} --watch")])
+}
+
+/// Consumers that assign partitions to themselves, as those of Flink and Spark do, commit offsets
+/// without joining. The cluster cannot know whether stopped consumers will return.
+fn cause_without_members(group: &GroupInfo, now_ms: u64) -> String {
+    let last_commit =
+        group.offsets.iter().filter_map(|offset| u64::try_from(offset.committed_at?).ok()).max();
+    match last_commit.map(|commit| now_ms.saturating_sub(commit)) {
+        Some(age_ms) if age_ms <= LAG_MS_MAX.unsigned_abs() => {
+            format!("; its offsets were committed {} ago, but it has no members", duration(age_ms))
+        }
+        _ => " because it has no members".to_owned(),
+    }
+}
+
+/// Share groups commit no offsets, and their REST workers are not members.
+fn share_group_cause(group: &GroupInfo) -> String {
+    if !group.members.is_empty() {
+        return format!("; it has {}, but has not caught up yet", count(group.members.len(), "member"));
+    }
+    let Some(workers) = group.workers else {
+        return "; its workers are unknown, because a partition leader has not reported them".to_owned();
+    };
+    match (workers.count, workers.finished) {
+        (0, _) => " because no worker has polled it in the last minute".to_owned(),
+        (_, 0) => {
+            let period = duration(workers.period_ms);
+            format!("; REST workers poll it, but have acknowledged no record in the last {period}")
+        }
+        (count, finished) => {
+            let workload = Workload {
+                worker: "REST worker",
+                item: "record",
+                workers: count,
+                period_ms: workers.period_ms,
+                finished,
+                written: workers.written,
+                backlog: group.lag.unsigned_abs(),
+            };
+            format!("; {}", workload.describe())
+        }
+    }
 }
 
 /// Names the member whose offset in the slowest partition has not changed for a long time. Also

@@ -12,10 +12,12 @@ pub mod groups;
 mod observation;
 mod partitions;
 mod problem;
+pub mod queues;
 mod quorum;
 mod stops;
 mod summaries;
 pub mod text;
+mod workers;
 
 pub use answer::{Answer, answer};
 pub use explanation::Explanation;
@@ -32,7 +34,7 @@ pub fn problems(cluster: &ClusterObservation<'_>) -> Vec<Problem> {
     let ClusterObservation { now_ms, nodes, image, readiness, groups } = *cluster;
     let mut problems = quorum::problems(nodes);
     problems.extend(partitions::refused_writes(image));
-    problems.extend(partitions::without_leader(&image.topics));
+    problems.extend(partitions::without_leader(image, &image.topics));
     if cluster.has_metadata() {
         problems.extend(brokers::problems(&image.brokers, readiness, now_ms));
     }

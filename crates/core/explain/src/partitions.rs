@@ -64,16 +64,25 @@ pub(crate) fn min_insync_of(image: &ClusterImage, topic: &TopicInfo) -> MinInsyn
 }
 
 /// Partitions without a leader, grouped by the brokers that they wait for.
-pub(crate) fn without_leader(topics: &[TopicInfo]) -> Vec<Problem> {
+pub(crate) fn without_leader(image: &ClusterImage, topics: &[TopicInfo]) -> Vec<Problem> {
     let mut waiting: BTreeMap<Vec<BrokerId>, Vec<String>> = BTreeMap::new();
+    let mut candidates = BTreeSet::new();
     for topic in topics {
         for partition in topic.partitions.iter().filter(|partition| partition.leader.is_none()) {
-            let complete = partition.isr.iter().chain(&partition.eligible_leader_replicas).copied().collect();
+            let complete: Vec<BrokerId> =
+                partition.isr.iter().chain(&partition.eligible_leader_replicas).copied().collect();
+            if complete.is_empty() {
+                candidates.extend(partition.replicas.iter().copied());
+            }
             waiting.entry(complete).or_default().push(format!("{}:{}", topic.topic_name, partition.id));
         }
     }
+    let is_online = |id: &BrokerId| {
+        image.brokers.iter().any(|broker| broker.broker_id == *id && broker.status == BrokerStatus::Online)
+    };
+    let absent: Vec<BrokerId> = candidates.into_iter().filter(|id| !is_online(id)).collect();
     let mut problems: Vec<Problem> =
-        waiting.iter().map(|(complete, partitions)| no_leader(complete, partitions)).collect();
+        waiting.iter().map(|(complete, partitions)| no_leader(complete, &absent, partitions)).collect();
     problems.sort_by_key(|problem| Reverse(problem.value));
     shorten(problems, |others| {
         let partitions: u64 = others.iter().filter_map(|problem| problem.value).sum();
@@ -84,14 +93,23 @@ pub(crate) fn without_leader(topics: &[TopicInfo]) -> Vec<Problem> {
 }
 
 /// Builds the problem for leaderless partitions. `complete` lists the brokers whose replicas are
-/// known to have all records.
-fn no_leader(complete: &[BrokerId], partitions: &[String]) -> Problem {
+/// known to have all records. `absent` lists the brokers that are not ONLINE, and have replicas of
+/// partitions without such a broker.
+fn no_leader(complete: &[BrokerId], absent: &[BrokerId], partitions: &[String]) -> Problem {
     let named = names(partitions);
     let (subject, wait) = match partitions.len() {
         1 => (format!("{named} has no leader"), "it waits"),
         number => (format!("{number} partitions have no leader ({named})"), "they wait"),
     };
-    let (text, commands): (String, Vec<String>) = if complete.is_empty() {
+    let (text, commands): (String, Vec<String>) = if complete.is_empty() && !absent.is_empty() {
+        // An election now could lose records that one of the absent replicas still has.
+        let brokers: Vec<String> = absent.iter().map(|id| format!("broker {id}")).collect();
+        let text = format!(
+            "{subject}: no replica is known to have all records; first start {}, which may have the most",
+            names(&brokers)
+        );
+        (text, absent.iter().take(COMMANDS_MAX).copied().map(start_broker).collect())
+    } else if complete.is_empty() {
         let text = format!(
             "{subject}: no replica is known to have all records, because disks were lost or restored from \
              older copies; restore the newest disk, or accept the loss of records"

@@ -11,6 +11,9 @@ use serde_json::{Value, json};
 
 use super::*;
 
+mod advice;
+mod workers;
+
 const NOW_MS: u64 = 1_800_000_000_000;
 const UUID: &str = "00000000-0000-0000-0000-000000000001";
 
@@ -660,7 +663,7 @@ fn groups_that_keep_up_are_explained() {
         group.summary.group_type = "share".to_owned();
         group.offsets.clear();
     });
-    assert!(share.starts_with("billing is a share group"), "{share}");
+    assert_eq!(share, "billing has not read a record yet");
     let keeps_up = text(|group| group.offsets[0].lag_ms = Some(4_000));
     assert_eq!(keeps_up, "billing is keeping up: its first unread record is 4.0 s old");
     let complete = text(|group| {

@@ -41,6 +41,13 @@ pub fn duration(ms: u64) -> String {
     }
 }
 
+/// Returns a rounded rate and its unit: per second, or per minute if that would be imprecise.
+pub(crate) fn rate(events: u64, period_ms: u64) -> (u64, &'static str) {
+    let period_ms = period_ms.max(1);
+    let per = |unit_ms: u64| events.saturating_mul(unit_ms).saturating_add(period_ms / 2) / period_ms;
+    if per(1_000) >= 5 { (per(1_000), "s") } else { (per(60_000), "min") }
+}
+
 /// Formats a size in its largest suitable unit, with one decimal place for values below 10.
 pub fn size(bytes: u64) -> String {
     const UNITS: [(u64, &str); 4] =

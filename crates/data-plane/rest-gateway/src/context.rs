@@ -17,7 +17,7 @@ use runtime::{
 use share_manager::ShareManager;
 
 use super::{
-    groups::{ListLimits, ReportedGroups, WaitQueues},
+    groups::{ListLimits, ReportedGroups, WaitQueues, WorkerTable},
     kv::KvGateway,
     metrics::GatewayMetrics,
 };
@@ -70,4 +70,6 @@ pub struct Context {
     pub wait_queues: WaitQueues,
     /// Groups whose polls were reported to their coordinators.
     pub reported_groups: ReportedGroups,
+    /// The recent polls and acknowledgements in the partitions that this broker leads.
+    pub group_workers: WorkerTable,
 }

@@ -44,7 +44,7 @@ mod status;
 mod would_refuse;
 
 pub use context::Context;
-pub use groups::{ListLimits, ReportedGroups};
+pub use groups::{ListLimits, ReportedGroups, WorkerTable};
 pub use kv::KvGateway;
 pub use metrics::GatewayMetrics;
 pub use router::router;

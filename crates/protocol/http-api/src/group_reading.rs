@@ -229,6 +229,23 @@ pub enum GroupPartitionsRequest {
     /// The leader marks records as finished without a lease: dead letters that were redriven or
     /// belong to other groups, and records that were finished before a backup.
     Finish(FinishedRecords),
+    /// The leader reports the recent polls and acknowledgements. Returns a [`LeaderActivity`], or
+    /// `null` if it observes too many other groups.
+    Activity,
+}
+
+/// The polls and acknowledgements that one leader has served for a group in the last minute.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct LeaderActivity {
+    /// The time since the workers began, up to one minute, in ms.
+    pub period_ms: u64,
+    /// The number of client addresses. At least 1 if there was a request.
+    pub clients: usize,
+    /// The number of leases that are open now.
+    pub leases: usize,
+    /// The number of acknowledged or rejected records.
+    pub finished: u64,
 }
 
 /// The topics that a group starts consuming.

@@ -94,12 +94,31 @@ pub struct GroupInfo {
     /// Total number of committed records that the group has not consumed. Partitions whose end
     /// offset is unknown are not counted.
     pub lag: i64,
+    /// The REST workers of a share group, which are not members. Absent for other groups, for
+    /// groups without lag, and if a partition leader does not respond.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub workers: Option<GroupWorkers>,
     /// Whether the group keeps up, and the reason if it does not.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub explanation: Option<GroupExplanation>,
 }
 
-/// A one-sentence explanation of a group's state.
+/// The recent work of the clients that poll a group over REST.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct GroupWorkers {
+    /// Estimated number of workers: the maximum of open leases and client addresses.
+    pub count: usize,
+    /// The period that the other fields cover, in ms. At most one minute.
+    pub period_ms: u64,
+    /// Records that the workers have acknowledged or rejected.
+    pub finished: u64,
+    /// Records in the group's partitions whose timestamps are in the period. Absent if unknown.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub written: Option<u64>,
+}
+
+/// A short explanation of the state of a group or a job queue.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct GroupExplanation {

@@ -10,7 +10,7 @@ use serde::{
 use utoipa::{IntoParams, ToSchema};
 use uuid::Uuid;
 
-use crate::{Problem, records::JsonBytes};
+use crate::{Problem, groups::GroupExplanation, records::JsonBytes};
 
 /// Maximum priority of a job.
 pub const PRIORITY_MAX: u8 = 9;
@@ -91,6 +91,9 @@ pub struct QueueInfo {
     pub ready_since: Option<i64>,
     /// Workers that are waiting for jobs.
     pub waiting_workers: usize,
+    /// Workers that hold jobs. Each lease counts as one worker.
+    #[serde(default)]
+    pub busy_workers: usize,
     /// Event counts for the last minute.
     pub last_minute: JobRates,
     /// A job is dead after this many attempts.
@@ -117,6 +120,9 @@ pub struct QueueInfo {
     pub pause_reason: Option<String>,
     /// Id of the broker that owns the queue.
     pub broker_id: BrokerId,
+    /// Whether the workers keep up, and the reason if they do not.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub explanation: Option<GroupExplanation>,
 }
 
 /// Parameters of `GET /api/v1/queues`.

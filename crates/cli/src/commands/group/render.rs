@@ -66,7 +66,11 @@ impl Render for GroupView {
         } else {
             "lag unknown".to_owned()
         };
-        writeln!(out, "group {}  {}  generation {}", summary.group_id, group.state_text, group.generation)?;
+        let state = match group.workers.filter(|workers| workers.count > 0 && group.members.is_empty()) {
+            Some(workers) => count(workers.count, "REST worker"),
+            None => group.state_text.clone(),
+        };
+        writeln!(out, "group {}  {state}  generation {}", summary.group_id, group.generation)?;
         writeln!(
             out,
             "{} protocol, {}, coordinated by broker {}, {lag}{uncommitted}",
@@ -168,14 +172,14 @@ mod tests {
             "members": [], "offsets": [], "lag": 5,
             "explanation": {
                 "healthy": false, "text": "g1 is behind",
-                "next": ["dmq group describe g1", "dmq group delete g1"],
+                "next": ["dmq group describe g1", "dmq group config g1"],
             },
         });
         let view = GroupView(serde_json::from_value(group).unwrap());
         let mut out = Vec::new();
         view.render(&mut out).unwrap();
         let text = String::from_utf8(out).unwrap();
-        assert!(text.contains("\ng1 is behind\n    dmq group delete g1\n"), "{text}");
+        assert!(text.contains("\ng1 is behind\n    dmq group config g1\n"), "{text}");
     }
 
     #[test]

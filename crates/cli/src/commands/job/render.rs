@@ -40,7 +40,15 @@ impl Render for QueueTable {
             ]);
         }
         table.write(out)?;
-        self.0.iter().try_for_each(|queue| write_pause(out, &queue.name, queue.pause_reason.as_deref()))
+        for queue in &self.0 {
+            write_pause(out, &queue.name, queue.pause_reason.as_deref())?;
+            let explanation = queue.explanation.as_ref().filter(|_| queue.pause_reason.is_none());
+            if let Some(explanation) = explanation.filter(|explanation| !explanation.healthy) {
+                writeln!(out, "\n{}", explanation.text)?;
+                explanation.next.iter().try_for_each(|command| writeln!(out, "    {command}"))?;
+            }
+        }
+        Ok(())
     }
 }
 

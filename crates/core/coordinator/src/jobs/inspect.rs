@@ -26,6 +26,8 @@ pub struct QueueDescription {
     pub counts: JobCounts,
     /// The number of workers that are waiting for jobs.
     pub waiting_workers: usize,
+    /// The number of leases that hold jobs.
+    pub leases: usize,
     /// When the oldest ready job became ready, in ms since 1970.
     pub ready_since_ms: Option<i64>,
     /// The number of jobs that were enqueued in the last minute.
@@ -129,6 +131,7 @@ impl Queue {
             pause_reason: pause.map(|error| error.to_string()),
             counts: self.counts,
             waiting_workers: self.waiting.len(),
+            leases: self.leases.len(),
             ready_since_ms: self.ready_since.first().map(|(ms, _)| *ms),
             enqueued: self.rates.enqueued.last_minute(now),
             done: self.rates.done.last_minute(now),

@@ -1,15 +1,12 @@
 //! Finds out why the dead letters of a group are not written. Only the partition leaders know it.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::{collections::BTreeMap, sync::Arc};
 
 use axum::{Json, extract::State};
-use common::BrokerId;
 use http_api::{groups::GroupOffset, paths};
 use http_server::NoQueryParams;
 
+use super::shared_offsets::find_leaders;
 use crate::context::Context;
 
 /// List the share groups whose dead letters this broker cannot write
@@ -36,12 +33,7 @@ pub(super) async fn find_reason(
     if let Some(reason) = context.shares.blocked_groups().remove(group_id) {
         return Some(reason);
     }
-    let leaders: BTreeSet<BrokerId> = context.image.read(|state| {
-        let leader = |offset: &GroupOffset| {
-            state.topic(&offset.topic)?.partitions.get(usize::try_from(offset.partition).ok()?)?.leader
-        };
-        offsets.iter().filter(|offset| offset.lag > Some(0)).filter_map(leader).collect()
-    });
+    let leaders = find_leaders(context, offsets.iter().filter(|offset| offset.lag > Some(0)));
     let (responses, _) = context
         .records
         .peers

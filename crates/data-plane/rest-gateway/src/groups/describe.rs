@@ -26,7 +26,7 @@ use serde::Deserialize;
 use tokio::time::Instant;
 use utoipa::IntoParams;
 
-use super::{blocked, lag, requests, shared_offsets, state_text};
+use super::{blocked, lag, requests, shared_offsets, state_text, workers};
 use crate::{context::Context, forward::CoordinatorRequest};
 
 /// Maximum number of partitions for which the time lag is exact. Very large groups report a lower
@@ -36,7 +36,7 @@ const TIME_LAG_PARTITIONS_MAX: usize = 1_000;
 /// How long to wait for the offsets of a share group. On timeout, its lag is unknown.
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Parameters of `GET /api/v1/groups/{group}`.
+/// Parameters of the requests that describe a group or a job queue.
 #[derive(Debug, Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
@@ -134,7 +134,14 @@ async fn info(
     let state_text = state_text::describe(&group);
     lag::fill_in(context, &mut offsets, TIME_LAG_PARTITIONS_MAX).await;
     let is_shared = group.group_type == GroupType::Share;
-    let blocked = if is_shared { blocked::find_reason(context, group_id, &offsets).await } else { None };
+    let (blocked, workers) = if is_shared {
+        tokio::join!(
+            blocked::find_reason(context, group_id, &offsets),
+            workers::measure(context, group_id, &offsets)
+        )
+    } else {
+        (None, None)
+    };
     let mut info = GroupInfo {
         summary: GroupSummary {
             group_id: group_id.to_owned(),
@@ -150,6 +157,7 @@ async fn info(
         members,
         lag: offsets.iter().filter_map(|offset| offset.lag).sum(),
         offsets,
+        workers,
         explanation: None,
     };
     info.explanation = Some(match blocked {

@@ -35,6 +35,7 @@ use super::{
     limits::check_partition_count,
     requests::unknown_group,
     sender::GroupSender,
+    workers::LeaseChange,
 };
 use crate::context::Context;
 
@@ -175,6 +176,8 @@ pub(super) async fn lease(
     }
     let LeaderPoll { guard, records, lease, memory, .. } = poll;
     guard.disarm();
+    let opened = (!records.is_empty()).then_some(LeaseChange::Held { id, ms: request.lease_ms });
+    sender.note_request(opened, 0);
     if records.is_empty() {
         return problem.map_or_else(|| Ok((PollResponse::default(), Vec::new())), Err);
     }
@@ -364,6 +367,7 @@ pub(super) async fn wait(sender: &GroupSender, request: &RecordWait) -> Result<A
 /// Releases a lease that never reached the reader.
 pub(super) async fn give_back(sender: &GroupSender, unused: &UnusedLease) -> Result<(), Problem> {
     let lease: Lease = unused.lease.parse()?;
+    sender.note_request(Some(LeaseChange::Ended(lease.id)), 0);
     for leased in &lease.partitions {
         // If the partition has a new leader, it holds none of this broker's leases.
         let found = shared_partition(sender, leased.topic_id, leased.partition).await;
@@ -391,6 +395,12 @@ pub(super) async fn acknowledge(sender: &GroupSender, request: &AckRequest) -> R
         response.add(part);
         is_expired |= is_part_expired;
     }
+    let change = if request.release || response.left == 0 {
+        Some(LeaseChange::Ended(lease.id))
+    } else {
+        request.lease_ms.map(|ms| LeaseChange::Held { id: lease.id, ms })
+    };
+    sender.note_request(change, response.acknowledged);
     if is_expired && response.acknowledged == 0 && response.left == 0 {
         return Err(lease_expired(&sender.group_id, &response.refused));
     }

@@ -3,7 +3,7 @@
 //! | request | file |
 //! |---|---|
 //! | `GET /api/v1/groups` | [`list`], with [`total_lag`] |
-//! | `GET /api/v1/groups/{group}` | [`describe`], with [`state_text`] and [`lag`] |
+//! | `GET /api/v1/groups/{group}` | [`describe`], with [`state_text`], [`lag`] and [`workers`] |
 //! | `POST /api/v1/groups/{group}/offsets` | [`reset`] |
 //! | `DELETE /api/v1/groups/{group}` | [`delete`] |
 //! | `POST /api/v1/groups/{group}/poll` | [`poll`]; waiting polls queue in [`wait_queue`] |
@@ -46,12 +46,13 @@ mod start;
 mod state_text;
 mod total_lag;
 mod wait_queue;
+mod workers;
 
 pub(super) use ack::{__path_ack, ack};
 pub(super) use blocked::{__path_list_blocked, list_blocked};
 pub(super) use dead_letters::{__path_list_dead, list_dead};
 pub(super) use delete::{__path_delete, delete};
-pub(super) use describe::{__path_describe, describe};
+pub(super) use describe::{__path_describe, DescribeQuery, describe};
 pub(super) use finished::{__path_list_finished, __path_list_share_states, list_finished, list_share_states};
 pub use list::ListLimits;
 pub(super) use list::{__path_list, list};
@@ -63,3 +64,4 @@ pub(super) use redrive::{__path_redrive, redrive};
 pub(super) use requests::{check_name, outcome_unknown, unknown_group};
 pub(super) use reset::{__path_reset, reset};
 pub(super) use wait_queue::WaitQueues;
+pub use workers::WorkerTable;

@@ -73,7 +73,7 @@ pub(super) fn json(text: Bytes) -> Response {
 }
 
 /// Serializes a value as JSON. This cannot fail for the API's own types.
-fn to_json(value: &impl Serialize) -> Bytes {
+pub(super) fn to_json(value: &impl Serialize) -> Bytes {
     serde_json::to_vec(value).unwrap_or_default().into()
 }
 
@@ -168,6 +168,9 @@ impl GroupSender {
             GroupPartitionsRequest::Acknowledge(request) => {
                 ack::check(request)?;
                 Ok(to_json(&leader::acknowledge(self, request).await?))
+            }
+            GroupPartitionsRequest::Activity => {
+                Ok(to_json(&self.context.group_workers.report(&self.group_id)))
             }
             GroupPartitionsRequest::Finish(finished) => {
                 self.permissions.require_topic(Operation::Read, &finished.topic)?;

@@ -1,10 +1,13 @@
 //! The progress and the members of share groups, in the same form as those of consumer groups.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use access::ResourceType;
 use auth::Permissions;
-use common::{PartitionId, TopicId};
+use common::{BrokerId, PartitionId, TopicId};
 use coordinator::{
     api::{ShareGroupDescribe, ShareGroupDescription, ShareMemberDescription},
     share_records::SharedTopic,
@@ -113,6 +116,19 @@ pub(super) fn partitions(context: &Context, topics: &[SharedTopic]) -> Vec<(Stri
         partitions.extend(ids.map(|id| (name.to_string(), topic.topic_id, *id)));
     }
     partitions
+}
+
+/// Returns the leaders of these partitions.
+pub(super) fn find_leaders<'a>(
+    context: &Context,
+    offsets: impl Iterator<Item = &'a GroupOffset>,
+) -> BTreeSet<BrokerId> {
+    context.image.read(|state| {
+        let leader = |offset: &GroupOffset| {
+            state.topic(&offset.topic)?.partitions.get(usize::try_from(offset.partition).ok()?)?.leader
+        };
+        offsets.filter_map(leader).collect()
+    })
 }
 
 /// Converts the members of a share group. Omits topics that the user may not see.

@@ -139,7 +139,7 @@ pub(super) fn queue_info(queue: state::QueueDescription, broker_id: BrokerId) ->
         is_paused,
         deliver_to,
     } = queue.settings;
-    QueueInfo {
+    let mut info = QueueInfo {
         name: queue.name.to_string(),
         ready: queue.counts.ready,
         scheduled: queue.counts.scheduled,
@@ -147,6 +147,7 @@ pub(super) fn queue_info(queue: state::QueueDescription, broker_id: BrokerId) ->
         dead: queue.counts.dead,
         ready_since: queue.ready_since_ms,
         waiting_workers: queue.waiting_workers,
+        busy_workers: queue.leases,
         last_minute: JobRates { enqueued: queue.enqueued, done: queue.done, failed: queue.failed },
         max_attempts,
         backoff: Backoff { first_ms: first_retry_ms, max_ms: max_retry_ms },
@@ -157,7 +158,10 @@ pub(super) fn queue_info(queue: state::QueueDescription, broker_id: BrokerId) ->
         owner: queue.owner.map(|owner| owner.principal.to_string()),
         pause_reason: queue.pause_reason,
         broker_id,
-    }
+        explanation: None,
+    };
+    info.explanation = Some(explain::queues::explain(&info, runtime::clock::unix_ms()));
+    info
 }
 
 /// Encodes a position in the list of jobs as a cursor for clients.

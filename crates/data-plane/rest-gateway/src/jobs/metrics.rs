@@ -108,6 +108,7 @@ mod tests {
             owner: None,
             pause_reason: None,
             counts: JobCounts { ready: 3, dead: 1, ..JobCounts::default() },
+            leases: 0,
             waiting_workers: 0,
             ready_since_ms: Some(1_000),
             enqueued: 0,

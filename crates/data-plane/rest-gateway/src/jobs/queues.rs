@@ -35,6 +35,7 @@ use crate::{
         COORDINATOR_TIMEOUT, CoordinatorRequest, check_metadata, check_queues_restored, not_available,
         retry_until, work_owner,
     },
+    groups::DescribeQuery,
 };
 
 /// List job queues
@@ -114,12 +115,14 @@ async fn request_queues(
 }
 
 /// Describe a job queue
+///
+/// `explanation` says whether the workers keep up.
 #[utoipa::path(
     get,
     path = paths::QUEUE,
     tag = "jobs",
     operation_id = "describeQueue",
-    params(("queue" = String, Path, description = "The queue")),
+    params(("queue" = String, Path, description = "The queue"), DescribeQuery),
     responses(
         (status = 200, body = QueueInfo),
         (status = 404, description = "The queue does not exist", body = Problem, content_type = "application/problem+json"),
@@ -128,7 +131,7 @@ async fn request_queues(
 pub(crate) async fn describe(
     State(context): State<Arc<Context>>,
     PathParams(queue): PathParams<TopicName>,
-    _: NoQueryParams,
+    _: QueryParams<DescribeQuery>,
     received: Parts,
 ) -> Result<Response, ProblemResponse> {
     let request = CoordinatorRequest::for_queue(&context, &queue, &received);

@@ -648,3 +648,39 @@ fn a_damaged_log_of_share_group_states_is_reported() {
         broker.stop().await;
     });
 }
+
+#[test]
+fn a_slow_worker_is_compared_with_the_producers() {
+    scenario(async |cluster| {
+        let broker = start(cluster).await;
+        create_share_states(&broker).await;
+        // The coordinator has to ask another broker about the worker.
+        cluster.start_brokers(&[102], &[]).await;
+        create_topic(cluster, "images", 1, &[102]).await;
+        sleep_ms(PUSH_MS).await;
+        let explain = async || {
+            let group: Value = broker.get("/api/v1/groups/g?explain").await.json().unwrap();
+            assert!(!group["explanation"].to_string().contains("delete"), "{group}");
+            group["explanation"]["text"].as_str().unwrap().to_owned()
+        };
+        let records = json!({"records": vec![json!({"value": "x"}); 240]});
+        let work = async || {
+            assert!(broker.post("/api/v1/topics/images/records", &records).await.status.is_success());
+            let polled = poll(&broker, json!({"topics": ["images"], "maxRecords": 72})).await;
+            ack(&broker, json!({"lease": polled["lease"]})).await;
+        };
+        for _ in 0..15 {
+            work().await;
+            sleep_ms(12_000).await;
+        }
+        work().await;
+        let text = explain().await;
+        assert!(
+            text.ends_with("; 1 REST worker finishes 6 records/s; producers write 20/s. Add workers"),
+            "{text}"
+        );
+        sleep_ms(61_000).await;
+        let text = explain().await;
+        assert!(text.ends_with(" because no worker has polled it in the last minute"), "{text}");
+    });
+}
