@@ -126,9 +126,12 @@ pub(crate) struct RestoreArgs {
     /// ACLs and quotas]
     #[arg(long = "topic", value_name = "NAME")]
     topics: Vec<String>,
-    /// Restore the topic under this name
+    /// Restore the topic under this name, without the offsets of groups
     #[arg(long = "as", value_name = "NAME")]
     new_name: Option<String>,
+    /// With --as, give the groups their offsets in the copy too; it then counts in their lag
+    #[arg(long, requires = "new_name")]
+    with_offsets: bool,
     /// Setting that overrides the one in the backup, such as retention.ms=-1; can be repeated
     #[arg(long = "config", short, value_name = "NAME=VALUE", value_parser = parse_setting)]
     configs: Vec<(String, String)>,
@@ -290,6 +293,7 @@ impl RestoreArgs {
         let options = RestoreOptions {
             topics: self.topics,
             new_name: self.new_name,
+            with_offsets: self.with_offsets,
             configs: self.configs.into_iter().map(|it| complete_setting(SettingFamily::Topic, it)).collect(),
             replication_factor: self.replication_factor,
             resume: self.resume,
@@ -333,7 +337,11 @@ impl RestoreArgs {
         }
         let (topics, groups) = (count(restored.topics, "topic"), count(restored.groups.len(), "group"));
         let size = text::size(restored.bytes);
-        say!("restored {topics} with {size} and the committed offsets of {groups}");
+        if options.new_name.is_some() && !options.with_offsets && restored.groups.is_empty() {
+            say!("restored {topics} with {size} and no offsets of groups; --with-offsets includes them");
+        } else {
+            say!("restored {topics} with {size} and the committed offsets of {groups}");
+        }
         if restored.keys > 0 {
             say!("restored {} of the key-value store", count(restored.keys, "key"));
         }

@@ -249,7 +249,7 @@ async fn fetch_offsets(topic: &TopicInfo, brokers: &[BrokerInfo]) -> Vec<Partiti
     };
     let partitions = latest.into_iter().filter_map(|(place, latest)| {
         let earliest = earliest.get(&place).copied().flatten()?;
-        Some(PartitionOffsets { partition: place.partition, earliest, latest: latest? })
+        Some(PartitionOffsets { partition: place.partition, earliest, latest: latest?, marker: None })
     });
     partitions.collect()
 }
@@ -369,6 +369,9 @@ struct PartitionOffsets {
     earliest: Offset,
     /// Offset after the last record that consumers can read.
     latest: Offset,
+    /// The offset at which a restore has written a marker instead of a record.
+    #[serde(skip)]
+    marker: Option<Offset>,
 }
 
 impl Render for TopicDescription {
@@ -383,7 +386,8 @@ impl Render for TopicDescription {
         }
         writeln!(out)?;
         let mut table = Table::new(["PARTITION", "FIRST OFFSET", "NEXT OFFSET", "RECORDS", "NOT IN SYNC"]);
-        for PartitionOffsets { partition, earliest, latest } in &self.offsets {
+        for PartitionOffsets { partition, earliest, latest, marker } in &self.offsets {
+            let has_marker = marker.is_some_and(|marker| (*earliest..*latest).contains(&marker));
             let info = self.topic.partitions.iter().find(|info| info.id == *partition);
             let behind = info
                 .into_iter()
@@ -392,7 +396,7 @@ impl Render for TopicDescription {
                 partition.to_string(),
                 earliest.to_string(),
                 latest.to_string(),
-                (*latest - *earliest).to_string(),
+                (*latest - *earliest - i64::from(has_marker)).to_string(),
                 comma_separated(behind),
             ]);
         }
@@ -435,6 +439,21 @@ impl Render for TopicInfo {
         }
         table.write(out)
     }
+}
+
+/// Fetches a topic with the offsets of its partitions and the size of its remote tier.
+pub(crate) async fn describe_topic(
+    client: &MetadataClient,
+    name: &str,
+) -> Result<impl Serialize + Render + use<>, Failure> {
+    let topic = client.call(&api::topic(name)).await?;
+    let brokers = client.call(&api::brokers()).await.unwrap_or_default();
+    let mut offsets = fetch_offsets(&topic, &brokers).await;
+    let markers = backup::restore::find_markers(client, &topic).await;
+    offsets.iter_mut().for_each(|offsets| offsets.marker = markers.get(&offsets.partition).copied());
+    let tiers = fetch_tier_sizes(client, std::slice::from_ref(&topic)).await;
+    let tier = tiers.get(&topic.topic_id).copied();
+    Ok(TopicDescription { topic, tier, offsets })
 }
 
 fn settings(configs: &BTreeMap<String, String>) -> String {

@@ -300,7 +300,8 @@ async fn backups_and_restorations_can_stop_at_any_request_to_the_storage() {
         let name = format!("copy-{stop}");
         let attempt = async |resume: bool| {
             let (topics, new_name) = (vec!["orders".to_owned()], Some(name.clone()));
-            let options = RestoreOptions { topics, new_name, resume, ..RestoreOptions::default() };
+            let options =
+                RestoreOptions { topics, new_name, resume, with_offsets: true, ..RestoreOptions::default() };
             let plan = RestorePlan::new(&source, &storage, &manifest, &options).await.unwrap();
             if !resume {
                 simulated.fail_at(simulated.requests() + stop, Fault::FromHere);
@@ -421,7 +422,10 @@ async fn a_restored_topic_continues_after_the_epochs_and_producers_of_the_backup
     })
     .await;
     write_first_batch(&before, "orders", PartitionId(0)).await;
+    before.set_committed_offsets(GROUP, &position("orders", 1)).await.unwrap();
     run(&shell, &["backup", "create", url]).await;
+    let refused = shell.run(&["backup", "restore", url, "--topic", "orders"]).await;
+    assert!(refused.exit == 1 && refused.stderr.contains("use --as NAME"), "{}", refused.stderr);
 
     let command = ["backup", "restore", url, "--topic", "orders", "--as", "copy"];
     let plan = run(&shell, &[&command[..], &["--dry-run", "-o", "json"]].concat()).await.json();
@@ -431,6 +435,14 @@ async fn a_restored_topic_continues_after_the_epochs_and_producers_of_the_backup
     assert!(restored.contains(&format!("restored 1 topic with {} B ", plan[0]["bytes"])), "{restored}");
     let copy = cluster.client().call(&api::topic("copy")).await.unwrap();
     assert!(copy.partitions[0].leader_epoch > epoch, "clients ignore leaders with lower epochs");
+    let offsets = before.committed_offsets(GROUP).await.unwrap();
+    assert_eq!(offsets, position("orders", 1), "the copy adds nothing to the lag of the group");
+    // The partition ends at offset 3, but only two offsets have records.
+    wait_until("the marker of the import is not counted", DEADLINE, async || {
+        let described = run(&shell, &["topic", "describe", "copy"]).await.stdout;
+        described.lines().any(|line| line.split_whitespace().take(4).eq(["0", "0", "3", "2"]))
+    })
+    .await;
 
     // After a crash, the broker reads the producers and the epochs from the log.
     cluster.kill("broker-101").await;
@@ -471,7 +483,7 @@ async fn a_transaction_that_is_open_at_the_cut_is_aborted_in_the_restored_topic(
     // The backup has not ended the transaction, and its commit does not reach the copy.
     producer.commit().await.unwrap();
 
-    run(&shell, &["backup", "restore", url, "--topic", "orders", "--as", "copy"]).await;
+    run(&shell, &["backup", "restore", url, "--topic", "orders", "--as", "copy", "--with-offsets"]).await;
     produce(&shell, "copy", "new\n").await;
     let all = records(&shell, "copy").await;
     assert!(all.contains(" open\n"), "the cut is inside the transaction: {all}");

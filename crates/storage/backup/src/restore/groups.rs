@@ -1,6 +1,6 @@
 //! Restores the committed offsets of groups.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use common::Offset;
 use http_api::{
@@ -22,7 +22,7 @@ use crate::{
 };
 
 /// Sets all groups' committed offsets in the restored topics. Groups that have members are left
-/// unchanged.
+/// unchanged. A copy under a new name gets offsets only on request.
 pub(super) async fn restore(
     cluster: &Cluster,
     controllers: &Controllers,
@@ -33,7 +33,13 @@ pub(super) async fn restore(
     restored: &mut RestoredBackup,
 ) -> Result<(), BackupError> {
     let offsets = manifest.groups.read::<GroupOffset>(storage, None).await?;
-    let (offsets, mut finished): (Vec<_>, Vec<_>) = offsets.into_iter().partition(GroupOffset::sets_offset);
+    let (mut offsets, mut finished): (Vec<_>, Vec<_>) =
+        offsets.into_iter().partition(GroupOffset::sets_offset);
+    if !options.with_offsets && plan.topics.iter().any(|topic| topic.name != topic.original_name) {
+        // Lines without an offset mark the dead letters that were redriven, and cause no lag.
+        let readers: BTreeSet<_> = offsets.drain(..).map(|line| (line.group, line.topic)).collect();
+        finished.retain(|line| !readers.contains(&(line.group.clone(), line.topic.clone())));
+    }
     for ((group, is_share_group), offsets) in positions(plan, offsets) {
         let written = if is_share_group {
             set_share_offsets(cluster, &group, offsets, options).await

@@ -7,13 +7,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use common::TopicId;
+use common::{Offset, PartitionId, TopicId};
 use http_api::{
     TopicInfo,
-    kv::{KeyInfo, KeysQuery, MIRROR_KEYS, PutKeyRequest},
+    kv::{KeyInfo, KeyQuery, KeysQuery, MIRROR_KEYS, PutKeyRequest},
     query::Consistency,
 };
-use metadata_client::api;
+use metadata_client::{MetadataClient, api};
 use metadata_core::kv::limits::RESTORE_KEYS;
 use serde::{Deserialize, Serialize};
 use serde_json::value::to_raw_value;
@@ -46,6 +46,25 @@ pub(super) struct TopicOrigin {
     pub(super) original_id: Uuid,
     /// The id of the topic in this cluster.
     pub(super) topic_id: Uuid,
+    /// The end of the backup in each partition. A marker of the import has this offset.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) ends: Vec<(PartitionId, Offset)>,
+}
+
+/// An origin has the ends of at most this many partitions, so that it fits into a value.
+const ENDS_MAX: usize = 1_000;
+
+/// Returns the offset in each partition that the restore of a topic has used for a marker. The
+/// result is empty if the topic was not restored, or if its origin cannot be read.
+pub async fn find_markers(client: &MetadataClient, topic: &TopicInfo) -> BTreeMap<PartitionId, Offset> {
+    // A restore raises the leader epochs, which rules out most topics without a request.
+    if topic.partitions.first().is_none_or(|partition| partition.leader_epoch.0 == 0) {
+        return BTreeMap::new();
+    }
+    let key = format!("{}{}", origin_keys(), topic.topic_id.0);
+    let found = client.call(&api::kv::get(&key, &KeyQuery::default())).await.ok();
+    let origin = found.and_then(|found| serde_json::from_str::<TopicOrigin>(found.value.get()).ok());
+    origin.into_iter().flat_map(|origin| origin.ends).collect()
 }
 
 /// The fields of a mirrored topic's state that show whether the mirror still uses the topic.
@@ -152,7 +171,8 @@ pub(super) async fn write_origins(
         else {
             continue;
         };
-        let origin = TopicOrigin { backup: manifest.id.clone(), original_id: original.id, topic_id };
+        let ends = topic.partitions.iter().take(ENDS_MAX).map(|it| (it.partition, it.end)).collect();
+        let origin = TopicOrigin { backup: manifest.id.clone(), original_id: original.id, topic_id, ends };
         put(controllers, &format!("{}{topic_id}", origin_keys()), &origin).await?;
     }
     Ok(())

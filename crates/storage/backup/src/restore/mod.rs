@@ -31,8 +31,11 @@ use common::topic_name::JOBS_TOPIC;
 use object_storage::ObjectStorage;
 use settings::topic_config::is_read_only;
 
-pub use self::options::{BackupPart, RestoreOptions};
 use self::{jobs::DelayTopics, plan::RestorePlan};
+pub use self::{
+    marks::find_markers,
+    options::{BackupPart, RestoreOptions},
+};
 use crate::{BackupError, BackupTask, cut::Source, import::wait_until_writable, keys, manifest::Manifest};
 
 /// The result of a restore.

@@ -11,6 +11,8 @@ pub struct RestoreOptions {
     pub topics: Vec<String>,
     /// A new name for the topic, when restoring a single one.
     pub new_name: Option<String>,
+    /// Set the offsets of groups in a topic with a new name too. The copy then adds to their lag.
+    pub with_offsets: bool,
     /// Settings that override those in the backup.
     pub configs: BTreeMap<String, String>,
     /// The number of replicas, instead of the one in the backup.

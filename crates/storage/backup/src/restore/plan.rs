@@ -164,11 +164,7 @@ impl RestorePlan {
                     let advice = "add `--resume --skip __jobs` to keep them instead of those in the backup";
                     plan.conflicts.push(format!("the cluster has job queues in topic `{name}`; {advice}"));
                 }
-                Some(_) if options.new_name.is_some() => {
-                    plan.conflicts
-                        .push(format!("topic `{name}` exists; give --as an unused name, or use --resume"));
-                }
-                Some(_) => plan.conflicts.push(format!("topic `{name}` exists; use --as or --resume")),
+                Some(_) => plan.conflicts.push(name_conflict(&name, options)),
                 None => {}
             }
             let objects = topic.partitions.iter().flat_map(|partition| &partition.objects);
@@ -244,6 +240,15 @@ impl RestorePlan {
         }
         configs
     }
+}
+
+/// Refuses to restore into an existing topic.
+fn name_conflict(name: &str, options: &RestoreOptions) -> String {
+    let advice = match options.new_name {
+        Some(_) => "give --as an unused name, or use --resume",
+        None => "use --as NAME with --topic to restore a copy, or --resume to continue a restore",
+    };
+    format!("topic `{name}` exists; {advice}")
 }
 
 /// Refuses to skip the records of `topic`, unless `found` is the original or has received them.

@@ -98,6 +98,7 @@ fn only_a_topic_from_the_same_backup_counts_as_restored() {
     });
     let restored = |backup: &str, id| {
         let origin = TopicOrigin {
+            ends: Vec::new(),
             backup: backup.to_owned(),
             original_id: Uuid::from_u128(id),
             topic_id: Uuid::nil(),
@@ -126,7 +127,8 @@ fn existing_topics_are_conflicts_unless_a_restoration_was_interrupted() {
     let plan = |options: &RestoreOptions, read_only| {
         RestorePlan::of(&manifest(), options, &[existing("a", read_only)], &owners("1", "a", 0), 2).unwrap()
     };
-    assert_eq!(plan(&options, true).conflicts, ["topic `a` exists; use --as or --resume"]);
+    let advice = "use --as NAME with --topic to restore a copy, or --resume to continue a restore";
+    assert_eq!(plan(&options, true).conflicts, [format!("topic `a` exists; {advice}")]);
     let renamed = RestoreOptions {
         topics: vec!["b".to_owned()],
         new_name: Some("a".to_owned()),
