@@ -105,7 +105,7 @@ pub(crate) enum AdmissionError {
     },
     #[error(
         "node {id} was removed from the quorum, according to node {reporter}. Ids cannot be reused: give \
-         this node an id that was never used, and add it (POST /api/v1/raft/members)"
+         this node an id that was never used, and add it with `dmq raft members add`"
     )]
     Removed {
         id: NodeId,

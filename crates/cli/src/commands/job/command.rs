@@ -26,6 +26,7 @@ use serde::de::DeserializeOwned;
 use uuid::Uuid;
 
 use super::{
+    advice::{self, Creation},
     calls::call,
     lease::{AckArgs, FailArgs, TakeArgs},
     redrive::RedriveArgs,
@@ -39,7 +40,7 @@ use crate::{
         topic::trim::count_records,
     },
     connection::ConnectionArgs,
-    exit::{Exit, Failure, QUEUE_ADVICE},
+    exit::{Exit, Failure},
     output::say,
     watch::WatchArgs,
 };
@@ -220,7 +221,11 @@ pub(crate) struct ScheduleArgs {
     cron: Option<String>,
     /// Time zone of the cron expression, such as Europe/Berlin [default: UTC]
     #[arg(long, value_name = "NAME", requires = "cron", conflicts_with = "every")]
+    #[arg(aliases = ["tz", "time-zone"])]
     timezone: Option<String>,
+    /// Priority of each job, from 0 to 9
+    #[arg(long, default_value_t = 0)]
+    priority: u8,
 }
 
 /// The job states by which a list can be filtered.
@@ -245,6 +250,15 @@ impl From<StateArg> for JobState {
 
 impl JobCommand {
     pub(crate) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
+        let creation = match self {
+            Self::Add(_) | Self::Work(_) | Self::Queue(_) => Creation::Option,
+            Self::Take(_) | Self::Schedule(_) => Creation::OtherCommand,
+            _ => Creation::Useless,
+        };
+        self.execute(connection).await.map_err(|failure| advice::adapt(failure, creation))
+    }
+
+    async fn execute(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         let output = connection.output;
         let command = match self {
             Self::List { queue: Some(queue), watch } => {
@@ -253,15 +267,15 @@ impl JobCommand {
             command => command,
         };
         match command {
-            Self::Add(args) => args.run(connection).await.map_err(suggest_creation),
+            Self::Add(args) => args.run(connection).await,
             Self::Change(args) => args.run(connection).await,
-            Self::Work(args) => Box::pin(args.run(connection)).await.map_err(suggest_creation),
-            Self::Take(args) => args.run(connection).await.map_err(suggest_creation),
+            Self::Work(args) => Box::pin(args.run(connection)).await,
+            Self::Take(args) => args.run(connection).await,
             Self::Ack(args) => args.run(connection).await,
             Self::Fail(args) => args.run(connection).await,
             Self::Redrive(args) => args.run(connection).await,
-            Self::Queue(args) => args.run(connection).await.map_err(suggest_creation),
-            Self::Schedule(args) => args.run(connection).await.map_err(suggest_creation),
+            Self::Queue(args) => args.run(connection).await,
+            Self::Schedule(args) => args.run(connection).await,
             Self::List { watch, .. } => {
                 let (mut brokers, call) = (None, queues::list());
                 let fetch =
@@ -394,7 +408,7 @@ impl ScheduleArgs {
             cron: self.cron,
             timezone: self.timezone,
             body,
-            priority: 0,
+            priority: self.priority,
             max_attempts: None,
         };
         let schedule = call(connection, queues::put_schedule(queue, name, &request)).await?;
@@ -439,14 +453,6 @@ where
 
 fn parse_topic(text: &str) -> Result<TopicName, String> {
     TopicName::new(text).map_err(|error| error.to_string())
-}
-
-/// Extends the advice about an unknown queue, for commands that can use a new one.
-fn suggest_creation(mut failure: Failure) -> Failure {
-    if failure.message.ends_with(QUEUE_ADVICE) {
-        failure.message.push_str(", and `dmq job queue NAME --create` creates one");
-    }
-    failure
 }
 
 /// Refuses to make a topic with records a delay topic. Its queue would deliver all of them.

@@ -1,7 +1,9 @@
 //! `dmq job`: job queues, schedules and delay topics. Any broker can serve these requests.
 
+mod advice;
 mod calls;
 mod command;
+mod error_output;
 mod lease;
 mod redrive;
 mod render;

@@ -1,37 +1,37 @@
 //! `dmq job work`: runs a command for each job.
 
 use std::{
-    ffi::OsString,
-    io::{self, Write as _},
-    os::unix::process::ExitStatusExt as _,
-    pin::pin,
-    process::Stdio,
-    sync::Mutex,
+    ffi::OsString, os::unix::process::ExitStatusExt as _, pin::pin, process::Stdio, sync::Mutex,
     time::Duration,
 };
 
 use clap::Args;
+use explain::text::duration;
+use futures_util::future::join_all;
 use http_api::{
     paths,
-    queues::{AckJobsRequest, ERROR_BYTES_MAX, FailJobsRequest, TakeRequest, TakeResponse, TakenJob},
+    queues::{AckJobsRequest, FailJobsRequest, PutQueueRequest, TakeRequest, TakeResponse, TakenJob},
 };
 use metadata_client::{Call, api::queues};
 use nix::sys::signal::Signal;
 use runtime::{Tasks, clock, lock::abort_if_poisoned};
 use serde::de::DeserializeOwned;
 use tokio::{
-    io::{AsyncReadExt as _, AsyncWriteExt as _},
-    process::{ChildStderr, ChildStdin},
-    sync::watch,
+    io::AsyncWriteExt as _,
+    process::ChildStdin,
+    sync::{Semaphore, watch},
     time::{Instant, sleep, sleep_until, timeout, timeout_at},
 };
 use uuid::Uuid;
 
-use super::calls::call_within;
+use super::{
+    calls::call_within,
+    error_output::{self, LastLine},
+};
 use crate::{
     commands::{group::Brokers, shared::time::parse_timeout},
     connection::ConnectionArgs,
-    exit::{Exit, Failure},
+    exit::{Exit, Failure, QUEUE_ADVICE},
     output::say,
     supervision::{CommandEnd, REVOCATION_GRACE, SupervisedCommand, require_support},
 };
@@ -54,6 +54,9 @@ const ERRORS_WAIT: Duration = Duration::from_secs(1);
 /// the command.
 const SIGNAL_WAIT: Duration = Duration::from_millis(100);
 
+/// Each command needs four file descriptors and a connection, and the usual limit is 1,024.
+const CONCURRENCY_MAX: i64 = 128;
+
 /// The arguments of `dmq job work`.
 #[derive(Debug, Args)]
 pub(crate) struct WorkArgs {
@@ -63,6 +66,15 @@ pub(crate) struct WorkArgs {
     /// the lease expires
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = parse_timeout)]
     lease: Duration,
+    /// Number of jobs to run at the same time; with more than one, each line of a command's
+    /// standard error begins with its job ID
+    #[arg(long, short = 'j', value_name = "N", default_value_t = 1)]
+    #[arg(aliases = ["parallel", "workers", "jobs"], short_alias = 'c')]
+    #[arg(value_parser = clap::value_parser!(u16).range(1..=CONCURRENCY_MAX))]
+    concurrency: u16,
+    /// Create the queue if it does not exist
+    #[arg(long)]
+    create: bool,
     /// Stop when no job is ready
     #[arg(long)]
     drain: bool,
@@ -71,11 +83,15 @@ pub(crate) struct WorkArgs {
     command: Vec<OsString>,
 }
 
-/// Processes jobs one at a time.
+/// Processes jobs. Each job has its own lease, so it is extended, finished and lost independently.
 struct Worker<'a> {
     args: WorkArgs,
     connection: &'a ConnectionArgs,
     tasks: Tasks,
+    /// The turn to request a job. A worker with many free slots still has only one waiting request.
+    turn: Semaphore,
+    /// Whether a slot has failed. The others then finish their jobs, and take no more.
+    has_failed: watch::Sender<bool>,
 }
 
 /// How an attempt ended.
@@ -97,29 +113,58 @@ impl WorkArgs {
         require_support()?;
         let tasks = Tasks::new();
         runtime::shutdown::watch_signals(&tasks)?;
-        let worker = Worker { args: self, connection, tasks };
-        loop {
-            let requested_at = Instant::now();
-            let taken = tokio::select! {
-                biased;
-                _ = worker.tasks.shutdown().requested() => return Ok(()),
-                taken = worker.take() => taken?,
-            };
-            let extensions = LeaseExtensions::new(worker.args.lease, requested_at, Instant::now());
-            match taken.lease {
-                Some(lease) => {
-                    for job in &taken.jobs {
-                        worker.process(lease, job, extensions).await?;
-                    }
-                }
-                None if worker.args.drain => return Ok(()),
-                None => {}
-            }
-        }
+        let (turn, has_failed) = (Semaphore::new(1), watch::Sender::new(false));
+        let worker = Worker { args: self, connection, tasks, turn, has_failed };
+        let slots = (0..worker.args.concurrency).map(|_| async {
+            let result = worker.run_slot().await;
+            worker.has_failed.send_modify(|has_failed| *has_failed |= result.is_err());
+            result
+        });
+        join_all(slots).await.into_iter().collect()
     }
 }
 
 impl Worker<'_> {
+    /// Takes and runs one job at a time, so that no job is leased before it can start.
+    async fn run_slot(&self) -> Result<(), Failure> {
+        let mut has_failed = self.has_failed.subscribe();
+        loop {
+            let take = async {
+                let _turn = self.turn.acquire().await;
+                let requested_at = Instant::now();
+                self.take_or_create().await.map(|taken| (taken, requested_at))
+            };
+            let (taken, requested_at) = tokio::select! {
+                biased;
+                _ = self.tasks.shutdown().requested() => return Ok(()),
+                _ = has_failed.wait_for(|has_failed| *has_failed) => return Ok(()),
+                taken = take => taken?,
+            };
+            let extensions = LeaseExtensions::new(self.args.lease, requested_at, Instant::now());
+            match taken.lease {
+                Some(lease) => {
+                    for job in &taken.jobs {
+                        self.process(lease, job, extensions).await?;
+                    }
+                }
+                None if self.args.drain => return Ok(()),
+                None => {}
+            }
+        }
+    }
+
+    /// Creates the queue only if it is missing, because that needs more permissions than a take.
+    async fn take_or_create(&self) -> Result<TakeResponse, Failure> {
+        match self.take().await {
+            Err(failure) if self.args.create && failure.message.ends_with(QUEUE_ADVICE) => {
+                let create = queues::put(&self.args.queue, &PutQueueRequest::default());
+                self.call(create, Duration::ZERO, None).await?;
+                self.take().await
+            }
+            result => result,
+        }
+    }
+
     async fn take(&self) -> Result<TakeResponse, Failure> {
         let wait = if self.args.drain { Duration::ZERO } else { TAKE_WAIT };
         let request = TakeRequest {
@@ -134,11 +179,12 @@ impl Worker<'_> {
 
     /// Runs the command for a job, and reports the result.
     async fn process(&self, lease: Uuid, job: &TakenJob, extensions: LeaseExtensions) -> Result<(), Failure> {
-        let (queue, id) = (&self.args.queue, &job.id);
+        let (queue, id) = (&self.args.queue, job.id.escape_debug());
         let ack = |jobs, release| {
             let request = AckJobsRequest { lease, jobs, release, lease_ms: None };
             queues::ack(queue, &request)
         };
+        let started = Instant::now();
         let ended = match self.body(job).await {
             Ok(body) => self.run_command(lease, job, &body, extensions).await,
             Err(failure) => Ok(AttemptEnd::Failed(format!("cannot read the body: {failure}"))),
@@ -150,13 +196,19 @@ impl Worker<'_> {
         };
         let deadline = Some(Instant::now() + self.args.lease);
         let reported = match end {
-            AttemptEnd::Succeeded => self.call(ack(None, false), Duration::ZERO, deadline).await.map(drop),
+            AttemptEnd::Succeeded => {
+                if self.args.concurrency > 1 {
+                    say!("job `{id}` finished in {}", duration(clock::as_ms(started.elapsed())));
+                }
+                self.call(ack(None, false), Duration::ZERO, deadline).await.map(drop)
+            }
             AttemptEnd::Failed(error) => {
                 say!("job `{id}` failed: {error}");
                 let request = FailJobsRequest { lease, jobs: None, error, retry_in_ms: None, dead: false };
                 self.call(queues::fail(queue, &request), Duration::ZERO, deadline).await.map(drop)
             }
             AttemptEnd::Stopped => {
+                say!("job `{id}` was stopped, and returns to the queue");
                 self.call(ack(Some(Vec::new()), true), Duration::ZERO, deadline).await.map(drop)
             }
             AttemptEnd::NotStarted => {
@@ -195,7 +247,9 @@ impl Worker<'_> {
         })?;
         let (input, errors) = command.take_streams();
         let last_line = Mutex::new(LastLine::default());
-        let mut streams = pin!(async { tokio::join!(write_body(input, body), copy(errors, &last_line)) });
+        let label = (self.args.concurrency > 1).then(|| format!("[{}] ", job.id.escape_debug()));
+        let errors = error_output::forward(errors, label.as_deref(), &last_line);
+        let mut streams = pin!(async { tokio::join!(write_body(input, body), errors) });
         let keep_lease = Box::pin(self.keep_lease(lease, extensions, &valid_until));
         let mut ended = pin!(command.wait(keep_lease, self.tasks.shutdown()));
         let end = tokio::select! {
@@ -334,17 +388,6 @@ async fn write_body(input: Option<ChildStdin>, body: &[u8]) {
     }
 }
 
-/// Forwards the command's standard error to this process's standard error.
-async fn copy(errors: Option<ChildStderr>, last_line: &Mutex<LastLine>) {
-    let Some(mut errors) = errors else { return };
-    let mut buffer = vec![0; 8 << 10];
-    while let Ok(len @ 1..) = errors.read(&mut buffer).await {
-        let read = buffer.get(..len).unwrap_or_default();
-        let _ = io::stderr().lock().write_all(read);
-        abort_if_poisoned(last_line.lock()).push(read);
-    }
-}
-
 /// The schedule for extending a lease.
 #[derive(Debug, Clone, Copy)]
 struct LeaseExtensions {
@@ -387,34 +430,6 @@ impl LeaseExtensions {
     }
 }
 
-/// The last non-empty line of a text.
-#[derive(Debug, Default)]
-struct LastLine {
-    complete: Vec<u8>,
-    current: Vec<u8>,
-}
-
-impl LastLine {
-    fn push(&mut self, text: &[u8]) {
-        for part in text.split_inclusive(|byte| *byte == b'\n') {
-            let room = ERROR_BYTES_MAX.saturating_sub(self.current.len());
-            self.current.extend(part.iter().take(room));
-            if part.ends_with(b"\n") {
-                let line = std::mem::take(&mut self.current);
-                if !line.trim_ascii().is_empty() {
-                    self.complete = line;
-                }
-            }
-        }
-    }
-
-    fn text(&self) -> String {
-        let current = self.current.trim_ascii();
-        let line = if current.is_empty() { self.complete.trim_ascii() } else { current };
-        String::from_utf8_lossy(line).into_owned()
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -434,18 +449,5 @@ mod tests {
         assert_eq!((extensions.next, extensions.attempt_end(at(31))), (at(31), at(37)));
         extensions.record_failure(at(37));
         assert_eq!((extensions.next, extensions.valid_until), (at(37), at(40)));
-    }
-
-    #[test]
-    fn the_error_is_the_last_line_with_text() {
-        let last = |parts: &[&str]| {
-            let mut line = LastLine::default();
-            parts.iter().for_each(|part| line.push(part.as_bytes()));
-            line.text()
-        };
-        assert_eq!(last(&["reading\nno such", " file\n\n"]), "no such file");
-        assert_eq!(last(&["reading\nno such file"]), "no such file");
-        assert_eq!(last(&["  \n"]), "");
-        assert_eq!(last(&[&"a".repeat(10_000), "b\n"]).len(), ERROR_BYTES_MAX);
     }
 }

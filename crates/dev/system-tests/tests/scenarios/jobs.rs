@@ -4,9 +4,14 @@
 use std::{collections::BTreeSet, fs, time::Duration};
 
 use metadata_client::api;
+use nix::{
+    sys::signal::{Signal, kill},
+    unistd::Pid,
+};
 use reqwest::Method;
 use serde_json::{Value, json};
 use testkit::{Cluster, Storage, wait_until};
+use tokio::time::timeout;
 
 use crate::{dmq, rest::Rest, shell::Shell, topic};
 
@@ -199,6 +204,11 @@ async fn mistakes(shell: &Shell) {
         assert!(output.exit == exit && output.stderr.contains(text), "{line}: {}", output.stderr);
     };
     expect("job add typos x --create --at 2h", 2, "use --delay").await;
+    for line in ["job add typos x", "job work typos --drain -- cat"] {
+        expect(line, 1, "does not exist\n     add --create").await;
+    }
+    expect("job work fresh --drain --create -- cat", 0, "").await;
+    expect("job take fresh --jobs 5000", 1, "--jobs is 5000").await;
     expect("job add typos x --create --id x", 0, "").await;
     let taken = shell.run(&["job", "take", "typos", "--wait", "20s", "-o", "json"]).await.json();
     let lease = taken["lease"].as_str().unwrap();
@@ -222,6 +232,46 @@ async fn extend_leases(shell: &Shell) {
     let taken = fs::read_to_string(shell.directory().join("taken")).unwrap();
     let taken: Value = serde_json::from_str(&taken).unwrap();
     assert_eq!(taken["jobs"], json!([]));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_worker_runs_several_jobs_and_takes_no_more() {
+    let mut cluster =
+        Cluster::start(dmq(), Storage::Sqlite, |spec| (spec.nodes, spec.brokers) = (1, 1)).await;
+    let (shell, rest) = (Shell::new(&mut cluster), Rest::new(&mut cluster));
+    let ids = ["a", "b", "c", "d", "e"];
+    for id in ids {
+        crate::shell::run(&shell, &["job", "add", "mail", id, "--id", id, "--create"]).await;
+    }
+    let script = "touch $DMQ_JOB_ID; printf 'sending ' >&2; until [ -e go ]; do sleep 0.1; done; cat >&2";
+    let work = ["job", "work", "mail", "-j", "3", "--lease", "15s", "--drain", "--", "sh", "-c", script];
+    let worker = shell.start(&work);
+    let started = || ids.iter().filter(|id| shell.directory().join(id).exists()).count();
+    wait_until("three commands run", DEADLINE, async || started() >= 3).await;
+    let lease_ends = async || -> Vec<i64> {
+        let taken = rest.get("queues/mail/jobs?state=taken").await;
+        taken["jobs"].as_array().unwrap().iter().map(|job| job["leaseEndsAt"].as_i64().unwrap()).collect()
+    };
+    let last_end = lease_ends().await.into_iter().max().unwrap();
+    wait_until("each lease is extended", DEADLINE, async || {
+        lease_ends().await.iter().filter(|end| **end > last_end).count() == 3
+    })
+    .await;
+    let queue = rest.get("queues/mail?explain").await;
+    assert_eq!([&queue["taken"], &queue["busyWorkers"], &queue["ready"]], [3, 3, 2], "{queue}");
+    assert!(queue["explanation"]["text"].as_str().unwrap().starts_with("mail "), "{queue}");
+
+    kill(Pid::from_raw(worker.id().unwrap().try_into().unwrap()), Signal::SIGTERM).unwrap();
+    assert!(timeout(DEADLINE, worker.wait_with_output()).await.unwrap().unwrap().status.success());
+    let queue = rest.get("queues/mail").await;
+    assert_eq!([&queue["taken"], &queue["ready"]], [0, 5], "{queue}");
+
+    fs::write(shell.directory().join("go"), "").unwrap();
+    let output = crate::shell::run(&shell, &work).await.stderr;
+    for id in ids {
+        assert!(output.lines().any(|line| line == format!("[{id}] sending {id}")), "{output}");
+        assert_eq!(rest.get(&format!("queues/mail/jobs/{id}")).await["state"], "done");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
