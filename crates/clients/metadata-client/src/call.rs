@@ -249,7 +249,7 @@ pub(crate) type UntypedCall = Call<()>;
 /// A successful response whose body has not been parsed.
 #[derive(Debug)]
 pub(crate) struct CallResponse {
-    url: String,
+    pub(crate) url: String,
     status: u16,
     body: Bytes,
 }

@@ -127,13 +127,19 @@ impl MetadataClient {
     /// Like a Kafka client, it pauses while a quota for bytes or processing time is exhausted. The
     /// retry period starts again after each pause.
     pub async fn call<T>(&self, call: &Call<T>) -> Result<T, CallError> {
+        self.call_with_url(call).await.map(|(response, _)| response)
+    }
+
+    /// Like [`Self::call`], but also returns the URL that has responded.
+    pub async fn call_with_url<T>(&self, call: &Call<T>) -> Result<(T, String), CallError> {
         let response = self.call_untyped(call.untyped()).await?;
-        call.parse(&response).map_err(|error| {
+        let parsed = call.parse(&response).map_err(|error| {
             // The response cannot be parsed, but a write may have taken effect.
             let mut policy = RetryPolicy::new(&call.method, call.is_repeatable());
             policy.record(&error);
             policy.final_error(error)
-        })
+        })?;
+        Ok((parsed, response.url))
     }
 
     fn call_untyped(&self, call: UntypedCall) -> BoxFuture<'_, Result<CallResponse, CallError>> {

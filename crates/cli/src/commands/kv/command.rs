@@ -122,7 +122,7 @@ impl KvCommand {
                     max_wait_ms: None,
                 };
                 let put = || api::kv::put(&key, &request);
-                output.emit(&KvSender::new(connection, sender).await?.repeat(sender, put).await?)
+                output.emit(&KvSender::new(connection, sender).await?.repeat(sender, "write", put).await?)
             }
             Self::Get { key, linearizable, max_staleness, sender } => {
                 let query = KeyQuery {
@@ -131,20 +131,21 @@ impl KvCommand {
                     ..KeyQuery::default()
                 };
                 let get = || api::kv::get(&key, &query);
-                output.emit(&KvSender::new(connection, sender).await?.repeat(sender, get).await?)
+                output.emit(&KvSender::new(connection, sender).await?.repeat(sender, "read", get).await?)
             }
             Self::Delete { key, if_revision, sender } => {
                 let delete = || api::kv::delete(&key, if_revision);
-                output.emit(&KvSender::new(connection, sender).await?.repeat(sender, delete).await?)
+                output
+                    .emit(&KvSender::new(connection, sender).await?.repeat(sender, "deletion", delete).await?)
             }
             Self::Add { key, number, sender } => {
                 let add = || api::kv::add(&key, number);
-                output.emit(&KvSender::new(connection, sender).await?.repeat(sender, add).await?)
+                output.emit(&KvSender::new(connection, sender).await?.repeat(sender, "addition", add).await?)
             }
             Self::Batch { file, sender } => {
                 let request = read_batch(&file)?;
                 let batch = || api::kv::batch(&request);
-                output.emit(&KvSender::new(connection, sender).await?.repeat(sender, batch).await?)
+                output.emit(&KvSender::new(connection, sender).await?.repeat(sender, "request", batch).await?)
             }
             Self::List { prefix, watch } => {
                 let client = connection.client()?;

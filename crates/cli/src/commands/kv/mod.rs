@@ -4,6 +4,7 @@ mod changes;
 mod command;
 mod lock;
 mod render;
+mod report;
 mod sender;
 
 pub(crate) use command::KvCommand;

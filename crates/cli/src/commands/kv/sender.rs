@@ -4,12 +4,13 @@ use std::time::Duration;
 
 use clap::Args;
 use common::BrokerStatus;
-use http_api::{BrokerInfo, ErrorCode, Retry};
+use http_api::{ErrorCode, Retry};
 use metadata_client::{Call, CallError, HttpClient, MetadataClient, api};
 use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep};
 
-use crate::{connection::ConnectionArgs, exit::Failure};
+use super::report::RequestReport;
+use crate::{connection::ConnectionArgs, exit::Failure, output::say};
 
 /// Pause before a request is sent to another process.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
@@ -21,7 +22,8 @@ pub(crate) struct SenderArgs {
     /// of them [default: a metadata node]
     #[arg(long, value_name = "ID", value_parser = parse_through)]
     through: Option<Through>,
-    /// Number of times to send the request
+    /// Number of times to send the request; the rate, the latency and the processes that served it
+    /// are reported on standard error
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..))]
     times: u32,
 }
@@ -41,12 +43,21 @@ fn parse_through(text: &str) -> Result<Through, String> {
     id.map_err(|_| "expected `random` or the id of a metadata node or broker".to_owned())
 }
 
+/// A process that can serve requests.
+struct Process {
+    id: Option<u64>,
+    name: String,
+    url: String,
+}
+
 /// Sends requests about the key-value store.
 pub(super) struct KvSender {
     client: MetadataClient,
     http: HttpClient,
     /// The processes that receive requests. If empty, the client chooses.
     urls: Vec<String>,
+    /// The names for the report.
+    processes: Vec<Process>,
     retry_time: Duration,
 }
 
@@ -54,23 +65,28 @@ impl KvSender {
     /// Finds the processes.
     pub(super) async fn new(connection: &ConnectionArgs, args: SenderArgs) -> Result<Self, Failure> {
         let (client, http) = (connection.client()?, connection.http());
-        let urls = match args.through {
-            None => Vec::new(),
-            Some(through) => find(&client, through).await?,
+        let (urls, processes) = match args.through {
+            Some(through) => {
+                let processes = find(&client).await?;
+                (select(&processes, through)?, processes)
+            }
+            // Without the permission to list the nodes, the report has their URLs.
+            None if args.times > 1 => (Vec::new(), find(&client).await.unwrap_or_default()),
+            None => (Vec::new(), Vec::new()),
         };
-        Ok(Self { client, http, urls, retry_time: connection.retry_time() })
+        Ok(Self { client, http, urls, processes, retry_time: connection.retry_time() })
     }
 
     /// Sends a request and retries it if a process does not respond. This is safe because every
-    /// request has an idempotency key.
-    pub(super) async fn call<T: DeserializeOwned>(&self, call: &Call<T>) -> Result<T, Failure> {
+    /// request has an idempotency key. Also returns the URL that has responded.
+    async fn call<T: DeserializeOwned>(&self, call: &Call<T>) -> Result<(T, String), Failure> {
         let mut deadline = Instant::now() + self.retry_time;
         loop {
             let Some(url) = fastrand::choice(&self.urls) else {
-                return Ok(self.client.call(call).await?);
+                return Ok(self.client.call_with_url(call).await?);
             };
             match call.send(&self.http, url).await {
-                Ok(response) => return Ok(response),
+                Ok(response) => return Ok((response, url.clone())),
                 Err(CallError::Problem(problem)) if problem.code == ErrorCode::QuotaExceeded => {
                     sleep(Duration::from_secs(problem.retry_after_seconds().unwrap_or(1))).await;
                     deadline = Instant::now() + self.retry_time;
@@ -81,16 +97,35 @@ impl KvSender {
         }
     }
 
-    /// Creates and sends a request `--times` times. Returns the last response.
+    /// Creates and sends a request `--times` times. Returns the last response. The report calls
+    /// each request a `noun`, and also covers the requests before an error.
     pub(super) async fn repeat<T: DeserializeOwned>(
         &self,
         args: SenderArgs,
+        noun: &'static str,
         call: impl Fn() -> Call<T>,
     ) -> Result<T, Failure> {
-        for _ in 1..args.times {
-            self.call(&call()).await?;
+        let (mut report, mut left) = (RequestReport::new(noun)?, args.times);
+        loop {
+            let started = Instant::now();
+            let result = self.call(&call()).await.map(|(response, url)| {
+                report.add(self.name_of(&url), started.elapsed());
+                response
+            });
+            left = left.saturating_sub(1);
+            if left == 0 || result.is_err() {
+                if args.times > 1 && !report.is_empty() {
+                    say!("{report}");
+                }
+                return result;
+            }
         }
-        self.call(&call()).await
+    }
+
+    fn name_of(&self, url: &str) -> String {
+        let base = url.split_once("/api/").map_or(url, |(base, _)| base);
+        let process = self.processes.iter().find(|process| process.url.trim_end_matches('/') == base);
+        process.map_or(base, |process| &process.name).to_owned()
     }
 }
 
@@ -105,20 +140,33 @@ fn may_retry(error: &CallError) -> bool {
     }
 }
 
-/// Returns the URLs of the selected processes.
-async fn find(client: &MetadataClient, through: Through) -> Result<Vec<String>, Failure> {
+/// Returns the metadata nodes and the ONLINE brokers.
+async fn find(client: &MetadataClient) -> Result<Vec<Process>, Failure> {
     let nodes = client.call(&api::members()).await?;
     let brokers = client.call(&api::brokers()).await?;
     nodes.iter().for_each(|node| client.http().routes().add_node(&node.url));
     client.http().routes().add_brokers(&brokers);
+    let nodes = nodes.into_iter().map(|node| Process {
+        id: Some(node.node_id.0),
+        name: format!("metadata node {}", node.node_id),
+        url: node.url,
+    });
     let online = brokers.iter().filter(|broker| broker.status == BrokerStatus::Online);
-    let selected = |id: u64| match through {
+    let brokers = online.map(|broker| Process {
+        id: u64::try_from(broker.broker_id.0).ok(),
+        name: format!("broker {}", broker.broker_id),
+        url: broker.url(),
+    });
+    Ok(nodes.chain(brokers).collect())
+}
+
+/// Returns the URLs of the selected processes.
+fn select(processes: &[Process], through: Through) -> Result<Vec<String>, Failure> {
+    let is_selected = |process: &&Process| match through {
         Through::Random => true,
-        Through::Process(selected) => selected == id,
+        Through::Process(id) => process.id == Some(id),
     };
-    let nodes = nodes.into_iter().filter(|node| selected(node.node_id.0)).map(|node| node.url);
-    let brokers = online.filter(|broker| u64::try_from(broker.broker_id.0).is_ok_and(selected));
-    let urls: Vec<String> = nodes.chain(brokers.map(BrokerInfo::url)).collect();
+    let urls: Vec<String> = processes.iter().filter(is_selected).map(|process| process.url.clone()).collect();
     if urls.is_empty() {
         return Err(Failure::failed(
             "no metadata node or ONLINE broker has this id; see `dmq cluster status`",

@@ -46,9 +46,19 @@ async fn counters(shell: &Shell) {
     let add = ["kv", "add", "visits", "2", "--through", "random", "--times", "25"];
     for added in join_all((0..4).map(|_| shell.run(&add))).await {
         assert_eq!(added.exit, 0, "{}", added.stderr);
+        assert!(added.stdout.trim().parse::<u64>().is_ok(), "only the value: {}", added.stdout);
+        assert!(
+            added.stderr.contains("25 additions in ") && added.stderr.contains("p99"),
+            "{}",
+            added.stderr
+        );
     }
-    let read = shell.run(&["kv", "get", "visits", "--linearizable", "--through", "101"]).await;
+    let read =
+        shell.run(&["kv", "get", "visits", "--linearizable", "--through", "101", "--times", "2"]).await;
     assert_eq!((read.exit, read.stdout.as_str()), (0, "200\n"), "{}", read.stderr);
+    assert!(read.stderr.ends_with("served by: broker 101 (2)\n"), "{}", read.stderr);
+    let added = shell.run(&["kv", "add", "clicks", "--times", "3"]).await;
+    assert!(added.stdout == "3\n" && added.stderr.contains("served by: metadata node "), "{}", added.stderr);
 }
 
 /// One process at a time holds a lock, and each one has a higher token.

@@ -33,6 +33,10 @@ pub(in crate::store) const MIGRATIONS: &[Migration] = &[
         number: 6,
         sql: include_str!("../../../../../migrations/postgres/0006_hide_users_of_keys.sql"),
     },
+    Migration {
+        number: 7,
+        sql: include_str!("../../../../../migrations/postgres/0007_current_controller.sql"),
+    },
 ];
 
 /// How long to wait for the server to notice that the previous process has ended.

@@ -40,6 +40,10 @@ pub(in crate::store) const MIGRATIONS: &[Migration] = &[
         number: 6,
         sql: include_str!("../../../../../migrations/sqlite/0006_hide_users_of_keys.sql"),
     },
+    Migration {
+        number: 7,
+        sql: include_str!("../../../../../migrations/sqlite/0007_current_controller.sql"),
+    },
 ];
 
 /// The first version without the WAL-reset bug (<https://sqlite.org/wal.html>), which can lose

@@ -401,4 +401,11 @@ async fn views_show_the_progress_of_the_key_value_store(database: TestDatabase) 
     assert_eq!(leaders, "1||2\n2|controller:2|1");
     let gaps = "SELECT revision, previous_term, term, gap_ms FROM kv_gaps ORDER BY revision";
     assert_eq!(database.sql(gaps).await, "2|1|1|500\n4|1|2|2200");
+    // A vote names the controller only if a quorum has granted it.
+    for (committed, controller) in [(0, "1|"), (1, "1|controller:3")] {
+        let vote =
+            format!("UPDATE raft_state SET vote_term = 1, vote_node = 3, vote_committed = {committed}");
+        database.sql(&vote).await;
+        assert_eq!(database.sql("SELECT term, controller FROM kv_leaders WHERE term = 1").await, controller);
+    }
 }
