@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use common::{BrokerId, Listener, endpoint::check_host, limits::BROKER_RACK_BYTES_MAX};
 use http_server::HostPattern;
 use replica_manager::data_dir::MIN_FREE_BYTES_DEFAULT;
+use settings::Quantity;
 
 use crate::listeners::is_any_address;
 
@@ -64,23 +65,22 @@ pub struct Options {
     pub data_dir: Vec<PathBuf>,
     /// Delay before a deleted topic's files are removed, in milliseconds (Kafka:
     /// `file.delete.delay.ms`).
-    #[arg(long, env = "DMQ_FILE_DELETE_DELAY_MS", default_value_t = 60_000)]
+    #[arg(long, env = "DMQ_FILE_DELETE_DELAY_MS", default_value_t = 60_000, value_name = "TIME")]
+    #[arg(value_parser = Quantity::Milliseconds.parser::<u64>(0..=u64::MAX))]
     pub file_delete_delay_ms: u64,
     /// Report a disk as almost full when free space is below both this size and 5% of capacity.
-    #[arg(long, env = "DMQ_MIN_FREE_BYTES", default_value_t = MIN_FREE_BYTES_DEFAULT)]
+    #[arg(long, env = "DMQ_MIN_FREE_BYTES", default_value_t = MIN_FREE_BYTES_DEFAULT, value_name = "SIZE")]
+    #[arg(value_parser = Quantity::Bytes.parser::<u64>(0..=u64::MAX))]
     pub min_free_bytes: u64,
     /// Maximum time to keep serving after SIGTERM while a partition lacks another replica, in
     /// milliseconds.
-    #[arg(
-        long,
-        env = "DMQ_SHUTDOWN_WAIT_MS",
-        default_value_t = 20_000,
-        value_parser = clap::value_parser!(u64).range(..=86_400_000)
-    )]
+    #[arg(long, env = "DMQ_SHUTDOWN_WAIT_MS", default_value_t = 20_000, value_name = "TIME")]
+    #[arg(value_parser = Quantity::Milliseconds.parser::<u64>(0..=86_400_000))]
     pub shutdown_wait_ms: u64,
     /// Maximum time to wait for partition leadership to be transferred during shutdown, in
     /// milliseconds.
-    #[arg(long, env = "DMQ_CONTROLLED_SHUTDOWN_TIMEOUT_MS", default_value_t = 5_000)]
+    #[arg(long, env = "DMQ_CONTROLLED_SHUTDOWN_TIMEOUT_MS", default_value_t = 5_000, value_name = "TIME")]
+    #[arg(value_parser = Quantity::Milliseconds.parser::<u64>(0..=u64::MAX))]
     pub controlled_shutdown_timeout_ms: u64,
     /// Additional host name that HTTP clients may use, for example `dmq.example.com` or
     /// `*.example.com`; can be repeated.

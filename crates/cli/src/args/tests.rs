@@ -91,3 +91,51 @@ fn table(command: &Clap, shown: impl Fn(&Arg) -> bool) -> String {
     text.push('\n');
     text
 }
+
+/// Values with a unit for an option that takes a size, a rate or a duration. Empty for others.
+fn values_with_units(arg: &Arg) -> &'static [&'static str] {
+    let name = arg.get_long().unwrap_or_default();
+    let value_names = arg.get_value_names().unwrap_or_default();
+    let value_name = value_names.first().map(ToString::to_string).unwrap_or_default().to_lowercase();
+    let has_word =
+        |words: &[&str]| name.split('-').chain(value_name.split('_')).any(|it| words.contains(&it));
+    let help = arg.get_help().map(ToString::to_string).unwrap_or_default();
+    let helps_with = |phrases: &[&str]| phrases.iter().any(|phrase| help.contains(phrase));
+    let times =
+        ["ms", "seconds", "minutes", "hours", "days", "time", "timeout", "duration", "interval", "ttl"];
+    // `--at` takes a date.
+    if !arg.get_action().takes_values() || name == "at" {
+        &[]
+    } else if has_word(&["rate", "throttle"]) || helps_with(&["per second"]) {
+        &["100/s"]
+    } else if has_word(&["bytes", "size", "mib", "mb"]) || helps_with(&["in bytes"]) {
+        &["1MiB"]
+    } else if has_word(&times) || helps_with(&["in seconds", "many seconds", "in ms", "in milliseconds"]) {
+        &["1s", "1d"]
+    } else {
+        &[]
+    }
+}
+
+/// Collects the options of a command and its subcommands that take a quantity, and whether each
+/// accepts a unit.
+fn check_units(command: &Clap, path: &str, results: &mut Vec<(String, bool)>) {
+    for arg in command.get_arguments().filter(|arg| !values_with_units(arg).is_empty()) {
+        let alone = Arg::new("value").value_parser(arg.get_value_parser().clone());
+        let accepts =
+            |value: &&str| Clap::new("dmq").arg(alone.clone()).try_get_matches_from(["dmq", value]).is_ok();
+        results.push((format!("{path} --{}", arg.get_id()), values_with_units(arg).iter().any(accepts)));
+    }
+    for subcommand in command.get_subcommands() {
+        check_units(subcommand, &format!("{path} {}", subcommand.get_name()), results);
+    }
+}
+
+#[test]
+fn each_size_rate_and_duration_accepts_a_unit() {
+    let mut results = Vec::new();
+    check_units(&CommandLine::command(), "dmq", &mut results);
+    assert!(results.len() > 50, "{results:?}");
+    results.retain(|(_, accepts_unit)| !accepts_unit);
+    assert!(results.is_empty(), "use `Quantity::parser` or `parse_age` for {results:?}");
+}

@@ -22,7 +22,7 @@ use mirror::{
     switch_back::{ReturnedRecords, SwitchBack},
 };
 use serde::Serialize;
-use settings::{SettingFamily, Unit, parse_size_bytes};
+use settings::{Quantity, SettingFamily};
 use tokio::time::sleep;
 
 use super::{
@@ -135,7 +135,7 @@ pub(crate) struct StartArgs {
     #[arg(long = "config", short, value_name = "NAME=VALUE", value_parser = parse_setting, requires = "from")]
     configs: Vec<(String, String)>,
     /// Maximum bytes to copy per second, such as 50MB
-    #[arg(long, value_name = "SIZE", value_parser = parse_rate, requires = "from")]
+    #[arg(long, value_name = "RATE", value_parser = parse_rate, requires = "from")]
     rate: Option<u64>,
     /// Do not copy the source's ACLs and quotas
     #[arg(long, requires = "from")]
@@ -431,9 +431,7 @@ fn print_progress(last: &ReturnedRecords, returned: &ReturnedRecords) {
 
 /// Parses a size with or without a unit.
 fn parse_rate(text: &str) -> Result<u64, String> {
-    let bytes = text.trim().parse::<i64>().ok().or_else(|| parse_size_bytes(text));
-    let bytes = bytes.and_then(|bytes| u64::try_from(bytes).ok()).filter(|bytes| *bytes > 0);
-    bytes.ok_or_else(|| format!("expected a size such as {}", Unit::Bytes.examples()))
+    Quantity::BytesPerSecond.parser(1..=u64::MAX)(text)
 }
 
 fn print_problems(status: &MirrorStatus) {

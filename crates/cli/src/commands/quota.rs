@@ -8,7 +8,7 @@ use std::{
 
 use access::quota::{QuotaEntity, QuotaKey, QuotaTarget, QuotaValue};
 use clap::{Args, Subcommand};
-use http_api::quotas::{AlterQuotasRequest, QuotaInfo};
+use http_api::quotas::{AlterQuotasRequest, QuotaInfo, parse_quota};
 use metadata_client::api;
 use serde::Serialize;
 
@@ -22,11 +22,11 @@ use crate::{
 /// Commands for quotas.
 #[derive(Debug, Subcommand)]
 pub(crate) enum QuotaCommand {
-    /// Set quotas: `dmq quota set --for alice producer_byte_rate=1048576`
+    /// Set quotas: `dmq quota set --for alice producer_byte_rate=1MB/s`
     Set {
         #[command(flatten)]
         clients: ClientArgs,
-        /// Kafka quota name and value
+        /// Kafka quota name and value; the value can have a unit: 1MB/s, 50%, 100/s
         #[arg(required = true, value_name = "NAME=VALUE", value_parser = parse_limit)]
         limits: Vec<(QuotaKey, QuotaValue)>,
     },
@@ -113,9 +113,9 @@ fn parse_key(text: &str) -> Result<QuotaKey, String> {
 
 fn parse_limit(text: &str) -> Result<(QuotaKey, QuotaValue), String> {
     let (name, value) =
-        text.split_once('=').ok_or("expected NAME=VALUE, as in producer_byte_rate=1048576")?;
-    let value: f64 = value.parse().map_err(|_| format!("the value `{value}` is not a number"))?;
-    Ok((parse_key(name)?, QuotaValue::new(value).map_err(|error| error.to_string())?))
+        text.split_once('=').ok_or("expected NAME=VALUE, as in producer_byte_rate=1MB/s")?;
+    let key = parse_key(name)?;
+    Ok((key, parse_quota(key, value)?))
 }
 
 #[derive(Serialize)]

@@ -12,6 +12,7 @@ use http_api::users::{
 };
 use metadata_client::api;
 use serde::Serialize;
+use settings::Quantity;
 
 use crate::{
     connection::ConnectionArgs,
@@ -80,7 +81,8 @@ pub(crate) enum TokenCommand {
         #[arg(default_value = "default")]
         name: String,
         /// Validity period, in days
-        #[arg(long, value_name = "DAYS", default_value_t = 90, value_parser = clap::value_parser!(u32).range(1..=3650))]
+        #[arg(long, default_value_t = 90, value_name = "DAYS")]
+        #[arg(value_parser = Quantity::Days.parser::<u32>(1..=3650))]
         days: u32,
     },
     /// Delete a token. Connections that use it are closed within seconds

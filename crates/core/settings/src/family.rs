@@ -1,6 +1,8 @@
 //! Resolves the setting that a user refers to: by its full name, by a short name such as
 //! `retention`, or by a similar name.
 
+use std::collections::BTreeMap;
+
 use crate::{Setting, broker_config, group_config, topic_config};
 
 /// The suffixes that a short name omits.
@@ -55,6 +57,27 @@ impl SettingFamily {
             // Reject ambiguous values: `1m` could be a minute or a mebibyte.
             candidates.next().is_none().then_some(first)
         })
+    }
+
+    /// Replaces each value that has a unit by the number that the cluster stores. Invalid names
+    /// and values remain for the validation to report.
+    pub fn remove_units<'a>(self, values: impl IntoIterator<Item = (&'a String, &'a mut String)>) {
+        let settings = self.settings();
+        for (name, value) in values {
+            let setting = settings.iter().find(|setting| setting.name == name);
+            if let Some(number) = setting.and_then(|setting| setting.without_unit(value)) {
+                *value = number;
+            }
+        }
+    }
+
+    /// Like [`remove_units`](Self::remove_units), for changes in which `None` removes a setting.
+    pub fn changes_without_units(
+        self,
+        mut changes: BTreeMap<String, Option<String>>,
+    ) -> BTreeMap<String, Option<String>> {
+        self.remove_units(changes.iter_mut().filter_map(|(name, value)| Some((name, value.as_mut()?))));
+        changes
     }
 
     /// Returns the names that are most similar to an unknown one, best first.

@@ -15,6 +15,7 @@ pub mod broker_config;
 mod family;
 pub mod group_config;
 mod offset_reset;
+mod quantity;
 pub mod services_json;
 mod setting;
 mod setting_key;
@@ -23,7 +24,8 @@ mod unit;
 
 pub use family::SettingFamily;
 pub use offset_reset::OffsetReset;
+pub use quantity::Quantity;
 pub use setting::{Configs, Setting, ValueKind};
 pub use setting_key::{RateLimit, SettingKey, SettingValue};
 pub use topic_config::TopicConfig;
-pub use unit::{Unit, parse_duration_ms, parse_size_bytes};
+pub use unit::{Unit, has_ambiguous_unit, parse_duration_ms, parse_size_bytes};

@@ -3,7 +3,7 @@
 use crate::{Setting, ValueKind};
 
 /// Duration unit names in lowercase, with their length in milliseconds.
-const DURATIONS: [(&str, i64); 7] = [
+const DURATIONS: [(&str, i64); 18] = [
     ("ms", 1),
     ("s", 1_000),
     ("m", 60_000),
@@ -11,6 +11,17 @@ const DURATIONS: [(&str, i64); 7] = [
     ("h", 3_600_000),
     ("d", 86_400_000),
     ("w", 604_800_000),
+    ("sec", 1_000),
+    ("second", 1_000),
+    ("seconds", 1_000),
+    ("minute", 60_000),
+    ("minutes", 60_000),
+    ("hour", 3_600_000),
+    ("hours", 3_600_000),
+    ("day", 86_400_000),
+    ("days", 86_400_000),
+    ("week", 604_800_000),
+    ("weeks", 604_800_000),
 ];
 
 /// Size unit names in lowercase, with their size in bytes.
@@ -54,11 +65,29 @@ pub fn parse_size_bytes(text: &str) -> Option<i64> {
     parse_with_unit(text, &SIZES)
 }
 
-fn parse_with_unit(text: &str, units: &[(&str, i64)]) -> Option<i64> {
+/// Parses a rate such as `1MB/s`, `1MB` or `500/s`. Returns bytes per second.
+pub(crate) fn parse_byte_rate(text: &str) -> Option<i64> {
+    match text.trim().strip_suffix("/s") {
+        Some(size) => parse_size_bytes(size).or_else(|| parse_with_unit(size, &[("", 1)])),
+        None => parse_size_bytes(text),
+    }
+}
+
+/// Whether the unit is `M`, which can stand for minutes, months or megabytes.
+pub fn has_ambiguous_unit(text: &str) -> bool {
+    text.trim_end().ends_with('M')
+}
+
+/// Parses a number and one of `units`. A decimal fraction must result in a whole number.
+pub(crate) fn parse_with_unit(text: &str, units: &[(&str, i64)]) -> Option<i64> {
     let text = text.trim();
-    let (number, unit) = text.split_at_checked(text.find(|char: char| !char.is_ascii_digit())?)?;
+    let end = text.find(|char: char| !char.is_ascii_digit() && char != '.').unwrap_or(text.len());
+    let (number, unit) = text.split_at_checked(end)?;
     let (_, factor) = units.iter().find(|(name, _)| unit.trim_start().eq_ignore_ascii_case(name))?;
-    number.parse::<i64>().ok()?.checked_mul(*factor)
+    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+    let scale = 10_i128.checked_pow(u32::try_from(fraction.len()).ok()?)?;
+    let scaled = format!("{whole}{fraction}").parse::<i128>().ok()?.checked_mul(i128::from(*factor))?;
+    i64::try_from(scaled / scale).ok().filter(|_| scaled % scale == 0)
 }
 
 impl Unit {
@@ -116,7 +145,18 @@ impl Setting {
     pub fn parse_with_unit(&self, value: &str) -> Option<i64> {
         let unit = self.unit()?;
         let is_unlimited = UNLIMITED.iter().any(|word| value.trim().eq_ignore_ascii_case(word));
-        if is_unlimited && self.kind.accepts("-1") { Some(-1) } else { unit.parse(value) }
+        if is_unlimited && self.kind.accepts("-1") {
+            return Some(-1);
+        }
+        let is_rate = self.name.ends_with(".rate") || self.name.ends_with(".per.second");
+        if is_rate { parse_byte_rate(value) } else { unit.parse(value) }
+    }
+
+    /// Returns the text to store for a value with a unit. Returns `None` for all other values, and
+    /// for a time in `M`: if it meant months, a retention in minutes would delete records.
+    pub fn without_unit(&self, value: &str) -> Option<String> {
+        let is_clear = self.unit() == Some(Unit::Bytes) || !has_ambiguous_unit(value);
+        self.parse_with_unit(value).filter(|_| is_clear).map(|number| number.to_string())
     }
 }
 
@@ -137,18 +177,35 @@ mod tests {
         assert_eq!(topic_value("retention.bytes", "1GiB"), Some(1 << 30));
         assert_eq!(topic_value("retention.bytes", "1g"), Some(1 << 30));
         assert_eq!(topic_value("retention.bytes", "10GB"), Some(10_000_000_000));
+        assert_eq!(topic_value("retention.bytes", "1.5GB"), Some(1_500_000_000));
+        assert_eq!(topic_value("retention.ms", "2 days"), Some(172_800_000));
+        let rate = broker_config::setting("leader.replication.throttled.rate").unwrap().setting;
+        assert_eq!(rate.parse_with_unit("1MB/s"), Some(1_000_000));
         let minutes = broker_config::setting("offsets.retention.minutes").unwrap().setting;
         assert_eq!((minutes.parse_with_unit("7d"), minutes.parse_with_unit("30s")), (Some(10_080), None));
     }
 
     #[test]
     fn other_values_are_not_converted() {
-        for value in
-            ["", "7", "-1", "d", "7x", "1.5h", "-7d", "7dd", "99999999999999999999d", "9999999999999w"]
-        {
+        for value in [
+            "",
+            "7",
+            "-1",
+            "d",
+            "7x",
+            "1.5ms",
+            ".d",
+            "1.2.3d",
+            "-7d",
+            "7dd",
+            "99999999999999999999d",
+            "9999999999999w",
+        ] {
             assert_eq!(topic_value("retention.ms", value), None, "{value}");
         }
         assert_eq!(topic_value("retention.ms", "1GiB"), None, "the wrong unit");
+        assert_eq!(topic_value("retention.bytes", "1GiB/s"), None, "not a rate");
+        assert_eq!(topic_config::setting("retention.ms").unwrap().without_unit("1M"), None, "ambiguous");
         assert_eq!(topic_value("segment.ms", "forever"), None, "-1 is not allowed");
         assert_eq!(topic_value("min.insync.replicas", "2m"), None, "not a time or a size");
         assert_eq!(topic_value("compression.gzip.level", "9"), None);

@@ -34,8 +34,8 @@ impl BrokerConfig {
             let form = || InvalidBrokerConfig::Form(text.to_owned());
             let (name, value) = text.split_once('=').ok_or_else(form)?;
             let (name, value) = (name.trim(), value.trim());
-            let number = broker_config::setting(name).and_then(|it| it.setting.parse_with_unit(value));
-            let value = number.map_or_else(|| value.to_owned(), |number| number.to_string());
+            let number = broker_config::setting(name).and_then(|it| it.setting.without_unit(value));
+            let value = number.unwrap_or_else(|| value.to_owned());
             match broker_config::validate_one(name, &value)?.update_mode {
                 UpdateMode::ClusterWide => return Err(InvalidBrokerConfig::ClusterWide(name.to_owned())),
                 UpdateMode::SingleBroker => return Err(InvalidBrokerConfig::SingleBroker(name.to_owned())),
@@ -47,6 +47,11 @@ impl BrokerConfig {
 
     pub fn get<T: SettingValue>(&self, key: SettingKey<T>) -> T {
         key.read(self.values.get(key.name()).map(String::as_str))
+    }
+
+    /// All settings that differ from their defaults.
+    pub fn values(&self) -> &Configs {
+        &self.values
     }
 
     /// Whether the broker was started with a value for this setting.

@@ -12,6 +12,7 @@ use http_api::{
 };
 use http_server::JsonBody;
 use metadata_core::Command;
+use settings::SettingFamily;
 
 use super::{
     api::Api,
@@ -53,7 +54,8 @@ pub(super) async fn alter_cluster_configs(
     proposer: Proposer,
     JsonBody(request): JsonBody<AlterBrokerConfigsRequest>,
 ) -> ApiResult<Json<BrokerConfigsInfo>> {
-    proposer.propose(Command::AlterBrokerConfigs { broker_id: None, configs: request.configs }).await?;
+    let configs = SettingFamily::Broker.changes_without_units(request.configs);
+    proposer.propose(Command::AlterBrokerConfigs { broker_id: None, configs }).await?;
     Ok(Json(configs_info(&api, None)))
 }
 
@@ -102,7 +104,8 @@ pub(super) async fn alter_broker_configs(
     PathParams(id): PathParams<BrokerId>,
     JsonBody(request): JsonBody<AlterBrokerConfigsRequest>,
 ) -> ApiResult<Json<BrokerConfigsInfo>> {
-    proposer.propose(Command::AlterBrokerConfigs { broker_id: Some(id), configs: request.configs }).await?;
+    let configs = SettingFamily::Broker.changes_without_units(request.configs);
+    proposer.propose(Command::AlterBrokerConfigs { broker_id: Some(id), configs }).await?;
     Ok(Json(configs_info(&api, Some(id))))
 }
 

@@ -83,7 +83,7 @@ pub(super) async fn alter(
     for (name, value) in &request.configs {
         permissions.require_group_config(name, value.as_deref())?;
     }
-    let mut configs = request.configs;
+    let mut configs = settings::SettingFamily::Group.changes_without_units(request.configs);
     if configs.contains_key(DEAD_LETTER_OWNER) {
         return Err(Rejection::from(InvalidGroupConfig::Unknown(DEAD_LETTER_OWNER.to_owned())).into());
     }

@@ -22,7 +22,7 @@ use http_api::{
 use http_server::JsonBody;
 use metadata_core::{Command, CommandOutcome, Rejection};
 use runtime::clock;
-use settings::topic_config::is_read_only;
+use settings::{SettingFamily, topic_config::is_read_only};
 use uuid::Uuid;
 
 use super::{
@@ -50,6 +50,7 @@ use super::{
     )
 )]
 pub(super) async fn create(
+    State(api): State<Arc<Api>>,
     proposer: Proposer,
     permissions: Permissions,
     JsonBody(request): JsonBody<CreateTopicRequest>,
@@ -62,7 +63,7 @@ pub(super) async fn create(
         None => return Err(missing("numPartitions")),
     };
     let replication_factor = match request.replication_factor {
-        Some(number) => replication_factor(number)?,
+        Some(number) => api.controller.cap_replication_factor(replication_factor(number)?),
         None if assigned => -1,
         None => return Err(missing("replicationFactor")),
     };
@@ -79,12 +80,14 @@ pub(super) async fn create(
     let internal = topic_name.as_str() == JOBS_TOPIC
         && is_read_only(&request.configs)
         && permissions.cluster(Operation::Alter);
+    let mut configs = request.configs;
+    SettingFamily::Topic.remove_units(&mut configs);
     let command = Command::CreateTopic {
         topic_name,
         topic_id: TopicId(Uuid::new_v4()),
         num_partitions,
         replication_factor,
-        configs: request.configs,
+        configs,
         assignments: request.assignments,
         placement_seed: placement_seed(),
         internal,
@@ -170,7 +173,7 @@ pub(super) async fn alter(
     let command = Command::AlterTopic {
         topic_name,
         num_partitions,
-        configs: request.configs,
+        configs: SettingFamily::Topic.changes_without_units(request.configs),
         assignments: request.assignments,
         placement_seed: placement_seed(),
     };

@@ -8,6 +8,7 @@ use bench::data::{
 };
 use clap::Args;
 use kafka_client::ProducerOptions;
+use settings::Quantity;
 
 use crate::{
     commands::topic::parse_setting,
@@ -40,10 +41,12 @@ pub(crate) struct ConsumeBench {
     #[arg(long, short = 'n', default_value_t = 200_000, value_parser = clap::value_parser!(u64).range(1..))]
     records: u64,
     /// Maximum size of a partition's data in a response, in bytes
-    #[arg(long, default_value_t = 1 << 20)]
+    #[arg(long, default_value_t = 1 << 20, value_name = "SIZE")]
+    #[arg(value_parser = Quantity::Bytes.parser::<usize>(0..=1 << 30))]
     partition_bytes: usize,
     /// Give up after this many seconds without a record
-    #[arg(long, default_value_t = 10)]
+    #[arg(long, default_value_t = 10, value_name = "TIME")]
+    #[arg(value_parser = Quantity::Seconds.parser::<u64>(0..=86_400))]
     patience: u64,
 }
 
@@ -85,10 +88,12 @@ struct TopicArgs {
 #[derive(Debug, Args)]
 struct LoadArgs {
     /// Size of each value, in bytes
-    #[arg(long, default_value_t = 1024, value_parser = clap::value_parser!(u64).range(16..=(16 << 20)))]
+    #[arg(long, default_value_t = 1024, value_name = "SIZE")]
+    #[arg(value_parser = Quantity::Bytes.parser::<u64>(16..=16 << 20))]
     size: u64,
     /// Records per second [default: unlimited]
-    #[arg(long, value_parser = clap::value_parser!(u32).range(1..))]
+    #[arg(long, value_name = "RATE")]
+    #[arg(value_parser = Quantity::PerSecond.parser::<u32>(1..=u32::MAX.into()))]
     rate: Option<u32>,
     /// Required acknowledgement
     #[arg(long, value_enum, default_value_t, allow_negative_numbers = true)]
@@ -97,13 +102,16 @@ struct LoadArgs {
     #[arg(long, value_enum, default_value_t)]
     compression: CompressionArg,
     /// Time to wait for more records before sending a batch, in ms [default: 5, or 0 with a rate]
-    #[arg(long, value_name = "MS")]
+    #[arg(long, value_name = "TIME")]
+    #[arg(value_parser = Quantity::Milliseconds.parser::<u64>(0..=3_600_000))]
     linger: Option<u64>,
     /// Maximum batch size, in bytes
-    #[arg(long, default_value_t = 256 << 10)]
+    #[arg(long, default_value_t = 256 << 10, value_name = "SIZE")]
+    #[arg(value_parser = Quantity::Bytes.parser::<usize>(0..=1 << 30))]
     batch_bytes: usize,
     /// Maximum size of unacknowledged data, in bytes
-    #[arg(long, default_value_t = 64 << 20)]
+    #[arg(long, default_value_t = 64 << 20, value_name = "SIZE")]
+    #[arg(value_parser = Quantity::Bytes.parser::<usize>(0..=1 << 40))]
     buffer_bytes: usize,
     /// Number of producers, each with its own connections
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=64))]

@@ -7,6 +7,7 @@ use bench::{
     groups::{self, BROKER_SETTINGS, GroupsOptions, GroupsPart},
 };
 use clap::Args;
+use settings::Quantity;
 
 use crate::{
     commands::drill::TemporaryClusterArgs, connection::ConnectionArgs, exit::Failure, kafka::BootstrapArgs,
@@ -40,13 +41,15 @@ pub(crate) struct GroupsBench {
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=1000))]
     kills: u32,
     /// Time limit for each measurement, in seconds; the first round always runs
-    #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=86_400))]
+    #[arg(long, value_name = "TIME")]
+    #[arg(value_parser = Quantity::Seconds.parser::<u64>(1..=86_400))]
     within: Option<u64>,
     /// Number of offsets that a new coordinator has to load
     #[arg(long, default_value_t = 1_000_000, value_parser = clap::value_parser!(u64).range(1..=100_000_000))]
     offsets: u64,
     /// Duration of the commit measurement, in seconds
-    #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=600))]
+    #[arg(long, default_value_t = 10, value_name = "TIME")]
+    #[arg(value_parser = Quantity::Seconds.parser::<u64>(1..=600))]
     seconds: u64,
 }
 

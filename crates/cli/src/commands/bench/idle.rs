@@ -8,6 +8,7 @@ use std::{
 use bench::idle::{self, IdleMeasurement, IdleOptions};
 use clap::Args;
 use serde::Serialize;
+use settings::Quantity;
 
 use crate::{
     connection::ConnectionArgs,
@@ -25,7 +26,8 @@ pub(crate) struct IdleBench {
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(0..=50))]
     brokers: u64,
     /// Duration of the CPU measurement, in seconds
-    #[arg(long, default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=3600))]
+    #[arg(long, default_value_t = 30, value_name = "TIME")]
+    #[arg(value_parser = Quantity::Seconds.parser::<u64>(1..=3600))]
     seconds: u64,
 }
 

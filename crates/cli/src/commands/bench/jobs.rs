@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use bench::jobs::{self, JobsOptions, JobsPart};
 use clap::Args;
+use settings::Quantity;
 
 use crate::{commands::drill::TemporaryClusterArgs, connection::ConnectionArgs, exit::Failure};
 
@@ -17,7 +18,8 @@ pub(crate) struct JobsBench {
     #[command(flatten)]
     temporary: TemporaryClusterArgs,
     /// Duration of each part, in seconds
-    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=3600))]
+    #[arg(long, default_value_t = 5, value_name = "TIME")]
+    #[arg(value_parser = Quantity::Seconds.parser::<u64>(1..=3600))]
     seconds: u64,
     /// Number of delayed jobs that become due during the measurement
     #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u64).range(1..=10_000_000))]

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use bench::metadata::{self, MetadataOptions, MetadataPart};
 use clap::Args;
+use settings::Quantity;
 
 use crate::{commands::drill::TemporaryClusterArgs, connection::ConnectionArgs, exit::Failure};
 
@@ -20,7 +21,8 @@ pub(crate) struct MetadataBench {
     #[command(flatten)]
     temporary: TemporaryClusterArgs,
     /// Duration of each load test, in seconds
-    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=600))]
+    #[arg(long, default_value_t = 5, value_name = "TIME")]
+    #[arg(value_parser = Quantity::Seconds.parser::<u64>(1..=600))]
     seconds: u64,
 }
 

@@ -7,6 +7,7 @@ use bench::{
     share_groups::{self, ShareGroupsOptions},
 };
 use clap::Args;
+use settings::Quantity;
 
 use crate::{
     commands::drill::TemporaryClusterArgs, connection::ConnectionArgs, exit::Failure, kafka::BootstrapArgs,
@@ -30,13 +31,16 @@ pub(crate) struct ShareGroupsBench {
     #[arg(long, short = 'n', default_value_t = 200_000, value_parser = clap::value_parser!(u64).range(1..))]
     records: u64,
     /// Size of each value, in bytes
-    #[arg(long, default_value_t = 1024)]
+    #[arg(long, default_value_t = 1024, value_name = "SIZE")]
+    #[arg(value_parser = Quantity::Bytes.parser::<usize>(0..=1 << 30))]
     size: usize,
     /// Records per second while the latency is measured
-    #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u32).range(1..))]
+    #[arg(long, default_value_t = 1000, value_name = "RATE")]
+    #[arg(value_parser = Quantity::PerSecond.parser::<u32>(1..=u32::MAX.into()))]
     rate: u32,
     /// Duration of the latency measurement, in seconds
-    #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=3600))]
+    #[arg(long, default_value_t = 10, value_name = "TIME")]
+    #[arg(value_parser = Quantity::Seconds.parser::<u64>(1..=3600))]
     seconds: u64,
 }
 

@@ -7,6 +7,7 @@ use bench::{
     transactions::{self, TransactionsOptions, TransactionsPart},
 };
 use clap::Args;
+use settings::Quantity;
 
 use crate::{
     commands::drill::TemporaryClusterArgs, connection::ConnectionArgs, exit::Failure, kafka::BootstrapArgs,
@@ -34,10 +35,12 @@ pub(crate) struct TransactionsBench {
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=1000))]
     kills: u32,
     /// Time limit for the failover measurement, in seconds; the first round always runs
-    #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=86_400))]
+    #[arg(long, value_name = "TIME")]
+    #[arg(value_parser = Quantity::Seconds.parser::<u64>(1..=86_400))]
     within: Option<u64>,
     /// Duration of each of the other measurements, in seconds
-    #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u64).range(1..=600))]
+    #[arg(long, default_value_t = 20, value_name = "TIME")]
+    #[arg(value_parser = Quantity::Seconds.parser::<u64>(1..=600))]
     seconds: u64,
 }
 

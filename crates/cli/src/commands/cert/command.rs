@@ -15,6 +15,7 @@ use clap::{Args, Subcommand};
 use common::{CertificateHolder, CertificateName, ClusterId, PrincipalName, endpoint::check_host};
 use local_cluster::certificates::CA_VALIDITY;
 use serde::Serialize;
+use settings::Quantity;
 use settings::services_json::{ClusterConfig, SecurityConfig};
 
 use super::kubernetes::KubernetesCommand;
@@ -60,7 +61,8 @@ pub(crate) struct NodeCommand {
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
     /// Validity period, in days
-    #[arg(long, value_name = "DAYS", default_value_t = 365, value_parser = clap::value_parser!(u32).range(1..=3650))]
+    #[arg(long, default_value_t = 365, value_name = "DAYS")]
+    #[arg(value_parser = Quantity::Days.parser::<u32>(1..=3650))]
     days: u32,
 }
 
@@ -156,7 +158,8 @@ pub(crate) struct UserCommand {
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
     /// Validity period, in days
-    #[arg(long, value_name = "DAYS", default_value_t = 365, value_parser = clap::value_parser!(u32).range(1..=3650))]
+    #[arg(long, default_value_t = 365, value_name = "DAYS")]
+    #[arg(value_parser = Quantity::Days.parser::<u32>(1..=3650))]
     days: u32,
 }
 

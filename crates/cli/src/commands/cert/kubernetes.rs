@@ -11,6 +11,7 @@ use clap::Args;
 use common::{CertificateHolder, CertificateName, ClusterId, PrincipalName};
 use local_cluster::certificates::CA_VALIDITY;
 use serde::Serialize;
+use settings::Quantity;
 
 use super::{
     command::check_certificate_host,
@@ -40,7 +41,8 @@ pub(crate) struct KubernetesCommand {
     #[arg(long = "client", value_name = "NAME", value_parser = check_client)]
     clients: Vec<String>,
     /// Validity period, in days
-    #[arg(long, value_name = "DAYS", default_value_t = 365, value_parser = clap::value_parser!(u32).range(1..=3650))]
+    #[arg(long, default_value_t = 365, value_name = "DAYS")]
+    #[arg(value_parser = Quantity::Days.parser::<u32>(1..=3650))]
     days: u32,
     /// Replace all certificates now, except those of the CAs
     #[arg(long)]

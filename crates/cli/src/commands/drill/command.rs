@@ -10,6 +10,7 @@ use clap::{Args, Subcommand, ValueEnum};
 use drill::{Drill, DrillOptions, report::Verdict};
 use runtime::Tasks;
 use serde::Serialize;
+use settings::Quantity;
 
 use super::cluster_args::ClusterArgs;
 use crate::{
@@ -37,7 +38,8 @@ pub(crate) struct RunArgs {
     times: u32,
     /// Time each client pauses between topic or record writes, in milliseconds [default: 5 for
     /// topics, 10 for records]
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000))]
+    #[arg(long, value_name = "TIME")]
+    #[arg(value_parser = Quantity::Milliseconds.parser::<u32>(1..=1_000))]
     pause_ms: Option<u32>,
     /// rebalance-storm: number of brokers to kill [default: 4]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(0..=10_000))]
@@ -46,7 +48,8 @@ pub(crate) struct RunArgs {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(0..=100_000))]
     churns: Option<u32>,
     /// soak, noisy-neighbor: duration in seconds [default: 30]
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
+    #[arg(long, value_name = "TIME")]
+    #[arg(value_parser = Quantity::Seconds.parser::<u32>(1..=1_000_000))]
     seconds: Option<u32>,
     /// soak: seed of the random faults [default: random]
     #[arg(long, value_name = "N")]

@@ -6,6 +6,7 @@ use clap::Args;
 use http_api::queues::RedriveRequest;
 use metadata_client::api::queues;
 use runtime::clock;
+use settings::Quantity;
 use tokio::time::Instant;
 
 use super::{calls::call, render::RedrivenJobs};
@@ -27,7 +28,8 @@ pub(crate) struct RedriveArgs {
     #[arg(long, value_name = "TEXT")]
     error: Option<String>,
     /// Maximum number of jobs that become ready per second [default: all at once]
-    #[arg(long, value_name = "NUMBER")]
+    #[arg(long, value_name = "RATE")]
+    #[arg(value_parser = Quantity::PerSecond.parser::<u32>(0..=u32::MAX.into()))]
     rate: Option<u32>,
     #[command(flatten)]
     execution: ExecutionArgs,

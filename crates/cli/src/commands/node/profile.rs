@@ -15,6 +15,7 @@ use clap::Args;
 use common::ClusterMember;
 use local_cluster::process_search::find_started;
 use serde::Serialize;
+use settings::Quantity;
 use tokio::process::Command;
 
 use crate::{
@@ -36,7 +37,8 @@ pub(crate) struct ProfileArgs {
     #[arg(value_name = "PROCESS")]
     target: Target,
     /// Duration in seconds
-    #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u16).range(1..=60))]
+    #[arg(long, default_value_t = 10, value_name = "TIME")]
+    #[arg(value_parser = Quantity::Seconds.parser::<u16>(1..=60))]
     seconds: u16,
     /// Also write all stacks to this file, for flame graph viewers such as speedscope.app
     #[arg(long, value_name = "FILE")]

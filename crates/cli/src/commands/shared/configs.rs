@@ -158,9 +158,7 @@ pub(crate) fn complete_setting(family: SettingFamily, (name, value): (String, St
     if setting.name != name {
         say!("`{name}` stands for `{}`", setting.name);
     }
-    let is_clear = setting.unit() == Some(settings::Unit::Bytes) || !super::time::has_ambiguous_unit(&value);
-    let number = setting.parse_with_unit(&value).filter(|_| is_clear);
-    (setting.name.to_owned(), number.map_or(value, |number| number.to_string()))
+    (setting.name.to_owned(), setting.without_unit(&value).unwrap_or(value))
 }
 
 /// Adds a suggestion to the error for a setting that the controller refused.

@@ -129,13 +129,8 @@ pub(crate) fn parse_timeout(text: &str) -> Result<Duration, String> {
     }
 }
 
-/// Whether the unit is `M`, which can stand for minutes, months or megabytes.
-pub(crate) fn has_ambiguous_unit(text: &str) -> bool {
-    text.trim_end().ends_with('M')
-}
-
 fn parse_duration_ms(text: &str) -> Option<i64> {
-    settings::parse_duration_ms(text).filter(|_| !has_ambiguous_unit(text))
+    settings::parse_duration_ms(text).filter(|_| !settings::has_ambiguous_unit(text))
 }
 
 /// Parses an age: `15m`, or a number of seconds.

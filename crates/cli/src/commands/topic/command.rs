@@ -276,7 +276,7 @@ pub(crate) fn parse_setting(text: &str) -> Result<(String, String), String> {
 
 /// Parses a time, a size or `forever`. Each limit deletes records, so `forever` removes both.
 fn parse_retention(text: &str) -> Result<Retention, String> {
-    if crate::commands::shared::time::has_ambiguous_unit(text) {
+    if settings::has_ambiguous_unit(text) {
         return Err("`M` is ambiguous; use m for minutes, d for days, or MiB".to_owned());
     }
     let forever = text.eq_ignore_ascii_case("forever").then_some(-1);

@@ -281,9 +281,9 @@ impl<'a> ObjectReader<'a> {
 
     fn integer(&self, name: &'static str, errors: &mut Errors) -> Option<u64> {
         let (field, node) = self.entry(name, errors);
-        let FieldKind::Integer(bounds, _) = &field.kind else { wrong_declaration(field) };
+        let FieldKind::Integer(bounds, unit) = &field.kind else { wrong_declaration(field) };
         let node = node?;
-        let value = as_integer(node).filter(|value| bounds.contains(value));
+        let value = as_integer(node, unit).filter(|value| bounds.contains(value));
         if value.is_none() {
             self.report_invalid(field, node, errors);
         }
@@ -296,11 +296,11 @@ impl<'a> ObjectReader<'a> {
 
     fn pair(&self, name: &'static str, errors: &mut Errors) -> Option<(u64, u64)> {
         let (field, node) = self.entry(name, errors);
-        let FieldKind::IntegerPair(bounds, _) = &field.kind else { wrong_declaration(field) };
+        let FieldKind::IntegerPair(bounds, unit) = &field.kind else { wrong_declaration(field) };
         let node = node?;
         let pair = match node {
             JsonNode::Array(items) => match items.as_slice() {
-                [first, second] => as_integer(first).zip(as_integer(second)),
+                [first, second] => as_integer(first, unit).zip(as_integer(second, unit)),
                 _ => None,
             },
             _ => None,
@@ -368,9 +368,13 @@ fn wrong_declaration(field: &Field) -> ! {
     panic!("the field {} is declared as {:?}", field.name, field.kind)
 }
 
-fn as_integer(node: &JsonNode) -> Option<u64> {
+/// Reads a number. A time can also be text with a unit, such as `"3s"`.
+fn as_integer(node: &JsonNode, unit: &str) -> Option<u64> {
     match node {
         JsonNode::Number(number) => number.as_u64(),
+        JsonNode::Text(text) if unit == "ms" && text.ends_with(char::is_alphabetic) => {
+            crate::Quantity::Milliseconds.parse(text)
+        }
         _ => None,
     }
 }

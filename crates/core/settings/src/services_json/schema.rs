@@ -1,5 +1,7 @@
 //! The JSON schema of `services.json`, generated from the declarations of its fields.
 
+use std::ops::RangeInclusive;
+
 use serde_json::{Map, Value, json};
 
 use super::fields::{FILE, Field, FieldKind, Presence, Section};
@@ -46,15 +48,21 @@ fn field(field: &Field) -> Value {
     schema
 }
 
+fn integer(bounds: &RangeInclusive<u64>, unit: &str) -> Value {
+    let (minimum, maximum) = (bounds.start(), bounds.end());
+    if unit != "ms" {
+        return json!({"type": "integer", "minimum": minimum, "maximum": maximum});
+    }
+    let pattern = "^[0-9.]+ ?[A-Za-z]+$";
+    json!({"type": ["integer", "string"], "minimum": minimum, "maximum": maximum, "pattern": pattern})
+}
+
 fn kind(kind: &FieldKind) -> Value {
     match kind {
-        FieldKind::Integer(bounds, _) => {
-            json!({"type": "integer", "minimum": bounds.start(), "maximum": bounds.end()})
+        FieldKind::Integer(bounds, unit) => integer(bounds, unit),
+        FieldKind::IntegerPair(bounds, unit) => {
+            json!({"type": "array", "minItems": 2, "maxItems": 2, "items": integer(bounds, unit)})
         }
-        FieldKind::IntegerPair(bounds, _) => json!({
-            "type": "array", "minItems": 2, "maxItems": 2,
-            "items": {"type": "integer", "minimum": bounds.start(), "maximum": bounds.end()},
-        }),
         FieldKind::Name(length_max) => {
             json!({"type": "string", "pattern": format!("^[A-Za-z0-9._-]{{1,{length_max}}}$")})
         }

@@ -528,3 +528,18 @@ fn replace_leaf(node: &mut serde_json::Value, position: usize, value: &serde_jso
         }
     }
 }
+
+#[test]
+fn timings_can_have_a_unit() {
+    let parse = |timeout: &str| {
+        ClusterConfig::parse(&format!(
+            r#"{{"clusterId": "c", "broker": {{"sessionTimeoutMs": "{timeout}"}},
+                "services": {{"metadata-services": [{{"id": 1, "port": 9091}}],
+                              "storage-defaults": {{"port": 8081}}}}}}"#
+        ))
+    };
+    assert_eq!(parse("4.5s").unwrap().broker.session_timeout.as_millis(), 4_500);
+    for invalid in ["2h", "1GB", "4500"] {
+        assert!(parse(invalid).unwrap_err().to_string().contains("sessionTimeoutMs"), "{invalid}");
+    }
+}

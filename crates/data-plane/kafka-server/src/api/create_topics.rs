@@ -307,6 +307,14 @@ async fn create_normal_topic(
     partitions: i32,
     replicas: i16,
 ) -> Result<TopicInfo, Refusal> {
+    // The controllers would convert `7d`, but Kafka accepts only plain numbers.
+    let has_unit = |(name, value): &(&String, &String)| {
+        topic_config::setting(name).is_some_and(|setting| setting.without_unit(value).is_some())
+    };
+    if let Some((name, value)) = new_topic.configs.iter().find(has_unit) {
+        topic_config::validate(&[(name.clone(), value.clone())].into())
+            .map_err(|error| Refusal::new(ErrorCode::INVALID_CONFIG, error.to_string()))?;
+    }
     let has_counts = new_topic.assignments.is_none();
     let request = CreateTopicRequest {
         topic_name: new_topic.name.clone(),
