@@ -34,6 +34,7 @@ use crate::{
         quota::QuotaCommand,
         raft::RaftCommand,
         role::RoleCommand,
+        shared::similar_names::add_suggestion,
         standalone::StandaloneCommand,
         tier::TierCommand,
         top::TopCommand,
@@ -237,7 +238,7 @@ impl CommandLine {
                 Ok(()) => ExitCode::SUCCESS,
                 Err(failure) => failure.report(),
             },
-            command => match runtime::executor::block_on(WORKER_THREADS, command.run(&self.connection)) {
+            command => match runtime::executor::block_on(WORKER_THREADS, command.run_with_tips(&self.connection)) {
                 Ok(Ok(())) => ExitCode::SUCCESS,
                 Ok(Err(failure)) => failure.report(),
                 Err(error) => Failure::failed(format!("cannot start the runtime: {error}")).report(),
@@ -247,6 +248,19 @@ impl CommandLine {
 }
 
 impl Command {
+    /// Runs a command, and suggests similar names if it fails because one does not exist.
+    async fn run_with_tips(self, connection: &ConnectionArgs) -> Result<(), Failure> {
+        // These search the brokers of `--bootstrap` themselves, which can be another cluster.
+        let uses_brokers = matches!(
+            self,
+            Self::Produce(_) | Self::Consume(_) | Self::Topic(TopicCommand::Copy(_)) | Self::Mirror(_)
+        );
+        match self.run(connection).await {
+            Err(failure) if !uses_brokers => Err(Box::pin(add_suggestion(failure, connection)).await),
+            result => result,
+        }
+    }
+
     /// Runs a command that talks to a cluster.
     async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         match self {

@@ -15,6 +15,7 @@ use metadata_client::api;
 use tokio::time::Instant;
 
 use crate::{
+    commands::shared::similar_names::suggest_among,
     connection::{ConfiguredCluster, ConnectionArgs, bootstrap_variable, parse_brokers},
     denials::{denied_resource, missing_permission, refused_login},
     exit::{Exit, Failure, tls_advice},
@@ -108,6 +109,10 @@ pub(crate) async fn find_topic(cluster: &Cluster, name: &str) -> Result<Arc<Topi
             Err(ClusterError::Topic { .. }) if Instant::now() < deadline => {
                 failures += 1;
                 tokio::time::sleep(cluster.backoff(failures)).await;
+            }
+            Err(error @ ClusterError::Topic { code: ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, .. }) => {
+                let topics = cluster.refresh_all().await.map(|all| all.topics).unwrap_or_default();
+                return Err(suggest_among(error.into(), name, topics.values().map(|topic| &*topic.name)));
             }
             result => return Ok(result?),
         }

@@ -16,7 +16,7 @@ use clap::{
 pub(crate) use self::cluster_options::keep_cluster;
 use self::{
     cluster_options::METADATA_PLACEHOLDER,
-    corrections::{correct, correct_format, correct_hosts, correct_offset, correct_password},
+    corrections::{correct, correct_format, correct_hosts, correct_offset, correct_password, correct_search},
     equivalents::COMMANDS,
     similar::remove_dissimilar,
 };
@@ -170,7 +170,7 @@ fn find_tips(words: &[&str]) -> Vec<String> {
     if let Some(advice) = correct_password(words) {
         return vec![advice];
     }
-    if let Some(command) = correct_format(words) {
+    if let Some(command) = correct_format(words).or_else(|| correct_search(words)) {
         return vec![tip(command)];
     }
     let Some(command) = find_command(words) else { return Vec::new() };

@@ -4,6 +4,8 @@
 use std::{iter, path::Path};
 
 use clap::CommandFactory as _;
+use explain::text::shell_word;
+use record_service::condition::Condition;
 use settings::SettingFamily;
 
 use super::{is_name, is_valid, option_value, script_name};
@@ -22,7 +24,8 @@ const SIMILAR_VERBS: [&[&str]; 5] = [
 type Correction = fn(&[&str]) -> Option<String>;
 
 /// All corrections of complete commands, in the order in which they are tried.
-const CORRECTIONS: [Correction; 8] = [
+const CORRECTIONS: [Correction; 10] = [
+    correct_copy,
     correct_tail,
     correct_config,
     correct_min_isr,
@@ -37,6 +40,33 @@ const CORRECTIONS: [Correction; 8] = [
 pub(super) fn correct(words: &[&str]) -> Option<String> {
     let corrected = CORRECTIONS.iter().find_map(|correct| correct(words).filter(|command| is_valid(command)));
     corrected.or_else(|| correct_acl(words))
+}
+
+/// Returns `dmq topic copy a b` for `cp a b`, `topic clone a b` and `stream copy a b`.
+fn correct_copy(words: &[&str]) -> Option<String> {
+    let (["topic" | "topics" | "stream", verb, args @ ..] | [verb, "topic", args @ ..] | [verb, args @ ..]) =
+        words
+    else {
+        return None;
+    };
+    let is_copy = matches!(*verb, "copy" | "cp" | "clone" | "duplicate");
+    is_copy.then(|| format!("dmq topic copy {}", args.join(" ")))
+}
+
+/// Returns `dmq consume orders --grep paid` for `search orders paid` and `grep paid orders`.
+pub(super) fn correct_search(words: &[&str]) -> Option<String> {
+    let words = words.strip_prefix(&["topic"]).unwrap_or(words);
+    let (topic, option, text) = match *words {
+        ["search" | "find" | "grep" | "query", topic, option @ ("--where" | "--grep" | "--key"), text] => {
+            (topic, option, text)
+        }
+        ["grep", text, topic] | ["search" | "find" | "query", topic, text] => {
+            (topic, if Condition::parse(text).is_ok() { "--where" } else { "--grep" }, text)
+        }
+        ["search" | "find" | "grep" | "query", ..] => ("TOPIC", "--grep", "TEXT"),
+        _ => return None,
+    };
+    Some(format!("dmq consume {} {option} {}", shell_word(topic), shell_word(text)))
 }
 
 /// Returns `dmq consume orders --from end` for `consume orders -o end`. In `rpk`, `-o` is the

@@ -89,6 +89,8 @@ pub(super) const COMMANDS: &[(&str, &str)] = &[
     ("topic describe-storage|info|show|get|status|stats|size|count|offsets", "dmq topic describe TOPIC"),
     ("topic describe --print-configs|-c", "dmq topic config TOPIC"),
     ("topic describe --print-partitions|-p", "dmq topic describe TOPIC"),
+    ("topic clone|duplicate", "dmq topic copy TOPIC TARGET"),
+    ("copy|cp|clone", "dmq topic copy TOPIC TARGET"),
     ("topic move", "dmq topic reassign TOPIC:0=101,102"),
     ("topic reassign --brokers|--replicas", "dmq topic reassign TOPIC:0=101,102"),
     ("topic rebalance", "dmq cluster rebalance"),

@@ -56,11 +56,13 @@ pub struct RecordFilter {
 }
 
 impl RecordFilter {
-    pub(crate) fn is_set(&self) -> bool {
+    /// Whether any record can be left out.
+    pub fn is_set(&self) -> bool {
         self.key.is_some() || self.contains.is_some() || self.condition.is_some()
     }
 
-    fn selects(&self, record: &Record<'_>) -> bool {
+    /// Whether a record meets all conditions.
+    pub fn selects(&self, record: &Record<'_>) -> bool {
         let has_text = |text: &String| {
             let (text, value) = (text.as_bytes(), record.value.unwrap_or_default());
             text.is_empty() || value.windows(text.len()).any(|part| part == text)

@@ -178,7 +178,9 @@ struct ClusterView {
     controller: Option<u64>,
     nodes: QuorumView,
     brokers: Vec<BrokerInfo>,
+    /// The number of topics that are not internal.
     topics: usize,
+    internal_topics: usize,
     partitions: usize,
     offline_partitions: usize,
     under_replicated_partitions: usize,
@@ -200,6 +202,7 @@ impl ClusterView {
     fn new(explanations: Vec<Problem>, cluster: CollectedCluster) -> Self {
         let CollectedCluster { nodes, image, max_feature_level, .. } = cluster;
         let partitions = || image.topics.iter().flat_map(|topic| &topic.partitions);
+        let internal_topics = image.topics.iter().filter(|topic| topic.topic_name.is_internal()).count();
         let errors = explanations.iter().filter(|problem| problem.severity == Severity::Error);
         Self {
             cluster_id: image.cluster_id.to_string(),
@@ -207,7 +210,8 @@ impl ClusterView {
             feature_level: image.feature_level,
             max_feature_level,
             controller: nodes.leader().map(|status| status.node_id.0),
-            topics: image.topics.len(),
+            topics: image.topics.len() - internal_topics,
+            internal_topics,
             partitions: image.total_partitions,
             offline_partitions: partitions().filter(|partition| partition.leader.is_none()).count(),
             under_replicated_partitions: partitions().filter(|p| p.isr.len() < p.settled_replicas()).count(),
@@ -279,7 +283,7 @@ impl Render for ClusterView {
         writeln!(
             out,
             "{}, {}, {} without leader, {} under-replicated",
-            count(self.topics, "topic"),
+            crate::commands::topic::count_topics(self.topics, self.internal_topics),
             count(self.partitions, "partition"),
             self.offline_partitions,
             self.under_replicated_partitions

@@ -1,25 +1,25 @@
 //! Arguments of `dmq consume`, and the ranges of offsets that it reads.
 
 use clap::Args;
-use common::{Offset, PartitionId};
+use common::PartitionId;
 use explain::text::shell_word;
 use kafka_client::{
-    Cluster, ClusterError, IsolationLevel, OffsetSpec, StartAt, TopicPartition, cluster::TopicMetadata,
-    producer::partition_of_key,
+    Cluster, IsolationLevel, OffsetSpec, StartAt, cluster::TopicMetadata, producer::partition_of_key,
 };
 
 use super::{
+    filter::FilterArgs,
     format::{RecordFormat, Template},
     group::ReadingGroup,
     position::Position,
     printer::{Printer, Selection, Stop},
-    reader::{Offsets, Reader, non_empty},
+    reader::{Offsets, Reader, non_empty, select_partitions},
 };
 use crate::{
     connection::ConnectionArgs,
     exit::Failure,
     kafka::{BootstrapArgs, find_topic},
-    output::{count, say},
+    output::{Format, count, say},
 };
 
 /// The largest value of `--tail`. The last records of each partition are kept in memory.
@@ -40,7 +40,13 @@ pub(crate) struct ConsumeCommand {
     #[arg(allow_hyphen_values = true)]
     from: Position,
     /// Stop before this position, in the same format [default: the current end]
-    #[arg(long, value_name = "PLACE", conflicts_with = "follow", allow_hyphen_values = true)]
+    #[arg(
+        long,
+        value_name = "PLACE",
+        conflicts_with = "follow",
+        alias = "until",
+        allow_hyphen_values = true
+    )]
     to: Option<Position>,
     /// Print only the last N records of all partitions; with --follow, also new ones
     #[arg(long, value_name = "N", conflicts_with = "count", alias = "last")]
@@ -58,12 +64,15 @@ pub(crate) struct ConsumeCommand {
     /// Print only records with this key, starting with the partition that producers use by default
     #[arg(long, value_name = "KEY", short_alias = 'k')]
     key: Option<String>,
+    #[command(flatten)]
+    filter: FilterArgs,
     /// Read as a member of this consumer group, and commit the offsets
     ///
     /// The group assigns partitions to this member, which resumes from the committed offsets. A
     /// partition without a committed offset is read from --from. Offsets are committed every second
     /// and at the end, after the records have been written to standard output. After a crash, the
-    /// group may therefore deliver records again, but it never skips any.
+    /// group may therefore deliver records again, but it never skips any. Records that --grep or
+    /// --where leave out count as processed.
     ///
     /// Without --follow, the command ends when the group has processed all records that existed at
     /// the start, including those that other members read.
@@ -75,6 +84,9 @@ pub(crate) struct ConsumeCommand {
     /// Output format: %t topic, %p partition, %o offset, %T timestamp, %k key, %s value, %h headers
     #[arg(long, value_name = "TEMPLATE", default_value = "%s\\n")]
     format: Template,
+    /// The same as `-o json`; `dmq produce --json` reads this format
+    #[arg(long, conflicts_with = "format")]
+    json: bool,
 }
 
 impl ConsumeCommand {
@@ -105,9 +117,10 @@ impl ConsumeCommand {
         }
         let cluster = self.bootstrap.cluster(connection).await?;
         let topic = find_topic(&cluster, &self.topic).await?;
-        let format = RecordFormat { topic: &self.topic, template: &self.format, output: connection.output };
+        let output = if self.json { Format::Json } else { connection.output };
+        let format = RecordFormat { topic: &self.topic, template: &self.format, output };
         let selection = Selection {
-            key: self.key.as_deref().map(str::as_bytes),
+            filter: self.filter.to_filter(self.key.as_deref()),
             count: self.count,
             tail: self.tail.map(usize::from),
         };
@@ -116,6 +129,9 @@ impl ConsumeCommand {
             Some(group) => self.read_as_member(&cluster, &topic, group, &mut printer).await,
             None => self.read_partitions(&cluster, &topic, &mut printer).await,
         };
+        if result.is_ok() && self.filter.is_set() && printer.has_rejected_all() {
+            say!("no record of `{}` in this range matches", self.topic);
+        }
         printer.finish(result)
     }
 
@@ -125,18 +141,17 @@ impl ConsumeCommand {
         topic: &TopicMetadata,
         printer: &mut Printer<'_>,
     ) -> Result<(), Stop> {
-        let partitions = self.partitions(topic)?;
-        // The end is read first, so that records written during the command are excluded.
-        let end = self.to.unwrap_or(Position::At(StartAt::Listed(OffsetSpec::Latest)));
-        let ends = self.offsets_at(cluster, &partitions, end).await?;
-        let starts = self.offsets_at(cluster, &partitions, self.from).await?;
+        let partitions = select_partitions(topic, &self.partition)?;
         let reader = Reader { cluster, topic: &self.topic, isolation_level: self.isolation_level() };
+        // The end is read first, so that records written during the command are excluded.
+        let ends = reader.offsets_at(&partitions, self.to.unwrap_or(Position::END)).await?;
+        let starts = reader.offsets_at(&partitions, self.from).await?;
         if self.follow && self.tail.is_none() && self.key.is_none() {
             return reader.read(&starts, None, printer).await;
         }
         if !self.follow && non_empty(&starts, &ends).is_empty() {
             let topic = &self.topic;
-            if self.from == Position::At(StartAt::Listed(OffsetSpec::Latest)) {
+            if self.from == Position::END {
                 say!("`{topic}` has no records after its end; add --follow to wait for new ones");
             } else {
                 say!(
@@ -146,7 +161,12 @@ impl ConsumeCommand {
             return Ok(());
         }
         match (&self.key, self.tail) {
-            (Some(key), _) => search(reader, key, topic, starts, &ends, printer).await?,
+            (Some(key), _) => {
+                search(reader, key, topic, starts, &ends, printer).await?;
+                if !printer.has_found() && !self.filter.is_set() {
+                    say!("`{}` has no record with the key `{key}` in this range", self.topic);
+                }
+            }
             (None, Some(count)) => reader.read_tail(starts, &ends, count.into(), printer).await?,
             (None, None) => reader.read(&starts, Some(&ends), printer).await?,
         }
@@ -165,68 +185,21 @@ impl ConsumeCommand {
             let message = "with --group, --from is earliest, latest or a time, not an offset";
             return Err(Stop::Failed(Failure::usage(message)));
         };
+        let isolation_level = self.isolation_level();
+        let reader = Reader { cluster, topic: &self.topic, isolation_level };
         let ends = if self.follow {
             None
         } else {
             let partitions: Vec<PartitionId> = topic.partition_ids().collect();
-            let place = |spec| self.offsets_at(cluster, &partitions, Position::At(StartAt::Listed(spec)));
+            let place = |spec| reader.offsets_at(&partitions, Position::At(StartAt::Listed(spec)));
             let ends = place(OffsetSpec::Latest).await?;
             Some(non_empty(&place(OffsetSpec::Earliest).await?, &ends))
         };
-        let isolation_level = self.isolation_level();
         ReadingGroup { cluster, topic: &self.topic, id, from, ends, isolation_level }.read(printer).await
     }
 
     fn isolation_level(&self) -> IsolationLevel {
         if self.read_committed { IsolationLevel::ReadCommitted } else { IsolationLevel::ReadUncommitted }
-    }
-
-    fn partitions(&self, topic: &TopicMetadata) -> Result<Vec<PartitionId>, Failure> {
-        if self.partition.is_empty() {
-            return Ok(topic.partition_ids().collect());
-        }
-        let requested = self.partition.iter().map(|id| PartitionId(*id));
-        requested
-            .map(|partition| match topic.partition(partition) {
-                Some(_) => Ok(partition),
-                None => {
-                    let partitions = topic.partitions.len();
-                    let topic = self.topic.clone();
-                    Err(ClusterError::UnknownPartition { topic, partition, partitions }.into())
-                }
-            })
-            .collect()
-    }
-
-    /// Resolves a position to an offset in each partition.
-    async fn offsets_at(
-        &self,
-        cluster: &Cluster,
-        partitions: &[PartitionId],
-        position: Position,
-    ) -> Result<Offsets, Failure> {
-        let all = |spec: OffsetSpec| {
-            let of = move |partition: &PartitionId| (TopicPartition::new(&self.topic, *partition), spec);
-            partitions.iter().map(of).collect::<Vec<_>>()
-        };
-        let (spec, before_end) = match position {
-            Position::At(StartAt::Offset(offset)) => {
-                return Ok(partitions.iter().map(|partition| (*partition, offset)).collect());
-            }
-            Position::At(StartAt::Listed(spec)) => (spec, None),
-            Position::BeforeEnd(distance) => (OffsetSpec::Earliest, Some(distance)),
-        };
-        let isolation = self.isolation_level();
-        let latest = cluster.offsets_as(isolation, all(OffsetSpec::Latest)).await?;
-        let mut offsets = Offsets::new();
-        for (partition, offset) in cluster.offsets_as(isolation, all(spec)).await? {
-            // If no record has this timestamp or a later one, use the end offset.
-            let end = latest.get(&partition).copied().flatten().unwrap_or_default();
-            let offset = offset.unwrap_or(end);
-            let near_end = before_end.map(|distance| Offset(end.0.saturating_sub(distance)));
-            offsets.insert(partition.partition, near_end.map_or(offset, |near_end| near_end.max(offset)));
-        }
-        Ok(offsets)
     }
 }
 
@@ -257,9 +230,6 @@ async fn search(
             );
         }
         reader.read(&others, Some(ends), printer).await?;
-    }
-    if !printer.has_found() {
-        say!("`{}` has no record with the key `{key}` in this range", reader.topic);
     }
     Ok(())
 }

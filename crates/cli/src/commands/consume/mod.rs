@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `command` | arguments, and the ranges of offsets to read |
 //! | `position` | parses the arguments `--from` and `--to` |
+//! | `filter` | the arguments `--grep` and `--where` |
 //! | `reader` | reads partitions from start to end offsets |
 //! | `tail` | selects the last records of all partitions |
 //! | `group` | reads as a member of a consumer group |
@@ -12,6 +13,7 @@
 //! | `format` | templates and JSON |
 
 mod command;
+mod filter;
 mod format;
 mod group;
 mod pipe;
@@ -21,3 +23,6 @@ mod reader;
 mod tail;
 
 pub(crate) use command::ConsumeCommand;
+pub(crate) use filter::{Filter, FilterArgs};
+pub(crate) use position::Position;
+pub(crate) use reader::{Reader, select_partitions};

@@ -16,6 +16,11 @@ pub(crate) enum Position {
     BeforeEnd(i64),
 }
 
+impl Position {
+    /// The position after the last record.
+    pub(crate) const END: Self = Self::At(StartAt::Listed(OffsetSpec::Latest));
+}
+
 impl FromStr for Position {
     type Err = String;
 

@@ -5,7 +5,7 @@ use std::io::{self, BufWriter, StdoutLock, Write as _};
 use common::{Offset, PartitionId};
 use kafka_client::{ConsumeError, FetchedRecords, Record};
 
-use super::{format::RecordFormat, tail::Tail};
+use super::{filter::Filter, format::RecordFormat, tail::Tail};
 use crate::exit::Failure;
 
 /// Size of the output buffer.
@@ -31,10 +31,8 @@ impl From<Failure> for Stop {
 }
 
 /// The records to print.
-#[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Selection<'a> {
-    /// Print only records with this key.
-    pub(super) key: Option<&'a [u8]>,
+pub(super) struct Selection {
+    pub(super) filter: Filter,
     /// Stop after this number of records.
     pub(super) count: Option<u64>,
     /// Print only this many of the most recent records.
@@ -45,20 +43,29 @@ pub(super) struct Selection<'a> {
 pub(super) struct Printer<'a> {
     out: BufWriter<StdoutLock<'static>>,
     format: RecordFormat<'a>,
-    key: Option<&'a [u8]>,
+    filter: Filter,
     /// The number of records that may still be printed.
     left: Option<u64>,
     /// Keeps the last records until [`print_tail`](Self::print_tail).
     tail: Option<Tail>,
     has_found: bool,
+    has_rejected: bool,
 }
 
 impl<'a> Printer<'a> {
     /// Creates a printer. It locks standard output.
-    pub(super) fn new(format: RecordFormat<'a>, selection: Selection<'a>) -> Self {
-        let Selection { key, count, tail } = selection;
+    pub(super) fn new(format: RecordFormat<'a>, selection: Selection) -> Self {
+        let Selection { filter, count, tail } = selection;
         let out = BufWriter::with_capacity(BUFFER_BYTES, io::stdout().lock());
-        Self { out, format, key, left: count, tail: tail.map(Tail::new), has_found: false }
+        Self {
+            out,
+            format,
+            filter,
+            left: count,
+            tail: tail.map(Tail::new),
+            has_found: false,
+            has_rejected: false,
+        }
     }
 
     /// Whether the record limit has been reached.
@@ -69,6 +76,11 @@ impl<'a> Printer<'a> {
     /// Whether any record was selected.
     pub(super) fn has_found(&self) -> bool {
         self.has_found
+    }
+
+    /// Whether there were records, but the filter selected none of them.
+    pub(super) fn has_rejected_all(&self) -> bool {
+        self.has_rejected && !self.has_found
     }
 
     /// The buffered last records, if `--tail` was given and they have not been printed yet.
@@ -100,7 +112,8 @@ impl<'a> Printer<'a> {
     }
 
     fn select(&mut self, partition: PartitionId, record: &Record<'_>) -> io::Result<()> {
-        if self.key.is_some_and(|key| record.key != Some(key)) {
+        if !self.filter.selects(record) {
+            self.has_rejected = true;
             return Ok(());
         }
         self.has_found = true;

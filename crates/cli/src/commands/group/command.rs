@@ -13,6 +13,7 @@ use crate::{
     commands::shared::{
         configs::{ConfigArgs, ConfigOwner},
         execution::{ExecutionArgs, print_execution},
+        similar_names::{NameKind, warn_if_misspelled},
         time::{TIME_FORMS, local, parse_time_ms},
     },
     connection::ConnectionArgs,
@@ -79,7 +80,11 @@ pub(crate) struct ResetArgs {
 impl GroupCommand {
     pub(crate) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         match self {
-            Self::Config { group, change } => change.run(ConfigOwner::Group(group), connection).await,
+            Self::Config { group, change } => {
+                change.run(ConfigOwner::Group(group.clone()), connection).await?;
+                warn_if_misspelled(NameKind::Group, &group, connection).await;
+                Ok(())
+            }
             Self::List { prefix, watch } => {
                 let mut brokers = None;
                 let fetch = async || {

@@ -17,6 +17,7 @@ use crate::{
     commands::{
         shared::{
             execution::{ExecutionArgs, print_execution},
+            similar_names::{NameKind, warn_if_misspelled},
             time::utc_or_number,
         },
         summary,
@@ -74,6 +75,9 @@ impl DeadCommand {
                 let query = DeadLettersQuery { limit: Some(limit), after: None };
                 let letters = brokers.call(&api::dead_letters(&group, &query)).await?;
                 connection.output.emit(&LetterList(&letters))?;
+                if letters.dead_letters.is_empty() {
+                    warn_if_misspelled(NameKind::Group, &group, connection).await;
+                }
                 if letters.next.is_some() {
                     say!("There may be more. Use --limit to list up to 1000.");
                 }

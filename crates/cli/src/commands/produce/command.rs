@@ -12,22 +12,31 @@ use std::{
 use clap::Args;
 use common::PartitionId;
 use explain::text::shell_word;
-use kafka_client::{Ack, Delivery, NewRecord, ProduceError, Producer, ProducerOptions, RecordHeader};
+use kafka_client::{
+    Ack, Cluster, Delivery, NewRecord, ProduceError, Producer, ProducerOptions, RecordHeader,
+};
 use runtime::{blocking, clock};
 use serde::Serialize;
+use settings::Quantity;
 use tokio::{sync::mpsc, time::Instant};
 
-use super::input::{InputOptions, ParsedRecord, separator_in_format};
+use super::{
+    input::{InputOptions, ParsedRecord, separator_in_format},
+    placement::{Rotation, repartition},
+};
 use crate::{
     commands::shared::time::parse_timeout,
     connection::ConnectionArgs,
     exit::{Exit, Failure},
     kafka::{AcksArg, BootstrapArgs, CompressionArg, find_topic},
-    output::{Render, Table, or_dash, say},
+    output::{Render, Table, count, or_dash, say},
 };
 
 /// Maximum length of a line, in bytes. It is much larger than the default `max.message.bytes`.
 const LINE_BYTES_MAX: u64 = 64 << 20;
+
+/// Maximum size of a record, in bytes. The topic decides whether it accepts a large one.
+pub(crate) const RECORD_BYTES_MAX: usize = 32 << 20;
 
 /// Interval at which to check whether the producer is retrying.
 const RETRY_CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -62,7 +71,7 @@ pub(crate) struct ProduceCommand {
     /// Header for every record; can be repeated
     #[arg(long = "header", short = 'H', value_name = "NAME=VALUE", value_parser = parse_header)]
     headers: Vec<(String, String)>,
-    /// Partition to write all records to [default: chosen by key]
+    /// Partition to write all records to [default: chosen by key; without a key, each in turn]
     #[arg(long, short)]
     partition: Option<i32>,
     /// Required acknowledgement
@@ -72,7 +81,8 @@ pub(crate) struct ProduceCommand {
     #[arg(long, value_enum, default_value_t)]
     compression: CompressionArg,
     /// Maximum rate, in records per second
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    #[arg(long, value_name = "RATE")]
+    #[arg(value_parser = Quantity::PerSecond.parser::<u32>(1..=u32::MAX.into()))]
     rate: Option<u32>,
     /// How long to keep retrying each record: 30s, 2m, or a number of seconds
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = parse_timeout)]
@@ -87,7 +97,7 @@ impl ProduceCommand {
         }
         let input = Input::open(self.file.as_deref(), &self.topic)?;
         // Report a missing topic before the user types any input.
-        find_topic(&cluster, &self.topic).await.map_err(|failure| {
+        let topic = find_topic(&cluster, &self.topic).await.map_err(|failure| {
             let topic = &self.topic;
             let command = |user: &str| format!("allow {user} produce {topic}");
             self.explain_file(failure.explain_denial(&format!("write to `{topic}`"), command))
@@ -99,15 +109,26 @@ impl ProduceCommand {
             acks: self.acks.into(),
             compression: self.compression.into(),
             delivery_timeout: self.delivery_timeout,
+            request_bytes_max: RECORD_BYTES_MAX,
             ..ProducerOptions::default()
         };
-        let producer = Producer::new(cluster, options);
+        let producer = Producer::new(cluster.clone(), options);
+        let partitions = topic.partitions.len();
+        let mut placement =
+            Placement { cluster, partitions, rotation: Rotation::default(), has_moved: false };
         let mut deliveries = Deliveries::default();
-        let produced = self.send_and_report(input, &producer, &mut deliveries).await;
+        let produced = self.send_and_report(input, &producer, &mut placement, &mut deliveries).await;
         deliveries.collect_results();
-        connection.output.emit(&deliveries.summary(&self.topic))?;
-        produced?;
-        deliveries.failure()
+        let summary = deliveries.summary(&self.topic);
+        connection.output.emit(&summary)?;
+        // A record with an unknown result matters more than a later line that was not sent.
+        deliveries.failure().and(produced).map_err(|mut failure| {
+            if summary.records > 0 {
+                let records = count(summary.records, "record");
+                failure.message += &format!("\n     stopped after writing {records} to `{}`", self.topic);
+            }
+            failure
+        })
     }
 
     /// Suggests `--file` if the topic does not exist but a file with its name does.
@@ -126,10 +147,11 @@ impl ProduceCommand {
         &self,
         input: Input,
         producer: &Producer,
+        placement: &mut Placement,
         deliveries: &mut Deliveries,
     ) -> Result<(), Failure> {
         let mut sending = pin!(async {
-            let produced = self.send_all(input, producer, deliveries).await;
+            let produced = self.send_all(input, producer, placement, deliveries).await;
             producer.flush().await;
             produced
         });
@@ -146,6 +168,7 @@ impl ProduceCommand {
         &self,
         input: Input,
         producer: &Producer,
+        placement: &mut Placement,
         deliveries: &mut Deliveries,
     ) -> Result<(), Failure> {
         let options = InputOptions {
@@ -167,7 +190,12 @@ impl ProduceCommand {
                 let due = Duration::from_secs_f64((number - 1) as f64 / f64::from(rate));
                 tokio::time::sleep_until(begun + due).await;
             }
-            deliveries.pending.push_back(self.send(producer, &parsed).await?);
+            let partition = self.choose_partition(&parsed, placement);
+            let delivery = self.send(producer, partition, &parsed).await.map_err(|failure| Failure {
+                message: format!("line {number}: {}", failure.message),
+                ..failure
+            })?;
+            deliveries.pending.push_back(delivery);
             deliveries.collect_results();
             if deliveries.failed > 0 {
                 break;
@@ -176,7 +204,33 @@ impl ProduceCommand {
         Ok(())
     }
 
-    async fn send(&self, producer: &Producer, parsed: &ParsedRecord) -> Result<Delivery, Failure> {
+    /// Returns `None` to let the producer choose the partition by the key.
+    fn choose_partition(&self, record: &ParsedRecord, placement: &mut Placement) -> Option<PartitionId> {
+        let option = self.partition.map(PartitionId);
+        match record.partition {
+            Some(_) if record.is_exported && option.is_some() => option,
+            Some(source) if record.is_exported && !placement.has(source) => {
+                if !std::mem::replace(&mut placement.has_moved, true) {
+                    say!(
+                        "`{}` has no partition {source}; records of missing partitions are placed by their \
+                         keys\n     `dmq topic copy` places all records by their keys",
+                        self.topic
+                    );
+                }
+                repartition(source, record.key.as_deref(), placement.partitions)
+            }
+            Some(partition) => Some(partition),
+            None if option.is_some() || record.key.is_some() => option,
+            None => placement.rotation.next(&placement.cluster, &self.topic),
+        }
+    }
+
+    async fn send(
+        &self,
+        producer: &Producer,
+        partition: Option<PartitionId>,
+        parsed: &ParsedRecord,
+    ) -> Result<Delivery, Failure> {
         let common = self.headers.iter().map(|(key, value)| (key, Some(value.as_bytes())));
         let own = parsed.headers.iter().map(|(key, value)| (key, value.as_deref()));
         let headers: Vec<RecordHeader<'_>> =
@@ -187,8 +241,23 @@ impl ProduceCommand {
             value: parsed.value.as_deref(),
             headers: &headers,
         };
-        let partition = parsed.partition.or_else(|| self.partition.map(PartitionId));
         Ok(producer.send(&self.topic, partition, &record).await?)
+    }
+}
+
+/// The state of the choice of partitions.
+struct Placement {
+    cluster: Cluster,
+    /// The number of partitions at the start.
+    partitions: usize,
+    rotation: Rotation,
+    /// Whether an exported record had a partition that the topic lacks.
+    has_moved: bool,
+}
+
+impl Placement {
+    fn has(&self, partition: PartitionId) -> bool {
+        usize::try_from(partition.0).is_ok_and(|index| index < self.partitions)
     }
 }
 

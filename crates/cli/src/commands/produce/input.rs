@@ -32,6 +32,8 @@ pub(crate) struct ParsedRecord {
     pub(crate) headers: Headers,
     pub(crate) partition: Option<PartitionId>,
     pub(crate) timestamp_ms: Option<i64>,
+    /// Whether the line is from `dmq consume`. Its partition is then that of another topic.
+    pub(crate) is_exported: bool,
 }
 
 impl InputOptions {
@@ -85,8 +87,7 @@ struct JsonRecord {
     // input.
     #[serde(rename = "topic")]
     _topic: Option<IgnoredAny>,
-    #[serde(rename = "offset")]
-    _offset: Option<IgnoredAny>,
+    offset: Option<IgnoredAny>,
 }
 
 /// Without this function, a missing value would be indistinguishable from null.
@@ -172,6 +173,7 @@ fn from_json(line: &[u8]) -> Result<ParsedRecord, String> {
         headers: record.headers.map(|JsonHeaders(headers)| headers).unwrap_or_default(),
         partition: record.partition,
         timestamp_ms: record.timestamp,
+        is_exported: record.offset.is_some(),
     })
 }
 

@@ -2,6 +2,8 @@
 
 mod command;
 mod input;
+mod placement;
 
-pub(crate) use command::ProduceCommand;
+pub(crate) use command::{ProduceCommand, RECORD_BYTES_MAX};
 pub(crate) use input::separator_in_format;
+pub(crate) use placement::repartition;

@@ -6,4 +6,5 @@ pub(crate) mod clients;
 pub(crate) mod configs;
 pub(crate) mod effective_configs;
 pub(crate) mod execution;
+pub(crate) mod similar_names;
 pub(crate) mod time;

@@ -17,6 +17,7 @@ use serde::Serialize;
 use settings::{SettingFamily, parse_duration_ms, parse_size_bytes};
 
 use super::{
+    copy::CopyArgs,
     deleted::{self, DeleteArgs, RestoreArgs},
     replicas::{ReplicaCommand, describe_move},
     trim::TrimArgs,
@@ -49,6 +50,9 @@ pub(crate) enum TopicCommand {
         /// List only topics whose name starts with this text
         #[arg(long, default_value = "", hide_default_value = true)]
         prefix: String,
+        /// Also list internal topics, such as `__consumer_offsets`
+        #[arg(long, short, aliases = ["internal", "include-internal"], short_alias = 'i')]
+        all: bool,
         #[command(flatten)]
         watch: WatchArgs,
     },
@@ -83,6 +87,15 @@ pub(crate) enum TopicCommand {
         #[command(flatten)]
         change: ConfigArgs,
     },
+    /// Copy the committed records of a topic to another topic
+    ///
+    /// The copies keep their keys, headers and timestamps, and get new offsets. If both topics have
+    /// the same number of partitions, records stay in their partition. Otherwise, their key selects
+    /// it. Records that arrive during the copy are not included.
+    ///
+    /// After Ctrl-C or an error, the command prints what it has copied and how to copy the rest.
+    #[command(visible_alias = "cp")]
+    Copy(Box<CopyArgs>),
     /// Delete old records permanently; without `--execute`, only show the plan
     Trim(TrimArgs),
     /// Delete a topic; by default, it can be restored for 24 hours
@@ -132,16 +145,21 @@ const REPLICATION_FACTOR: i64 = 3;
 
 impl TopicCommand {
     pub(crate) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
-        let client = connection.client()?;
+        // A copy uses only brokers, which may belong to another cluster than the metadata nodes.
+        let client = || connection.client();
         match self {
+            Self::Copy(args) => Box::pin(args.run(connection)).await,
             Self::Replicas(command) => command.run(connection).await,
             Self::Producers(args) => args.run(connection).await,
-            Self::Create(args) => args.run(&client, connection).await,
+            Self::Create(args) => args.run(&client()?, connection).await,
             Self::Config { name, change } => change.run(ConfigOwner::Topic(name), connection).await,
-            Self::List { prefix, watch } => {
+            Self::List { prefix, all, watch } => {
+                let client = client()?;
+                let shows_internal = all || prefix.starts_with("__");
                 let fetch = async || {
                     let mut topics = client.call(&api::topics()).await?;
                     topics.retain(|topic| topic.topic_name.as_str().starts_with(&prefix));
+                    topics.retain(|topic| shows_internal || !topic.topic_name.is_internal());
                     let is_wide = connection.output == Format::Wide;
                     let shown = if is_wide { topics.as_slice() } else { &[] };
                     let tiers = fetch_tier_sizes(&client, shown).await;
@@ -149,18 +167,11 @@ impl TopicCommand {
                 };
                 watch.emit(connection.output, fetch).await
             }
-            Self::Describe { name } => {
-                let topic = client.call(&api::topic(&name)).await?;
-                let brokers = client.call(&api::brokers()).await.unwrap_or_default();
-                let offsets = fetch_offsets(&topic, &brokers).await;
-                let tiers = fetch_tier_sizes(&client, std::slice::from_ref(&topic)).await;
-                let tier = tiers.get(&topic.topic_id).copied();
-                connection.output.emit(&TopicDescription { topic, tier, offsets })
-            }
+            Self::Describe { name } => connection.output.emit(&describe_topic(&client()?, &name).await?),
             Self::Alter { name, partitions, retention, configs, resets } => {
                 let configs = retention.unwrap_or_default().0.into_iter().chain(configs).collect();
                 let request = alter_request(partitions, configs, resets)?;
-                let altered = client.call(&api::alter_topic(&name, &request)).await;
+                let altered = client()?.call(&api::alter_topic(&name, &request)).await;
                 let topic = altered.map_err(|error| explain_refusal(SettingFamily::Topic, error))?;
                 say!("altered topic `{}`", topic.topic_name);
                 warn_about_min_insync_replicas(&topic);
@@ -307,6 +318,12 @@ struct TopicList {
     /// The sizes of tiered topics, for wide tables.
     #[serde(skip)]
     tiers: BTreeMap<TopicId, TierStatus>,
+}
+
+/// Returns "3 topics", or "3 topics (and 2 internal)".
+pub(crate) fn count_topics(topics: usize, internal: usize) -> String {
+    let topics = count(topics, "topic");
+    if internal == 0 { topics } else { format!("{topics} (and {internal} internal)") }
 }
 
 /// A table with one row for each topic.

@@ -18,7 +18,7 @@ use tokio::time::{sleep, timeout};
 
 use super::trim::is_unused;
 use crate::{
-    commands::utc,
+    commands::{shared::similar_names::suggest_among, utc},
     connection::ConnectionArgs,
     exit::Failure,
     output::{Render, Table, say},
@@ -130,9 +130,10 @@ impl RestoreArgs {
         let deleted = client.call(&api::deleted_topics()).await?;
         let Some(found) = deleted.iter().rfind(|deleted| has_name_or_id(deleted, &self.name)) else {
             let name = &self.name;
-            return Err(Failure::failed(format!(
+            let failure = Failure::failed(format!(
                 "no deleted topic `{name}` can be restored; `dmq topic deleted` lists those that can"
-            )));
+            ));
+            return Err(suggest_among(failure, name, deleted.iter().map(|it| it.topic.topic_name.as_str())));
         };
         if let Some(name) = self.new_name.as_ref().filter(|name| *name != found.topic.topic_name.as_str()) {
             let controllers = Controllers { metadata: client.clone(), http: connection.http() };

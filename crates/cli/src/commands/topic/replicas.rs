@@ -209,12 +209,17 @@ async fn reassign(
         (preview, "nothing was changed, so correct or omit them and repeat the command")
     };
     let refused = response.results.iter().filter(|result| result.problem.is_some()).count();
+    let mut problems = response.results.iter().filter_map(|result| result.problem.as_ref());
+    let missing = problems.find(|problem| problem.code == ErrorCode::UnknownTopic);
+    let missing = missing.map(|problem| format!("\n     {}", problem.detail)).unwrap_or_default();
     connection.output.emit(&ReassignView(response))?;
     match refused {
         0 => Ok(()),
         refused => Err(Failure::new(
             Exit::Failed,
-            format!("{refused} of {requested} moves were refused, for the reasons above; {consequence}"),
+            format!(
+                "{refused} of {requested} moves were refused, for the reasons above; {consequence}{missing}"
+            ),
         )),
     }
 }
