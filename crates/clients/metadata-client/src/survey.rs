@@ -11,7 +11,7 @@ use http_api::{ErrorCode, Readiness, groups::GroupListEntry, paths, raft::RaftSt
 use crate::{Call, CallError, HttpClient, HttpError, HttpRequest, HttpResponse, api, call::interpret};
 
 /// The number of groups whose lag is explained. The others are only counted.
-const EXPLAINED_GROUPS_MAX: usize = 5;
+pub const EXPLAINED_GROUPS_MAX: usize = 5;
 
 /// Sends the GET requests of a survey with the login of one user.
 pub trait SurveyClient: Sync {
@@ -134,5 +134,6 @@ pub async fn lagging_groups(
             }
         }
     }
-    ObservedGroups { behind, others: lagging.len().saturating_sub(EXPLAINED_GROUPS_MAX), error: None }
+    let others = lagging.len().saturating_sub(EXPLAINED_GROUPS_MAX);
+    ObservedGroups { behind, others, ..ObservedGroups::default() }
 }

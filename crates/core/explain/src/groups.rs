@@ -67,6 +67,7 @@ pub fn explain_blocked(group_id: &str, reason: &str) -> GroupExplanation {
 /// Reports groups that are behind. These are only warnings, because a slow consumer does not affect
 /// the cluster.
 pub(crate) fn problems(groups: &ObservedGroups, now_ms: u64) -> Vec<Problem> {
+    let now_ms = groups.read_at_ms.unwrap_or(now_ms);
     let mut problems: Vec<Problem> = groups.behind.iter().filter_map(|group| behind(group, now_ms)).collect();
     if groups.others > 0 {
         let others = count(groups.others, "more group");

@@ -50,6 +50,9 @@ pub struct ObservedNode<'a> {
 pub struct ObservedGroups {
     /// The groups that are furthest behind.
     pub behind: Vec<GroupInfo>,
+    /// When `behind` was read, in Unix milliseconds, if that was before the rest of the
+    /// observation. Later commits are unknown, so durations end at this time.
+    pub read_at_ms: Option<u64>,
     /// The number of additional groups that are behind.
     pub others: usize,
     /// Why the groups could not be listed.

@@ -494,7 +494,7 @@ fn a_cluster_without_brokers_does_not_work() {
 #[test]
 fn further_and_unknown_groups_are_mentioned() {
     let mut cluster = TestCluster::healthy();
-    cluster.groups = ObservedGroups { behind: Vec::new(), others: 2, error: Some("no coordinator".into()) };
+    cluster.groups = ObservedGroups { others: 2, error: Some("no coordinator".into()), ..Default::default() };
     assert_eq!(
         cluster.texts(),
         ["2 more groups are more than 60 s behind", "the lag of consumer groups is unknown: no coordinator",]

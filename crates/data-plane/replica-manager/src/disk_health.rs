@@ -25,6 +25,21 @@ pub async fn check_disks(partitions: &Partitions) -> Check {
     worst.unwrap_or_else(|| check(explain::disk::CHECK, true, "there is no data directory"))
 }
 
+/// Returns the free space and the size of the disks of all working data directories, in bytes. A
+/// disk with several directories counts once. `None` if no disk responds.
+pub async fn total_space(partitions: &Partitions) -> Option<(u64, u64)> {
+    let dirs = partitions.services().log_dirs().all();
+    let available = dirs.into_iter().filter(|dir| dir.error.is_none());
+    let queries = available.map(|dir| async move {
+        tokio::time::timeout(DISK_TIMEOUT, DiskSpace::query(&dir.path)).await.ok()?.ok()
+    });
+    let disks: Vec<DiskSpace> = join_all(queries).await.into_iter().flatten().collect();
+    let shares = disks.iter().map(|disk| disk.share_among(disks.iter().copied()));
+    shares
+        .map(|share| (share.free_bytes, share.total_bytes))
+        .reduce(|sum, share| (sum.0.saturating_add(share.0), sum.1.saturating_add(share.1)))
+}
+
 async fn disk_of(dir: &LogDir, partitions: &Partitions) -> Check {
     match tokio::time::timeout(DISK_TIMEOUT, DiskSpace::query(&dir.path)).await {
         Ok(Ok(space)) => {

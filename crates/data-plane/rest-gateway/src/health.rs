@@ -22,7 +22,7 @@ use coordinator_runtime::{Groups, JobQueues, MemoryUsage, ShareGroupStates, Tran
 use http_api::{Check, Readiness};
 use replica_manager::{
     directories::{DirectoryStatus, LogDir},
-    disk_health::check_disks,
+    disk_health::{check_disks, total_space},
     partition::{Partition, Partitions},
 };
 use runtime::{clock, metrics};
@@ -51,8 +51,7 @@ pub(super) async fn readyz(
     permissions: Permissions,
     RawQuery(query): RawQuery,
 ) -> Response {
-    let verbose =
-        query.is_some_and(|query| query.split('&').any(|part| part == "verbose" || part == "verbose=true"));
+    let verbose = has_flag(query.as_deref(), "verbose");
     let disk = check_disks(&context.partitions).await;
     let link = context.link.status();
     let progress = context.startup_sync.progress();
@@ -99,12 +98,24 @@ pub(super) async fn readyz(
     path = http_api::paths::METRICS,
     tag = "health",
     operation_id = "metrics",
+    params(("local" = inline(Option<String>), Query, description = "Do not wait for other brokers: consumer groups and job queues keep the values of the previous request")),
     responses((status = 200, description = "OpenMetrics text", body = String, content_type = metrics::CONTENT_TYPE)),
 )]
-pub(super) async fn metrics_text(State(context): State<Arc<Context>>) -> Response {
+pub(super) async fn metrics_text(State(context): State<Arc<Context>>, RawQuery(query): RawQuery) -> Response {
     let gateway = &context.gateway_metrics;
-    tokio::join!(gateway.groups.refresh(&context), gateway.jobs.refresh(&context));
+    if let Some((free_bytes, total_bytes)) = total_space(&context.partitions).await {
+        gateway.disk_free.set(i64::try_from(free_bytes).unwrap_or(i64::MAX));
+        gateway.disk_size.set(i64::try_from(total_bytes).unwrap_or(i64::MAX));
+    }
+    if !has_flag(query.as_deref(), "local") {
+        tokio::join!(gateway.groups.refresh(&context), gateway.jobs.refresh(&context));
+    }
     ([(header::CONTENT_TYPE, metrics::CONTENT_TYPE)], context.metrics.encode()).into_response()
+}
+
+/// Whether a query contains `name` or `name=true`.
+fn has_flag(query: Option<&str>, name: &str) -> bool {
+    query.unwrap_or_default().split('&').any(|part| matches!(part.strip_prefix(name), Some("" | "=true")))
 }
 
 fn check(name: &str, ok: bool, detail: impl Into<String>) -> Check {

@@ -50,6 +50,9 @@ pub struct GatewayMetrics {
     pub(super) jobs: JobMetrics,
     /// Group polls that are waiting for records on this broker.
     polls_waiting: Gauge,
+    /// The free space and the size of the disks at the last scrape, in bytes.
+    pub(super) disk_free: Gauge,
+    pub(super) disk_size: Gauge,
 }
 
 impl GatewayMetrics {
@@ -57,6 +60,10 @@ impl GatewayMetrics {
         self.requests.register(registry);
         self.groups.register(registry);
         self.jobs.register(registry);
+        let help = "Free space on the disks of all data directories";
+        registry.register("dmq_disk_free_bytes", help, self.disk_free.clone());
+        let help = "Size of the disks of all data directories";
+        registry.register("dmq_disk_size_bytes", help, self.disk_size.clone());
         registry.register(
             "dmq_group_polls_waiting",
             "Polls of share groups over REST that wait for records; reported by the broker that received them",

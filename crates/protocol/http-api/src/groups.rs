@@ -30,6 +30,15 @@ pub struct GroupsQuery {
     #[serde(default)]
     #[param(required = false)]
     pub lag: bool,
+    /// With `lag`, also include the lag in each topic.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[param(required = false)]
+    pub topics: bool,
+    /// Return only the groups that this broker coordinates. The request then succeeds even if
+    /// another coordinator is not available.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[param(required = false)]
+    pub local: bool,
     /// Return at most this many groups. A page with fewer is the last one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limit: Option<usize>,
@@ -41,7 +50,8 @@ pub struct GroupsQuery {
 impl GroupsQuery {
     /// The first page of all groups with their lag. Even with the longest names, a page stays below
     /// the 256 MiB that clients accept.
-    pub const FIRST_WITH_LAG: Self = Self { lag: true, limit: Some(20_000), after: None };
+    pub const FIRST_WITH_LAG: Self =
+        Self { lag: true, topics: false, local: false, limit: Some(20_000), after: None };
 
     /// Returns the query for the groups after `page`, or `None` if that is the last page.
     pub fn next(self, page: &[GroupListEntry]) -> Option<Self> {
@@ -67,6 +77,23 @@ pub struct GroupListEntry {
     pub lag: Option<i64>,
     /// Age of the oldest unconsumed record in ms. If the age is unknown for some partitions, the
     /// remaining ones determine it; a result of 0 is then omitted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lag_ms: Option<i64>,
+    /// With `?topics=true`, the topics that the group reads: at most 100, highest lag first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub topics: Vec<GroupTopicLag>,
+}
+
+/// The lag of a consumer group in one topic. Unknown values are absent.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct GroupTopicLag {
+    /// Topic name.
+    pub topic: String,
+    /// Number of records that the group has not consumed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lag: Option<i64>,
+    /// Age of the oldest unconsumed record in ms.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lag_ms: Option<i64>,
 }

@@ -11,7 +11,7 @@ use std::{
 
 use auth::Permissions;
 use axum::{Json, extract::State, http::HeaderMap};
-use common::{BrokerId, pool::Owner};
+use common::{BrokerId, pool::Owner, topic_name::CONSUMER_OFFSETS_TOPIC};
 use coordinator::api::{ListGroups, ListedGroup};
 use futures_util::future::try_join_all;
 use http_api::{
@@ -120,7 +120,9 @@ async fn find_groups(
     let coordinators = if request_headers.contains_key(headers::FORWARDED_BY) {
         BTreeSet::from([broker_id])
     } else {
-        context.groups.topic().coordinators()
+        let mut all = context.groups.topic().coordinators();
+        all.retain(|id| !query.local || *id == broker_id);
+        all
     };
     let lists = coordinators.into_iter().map(|id| async move {
         if id == broker_id {
@@ -142,6 +144,11 @@ async fn list_local(
         let problem = Problem::new(ErrorCode::CoordinatorNotAvailable, error.to_string());
         forward::add_load_error(context, None, problem)
     })?;
+    // A suspended coordinator does not reply. Its groups must not appear to be deleted.
+    if query.local && groups.len() < led_partitions(context) {
+        let detail = "a coordinator on this broker is suspended, because its partition accepts no records";
+        return Err(Problem::new(ErrorCode::CoordinatorNotAvailable, detail));
+    }
     let entry = |group: ListedGroup| GroupListEntry {
         summary: GroupSummary {
             group_id: group.group_id.as_str().to_owned(),
@@ -153,13 +160,22 @@ async fn list_local(
         members: None,
         lag: None,
         lag_ms: None,
+        topics: Vec::new(),
     };
     let mut groups: Vec<GroupListEntry> = groups.into_iter().flatten().map(entry).collect();
     if query.lag {
         keep_page(&mut groups, query, permissions);
-        total_lag::fill_in(context, permissions, &mut groups).await;
+        total_lag::fill_in(context, permissions, query.topics, &mut groups).await;
     }
     Ok(groups)
+}
+
+/// Counts the partitions of `__consumer_offsets` that this broker leads according to the metadata.
+fn led_partitions(context: &Context) -> usize {
+    context.image.read(|state| {
+        let Some(topic) = state.topic(CONSUMER_OFFSETS_TOPIC) else { return 0 };
+        topic.partitions.iter().filter(|partition| partition.leader == Some(context.broker_id)).count()
+    })
 }
 
 async fn list_remote(

@@ -1,6 +1,7 @@
 //! Computes the member count and total lag for each group in a listing.
 
 use std::{
+    cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
     time::Duration,
 };
@@ -9,7 +10,7 @@ use access::ResourceType;
 use auth::Permissions;
 use coordinator::api::{CollectGroupStats, DescribeGroup};
 use futures_util::{StreamExt as _, stream};
-use http_api::groups::{GroupListEntry, GroupOffset};
+use http_api::groups::{GroupListEntry, GroupOffset, GroupTopicLag};
 use tokio::{task::coop::consume_budget, time::timeout};
 
 use super::{
@@ -29,10 +30,18 @@ const SHARED_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// Maximum number of records that are read to compute the exact time lag.
 const TIME_LAG_READS_MAX: usize = 1_000;
 
+/// Maximum number of topics that are listed for a group.
+const TOPICS_MAX: usize = 100;
+
 /// Fills in the members and the lag of groups that this broker coordinates. Values that are not
 /// available before the timeout are omitted. Topics that the user may not see do not count.
 /// `entries` must be sorted by id.
-pub(super) async fn fill_in(context: &Context, permissions: &Permissions, entries: &mut [GroupListEntry]) {
+pub(super) async fn fill_in(
+    context: &Context,
+    permissions: &Permissions,
+    with_topics: bool,
+    entries: &mut [GroupListEntry],
+) {
     let (Some(first), Some(last)) = (entries.first(), entries.last()) else { return };
     let ids = Some(first.summary.group_id.as_str().into()..=last.summary.group_id.as_str().into());
     let request = CollectGroupStats { with_offsets: true, ids };
@@ -66,8 +75,28 @@ pub(super) async fn fill_in(context: &Context, permissions: &Permissions, entrie
         entry.members = Some(group.members);
         entry.lag = total_records(&lags);
         entry.lag_ms = age_of_oldest(&lags);
+        if with_topics {
+            entry.topics = by_topic(group.positions().map(|position| position.topic).zip(lags));
+        }
         consume_budget().await;
     }
+}
+
+/// Returns the lag in the topics in which a group is furthest behind.
+fn by_topic<'a>(partitions: impl Iterator<Item = (&'a str, Lag)>) -> Vec<GroupTopicLag> {
+    let mut lags: BTreeMap<&str, Vec<Lag>> = BTreeMap::new();
+    for (topic, lag) in partitions {
+        lags.entry(topic).or_default().push(lag);
+    }
+    let total = |(topic, lags): (&&str, &Vec<Lag>)| GroupTopicLag {
+        topic: (*topic).to_owned(),
+        lag: total_records(lags),
+        lag_ms: age_of_oldest(lags),
+    };
+    let mut topics: Vec<_> = lags.iter().map(total).collect();
+    topics.sort_by_key(|topic| Reverse((topic.lag_ms, topic.lag)));
+    topics.truncate(TOPICS_MAX);
+    topics
 }
 
 /// Adds the partitions that are assigned to a member but have no committed offset.
@@ -135,6 +164,15 @@ mod tests {
 
     fn total(partitions: &[Lag]) -> (Option<i64>, Option<i64>) {
         (total_records(partitions), age_of_oldest(partitions))
+    }
+
+    #[test]
+    fn each_topic_has_its_own_lag() {
+        let partitions = [("a", 1, 10), ("b", 2, 900), ("a", 4, 30)];
+        let lags = partitions.map(|(topic, records, ms)| (topic, partition(Some(records), Some(ms))));
+        let found = by_topic(lags.into_iter());
+        let found: Vec<_> = found.iter().map(|it| (it.topic.as_str(), it.lag, it.lag_ms)).collect();
+        assert_eq!(found, [("b", Some(2), Some(900)), ("a", Some(5), Some(30))]);
     }
 
     #[test]
