@@ -174,7 +174,7 @@ test('the timeline shows the cluster before a change', async () => {
   await page.getByText('3 partitions, now 5').waitFor();
   await checkPage(page, 'the past');
   // Links keep the time.
-  await page.getByRole('navigation', { name: 'Pages', exact: true }).getByRole('link', { name: 'Topics' }).click();
+  await page.getByRole('navigation', { name: 'Pages', exact: true }).getByRole('link', { name: /^Topics/ }).click();
   await row('orders').getByRole('link').click();
   await headline(/^At .*, orders had 3 partitions/);
   await checkPage(page, 'an earlier topic');
@@ -250,6 +250,34 @@ test('a counter is changed from the page', async () => {
   await page.getByText('visits is 42.').waitFor();
 });
 
+test('short values are complete, also next to a long one', async () => {
+  for (const [key, value] of [['fit/flag', true], ['fit/rate', 1.08], ['fit/text', 'x'.repeat(500)]]) await call(`/api/v1/kv/keys/${key}`, { value }, 'PUT');
+  await page.goto('/keys');
+  await row('fit/text').waitFor();
+  await checkPage(page, 'keys with a long value');
+});
+
+test('the list of topics has groups, lag and retention, and hides internal topics', async () => {
+  await needBilling();
+  await page.goto('/topics');
+  await row('orders').getByRole('link', { name: 'billing' }).waitFor();
+  await row('orders').getByText('7 days').waitFor();
+  await page.waitForFunction(() => {
+    const total = document.querySelector('.rail a[href="/topics"] .note').textContent;
+    return document.querySelector('main .answer p').textContent.startsWith(`${total} topic`) && String(document.querySelectorAll('main tbody tr').length) === total;
+  });
+  assert.equal(await row('__consumer_offsets').count(), 0);
+  await page.getByLabel(/Show \d+ internal topic/).check();
+  await row('__consumer_offsets').getByText('compacted').waitFor();
+
+  const { highWatermark } = await call('/api/v1/topics/orders/partitions/0/records?offset=earliest&maxRecords=1');
+  await until('/api/v1/lists/partitions?topic=orders', logs => logs[0]?.highWatermark === highWatermark && logs[0].sizeBytes > 0);
+  await visit('/topics/orders?tab=partitions');
+  await page.locator('main tbody tr:first-child td:nth-child(3)', { hasText: new RegExp(`^${highWatermark}$`) }).waitFor();
+  await visit('/brokers');
+  await row('101').getByText(/B of [\d.,]+ \wB$/).waitFor();
+});
+
 test('all pages are accessible in both themes and fit on a phone', async () => {
   await needBilling();
   const paths = ['/topics', '/groups', '/clients', '/brokers', '/brokers/101', '/quorum', '/jobs', '/jobs/mail', '/keys', '/timeline', '/report', '/drills', '/logs'];
@@ -292,4 +320,30 @@ test('without a majority or a broker, pages show everything else', async t => {
   await row('billing').waitFor();
   send('SIGCONT', broker);
   await until('/api/v1/overview', isHealthy);
+});
+
+test('a hung broker removes only its own figures', async t => {
+  await needBilling();
+  await until('/api/v1/lists/groups?filter=billing', ({ rows }) => rows.length && !rows[0].isOutdated);
+  await page.goto('/');
+  await row('billing').waitFor();
+  const { groups, nodes } = await until('/api/v1/overview', it => isHealthy(it) && it.brokers.every(broker => broker.recordsIn != null));
+  const { coordinatorId: hung } = await call('/api/v1/groups/billing');
+  // Without a majority, the broker stays ONLINE.
+  const [leader, follower] = nodes.sort((a, b) => Number(b.state === 'LEADER') - Number(a.state === 'LEADER'));
+  const pids = pidsOf([`metadata-${leader.nodeId}`, `metadata-${follower.nodeId}`, `broker-${hung}`]);
+  t.after(() => pids.forEach(pid => process.kill(pid, 'SIGCONT')));
+  pids.forEach(pid => process.kill(pid, 'SIGSTOP'));
+
+  await page.getByText(`The figures do not include broker ${hung}.`).waitFor();
+  await row('billing').getByText(/\(\d+ s ago\)/).waitFor();
+  await until('/api/v1/overview', ({ brokers, throughput }) => throughput.isPartial && brokers.every(it => (it.brokerId === hung ? it.isSilent : it.recordsIn != null)));
+  await page.locator('.plot .partial').first().waitFor({ state: 'attached' });
+  // The other brokers may stop coordinating without a controller, but no group disappears.
+  assert.ok((await call('/api/v1/lists/groups')).total >= groups.total);
+  await visit('/brokers');
+  await row('no response').getByRole('link', { name: String(hung) }).waitFor();
+  await visit('/topics');
+  await row('orders').getByText(/ ago\)/).waitFor();
+  await checkPage(page, 'topics with a hung broker');
 });

@@ -1,9 +1,9 @@
 // @ts-check
 /** All brokers, and one broker with its settings. */
 import { html, nothing, repeat } from './view.js';
-import { call, path } from './api.js';
-import { app, read, resource } from './state.js';
-import { address, bytes, capital, count, duration, exact, moment, short } from './format.js';
+import { path } from './api.js';
+import { app, openForm, read, resource } from './state.js';
+import { address, bytes, capital, count, exact, latency, moment, short } from './format.js';
 import { mark, spark, timeline } from './charts.js';
 import { replicaMap } from './overview.js';
 import { problemList, stopCell, stopOf } from './problems.js';
@@ -12,6 +12,9 @@ import { changes } from './timeline.js';
 
 /** The number of brokers with a trend. Each one needs a request. */
 const TRENDS_MAX = 30;
+
+/** @param {{status: string, isSilent: boolean}} broker */
+const statusOf = ({ status, isSilent }) => (isSilent ? 'no response' : status);
 
 /** The problems of one broker, or of all. @param {string} [id] */
 const problemsOf = id => (app.overview?.problems ?? []).filter((/** @type {any} */ it) => it.kind !== 'GROUP_BEHIND' && (id ? it.subject === `broker ${id}` : /^broker \d/.test(it.subject)));
@@ -25,11 +28,12 @@ export function brokersPage() {
     command: () => read('/api/v1/metadata/brokers', 'dmq broker list'),
     view() {
       const brokers = app.overview?.brokers ?? [], summary = app.overview?.brokersSummary;
-      return html`<section class="answer"><h1>${summary?.text ?? (app.overview ? 'Brokers' : 'Loading…')}</h1><p>${summary?.detail} Rates are averages of the last 10 s.</p>${problemList(problemsOf())}</section>
-        <table><thead><tr><th>Broker</th><th>Status</th><th class="num">Records/s</th><th class="wide"><span class="hidden">Last 15 minutes</span></th><th class="num wide">Written/s</th><th class="num wide">Sent/s</th><th class="num wide">p99</th><th class="num">Disk</th><th class="num wide">Leads</th><th class="num wide">Replicas</th><th class="num">Can stop</th></tr></thead>
+      return html`<section class="answer"><div class="acts"><button @click=${() => openForm(drain())}>Drain…</button><button @click=${() => openForm(rebalance())}>Rebalance…</button></div>
+          <h1>${summary?.text ?? (app.overview ? 'Brokers' : 'Loading…')}</h1><p>${summary?.detail} Rates are averages of the last 10 s.</p>${problemList(problemsOf())}</section>
+        <table><thead><tr><th>Broker</th><th>Status</th><th class="num">Records/s</th><th class="wide"><span class="hidden">Last 15 minutes</span></th><th class="num wide">Written/s</th><th class="num wide">Sent/s</th><th class="num wide">p99</th><th class="num wide">Logs</th><th class="num">Disk free</th><th class="num wide">Leads</th><th class="num wide">Replicas</th><th class="num">Can stop</th></tr></thead>
         <tbody>${repeat(brokers, (/** @type {any} */ it) => it.brokerId, (/** @type {any} */ it) => html`<tr><td><a data-row href=${`/brokers/${it.brokerId}`}><b>${it.brokerId}</b></a></td>
-          <td><span class="say">${mark(it.status === 'ONLINE' ? 'ok' : 'bad')}${it.status}</span></td><td class="num">${short(it.recordsIn)}</td><td class="wide">${spark(load.of(it.brokerId))}</td><td class="num dim wide">${bytes(it.bytesIn)}</td><td class="num dim wide">${bytes(it.bytesOut)}</td>
-          <td class="num wide">${duration(it.produceP99Ms)}</td><td class="num">${bytes(it.sizeBytes)}</td><td class="num dim wide">${exact(it.leaderPartitions)}</td><td class="num dim wide">${exact(it.replicaPartitions)}</td>${stopCell(`broker ${it.brokerId}`)}</tr>`)}</tbody></table>
+          <td><span class="say">${mark(it.status !== 'ONLINE' ? 'bad' : it.isSilent ? 'warn' : 'ok')}${statusOf(it)}</span></td><td class="num">${short(it.recordsIn)}</td><td class="wide">${spark(load.of(it.brokerId))}</td><td class="num dim wide">${bytes(it.bytesIn)}</td><td class="num dim wide">${bytes(it.bytesOut)}</td>
+          <td class="num wide">${latency(it.produceP99Ms)}</td><td class="num dim wide">${bytes(it.sizeBytes)}</td><td class="num">${bytes(it.diskFreeBytes)}${it.diskBytes ? html`<span class="faint wide"> of ${bytes(it.diskBytes)}</span>` : nothing}</td><td class="num dim wide">${exact(it.leaderPartitions)}</td><td class="num dim wide">${exact(it.replicaPartitions)}</td>${stopCell(`broker ${it.brokerId}`)}</tr>`)}</tbody></table>
         ${map.view()}`;
     },
   };
@@ -54,8 +58,9 @@ export function brokerPage(id) {
       const broker = app.overview?.brokers.find((/** @type {any} */ it) => String(it.brokerId) === id), stop = stopOf(`broker ${id}`);
       if (!broker) return html`<section class="answer"><h1>${app.overview ? `There is no broker ${id}.` : 'Loading…'}</h1></section>`;
       const facts = [
-        ['Status', broker.status], ['REST API', address(broker.url)], ['Kafka', broker.kafka ?? '–'], ['Rack', broker.rack ?? '–'], ['Leads', count(broker.leaderPartitions, 'partition')],
-        ['Replicas', exact(broker.replicaPartitions)], ['Logs on disk', bytes(broker.sizeBytes)], ['Records/s', short(broker.recordsIn)], ['Produce p99', duration(broker.produceP99Ms)],
+        ['Status', statusOf(broker)], ['REST API', address(broker.url)], ['Kafka', broker.kafka ?? '–'], ['Rack', broker.rack ?? '–'], ['Leads', count(broker.leaderPartitions, 'partition')],
+        ['Replicas', exact(broker.replicaPartitions)], ['Logs on disk', bytes(broker.sizeBytes)], ['Disk free', broker.diskBytes ? `${bytes(broker.diskFreeBytes)} of ${bytes(broker.diskBytes)}` : '–'],
+        ['Records/s', short(broker.recordsIn)], ['Produce p99', latency(broker.produceP99Ms)],
         ...(broker.lastHeartbeat ? [['Last heartbeat', moment(broker.lastHeartbeat)]] : []),
       ];
       const own = Object.entries(configs.data?.configs ?? {});

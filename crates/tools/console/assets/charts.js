@@ -1,7 +1,7 @@
 // @ts-check
 /** Drawings. Each has a text for people who cannot see it. */
 import { html, nothing } from './view.js';
-import { short, time } from './format.js';
+import { runs, short, time } from './format.js';
 
 /** A round number that is at least as large. @param {number} value */
 export function ceiling(value) {
@@ -81,10 +81,11 @@ export function labels(markers, place) {
 
 /**
  * One filled line, and optionally a second one, over time. A click calls `choose` with its time.
- * @param {{from: number, step: number, first: (number | null)[], second?: (number | null)[], label: string,
+ * `partial` has the indexes of the values that lack a broker.
+ * @param {{from: number, step: number, first: (number | null)[], second?: (number | null)[], partial?: number[], label: string,
  *   format: (value: number) => string, markers: Marker[], choose: (time: number) => void, cursor?: number}} chart
  */
-export function timeline({ from, step, first, second = [], label, format, markers, choose, cursor }) {
+export function timeline({ from, step, first, second = [], partial = [], label, format, markers, choose, cursor }) {
   const max = ceiling(Math.max(0, ...first.map(value => value ?? 0), ...second.map(value => value ?? 0)));
   const length = Math.max(1, first.length - 1) * step;
   const percent = (/** @type {number} */ at) => (100 * (at - from)) / length;
@@ -103,6 +104,7 @@ export function timeline({ from, step, first, second = [], label, format, marker
       <path class="s-grid" d="M0 0H100M0 25H100M0 50H100M0 75H100"/><path class="s-axis" d="M0 100H100"/>
       <path class="s-fill" d=${area(first, max)}/><path class="s-ink" d=${line(second, max)}/><path class="s-line" d=${line(first, max)}/>
     </svg>
+    ${runs(partial).map(([begin, end]) => html`<i class="partial" style=${`left:${place(from + Math.max(0, begin - 1) * step)};right:${100 - percent(from + end * step)}%`} title="A broker is missing from these values"></i>`)}
     ${shown.filter(marker => marker.state !== 'ok' || labeled.some(it => it.marker === marker)).map(marker => html`<i class=${`event ${marker.state}`} style=${`left:${place(marker.time)}`} title=${`${time(marker.time)} ${marker.text}`}></i>`)}
     ${cursor && cursor >= from && cursor <= from + length ? html`<i class="cursor" style=${`left:${place(cursor)}`}></i>` : nothing}
     <span class="lab y0">${format(max)}</span><span class="lab y50">${format(max / 2)}</span></div>

@@ -34,6 +34,9 @@ export function duration(ms) {
   return `${Math.floor(seconds / 86400)} days`;
 }
 
+/** A response time: `4.1 ms`, `186 ms`, `1.2 s`. @param {number | null | undefined} ms */
+export const latency = ms => (ms != null && ms < 1000 ? `${short(ms)} ms` : duration(ms));
+
 const two = (/** @type {number} */ value) => String(value).padStart(2, '0');
 
 /** Local time of day: `12:17:22`. @param {number} ms */
@@ -91,8 +94,8 @@ export function interleave(lists, byTime) {
   return slots.sort((a, b) => byTime(a.item, b.item)).map(({ items }) => /** @type {T} */ (items.next().value));
 }
 
-/** `0–3, 7`. @param {number[]} numbers */
-export function ranges(numbers) {
+/** The first and the last of each run of consecutive numbers. @param {number[]} numbers */
+export function runs(numbers) {
   const sorted = [...numbers].sort((a, b) => a - b);
   /** @type {[number, number][]} */ const found = [];
   for (const number of sorted) {
@@ -100,8 +103,11 @@ export function ranges(numbers) {
     if (last && number === last[1] + 1) last[1] = number;
     else found.push([number, number]);
   }
-  return found.map(([from, to]) => (from === to ? `${from}` : `${from}–${to}`)).join(', ');
+  return found;
 }
+
+/** `0–3, 7`. @param {number[]} numbers */
+export const ranges = numbers => runs(numbers).map(([from, to]) => (from === to ? `${from}` : `${from}–${to}`)).join(', ');
 
 /** Quotes an argument for a shell, if necessary. @param {string} text */
 export function shell(text) {

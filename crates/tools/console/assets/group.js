@@ -7,7 +7,7 @@ import { capital, count, duration, exact, logText, moment, names, ranges, shell,
 import { mark, timeline } from './charts.js';
 import { deleteGroup, resetOffsets, start } from './actions.js';
 import { rebalanceEvent } from './events.js';
-import { BEHIND_MS } from './groups.js';
+import { BEHIND_MS, CURRENT_MS } from './groups.js';
 import { choose, trend, TREND_STEP_MS } from './throughput.js';
 
 /** The drawing shows at least this time before now. */
@@ -57,8 +57,8 @@ const eventText = line => capital(rebalanceEvent(line)[0]?.note ?? logText(line)
 function lane(all, length, hasOneTopic = false) {
   return repeat(all, it => `${it.topic} ${it.partition}`, it => {
     const isBehind = it.lagMs > BEHIND_MS, read = it.lagMs == null ? null : 100 - (100 * it.lagMs) / length;
-    return html`<tr class=${`lane ${isBehind ? 'stuck' : ''} ${it.isFirst ? 'first' : ''}`}><td class="who">${it.isFirst ? it.member : html`<span class="hidden">${it.member}</span>`}</td>
-      <td class="dim">${hasOneTopic ? '' : `${it.topic}:`}${it.partition}</td>
+    return html`<tr class=${`lane ${isBehind ? 'stuck' : ''} ${it.isFirst ? 'first' : ''}`}><td class="cut who">${it.isFirst ? it.member : html`<span class="hidden">${it.member}</span>`}</td>
+      <td class="cut dim">${hasOneTopic ? '' : `${it.topic}:`}${it.partition}</td>
       <td class="draw"><div class="tape" aria-hidden="true">${read == null ? html`<i class="unknown"></i>` : html`<i class="read" style=${`width:${read}%`}></i><i class="todo" style=${`left:${read}%`}></i><i class="at" style=${`left:${read}%`}></i>`}</div></td>
       <td class="num s">${it.lagMs == null ? 'unknown' : duration(it.lagMs)}</td><td class="num n">${exact(it.lag)}</td><td class="num dim wide" title=${it.committedAt ? `committed ${utc(it.committedAt)}` : 'no committed offset'}>${exact(it.offset)}</td></tr>`;
   });
@@ -131,8 +131,8 @@ function nextSteps({ groupId, explanation }, stuck, outlook) {
 
 /** @param {any} group @param {any[]} clients @param {Stuck} stuck */
 const memberTable = (group, clients, stuck) => html`<section><table><thead><tr><th>Members</th><th>Host</th><th class="wide">Software</th><th>Partitions</th></tr></thead><tbody>${
-  group.members.slice(0, PARTITIONS_MAX).map((/** @type {any} */ member) => html`<tr title=${member.memberId}><td><span class="say">${nameOf(member)}${member === stuck?.member ? mark('warn') : nothing}</span></td>
-    <td class="dim">${hostOf(member)}</td><td class="dim wide">${connectionOf(group, member, clients)?.client.software ?? '–'}</td>
+  group.members.slice(0, PARTITIONS_MAX).map((/** @type {any} */ member) => html`<tr title=${member.memberId}><td class="cut"><span class="say">${nameOf(member)}${member === stuck?.member ? mark('warn') : nothing}</span></td>
+    <td class="dim">${hostOf(member)}</td><td class="cut dim wide">${connectionOf(group, member, clients)?.client.software ?? '–'}</td>
     <td class="cut dim">${member.assignment.map((/** @type {any} */ it) => `${it.topic}: ${ranges(it.partitions)}`).join('; ')}</td></tr>`)}</tbody></table></section>`;
 
 /** @param {any} group */
@@ -147,7 +147,8 @@ function lagTable(group) {
 /** @param {string} name @returns {import('./state.js').Page} */
 export function groupPage(name) {
   const url = path`/api/v1/groups/${name}`;
-  const found = resource(() => call(url)), history = resource(() => trend('group', name)), connections = resource(() => call('/api/v1/connections'));
+  const found = resource(async () => ({ ...await call(url), measuredAt: app.overview?.time ?? Date.now() }));
+  const history = resource(() => trend('group', name)), connections = resource(() => call('/api/v1/connections'));
   const events = resource(() => call(`/api/v1/logs${query({ level: 'INFO', text: `group=${JSON.stringify(name)}` })}`));
   const refreshConnections = atMostEvery(TREND_STEP_MS, connections.refresh);
   let generation = -1;
@@ -170,10 +171,11 @@ export function groupPage(name) {
     view() {
       const { data: group, error } = found;
       if (!group) return html`<section class="answer"><h1>${name}</h1><p role="status">${error?.message ?? 'Loading…'}</p></section>`;
-      const clients = connections.data?.clients ?? [], stuck = stuckMember(group, clients, app.overview?.time ?? Date.now());
+      const clients = connections.data?.clients ?? [], stuck = stuckMember(group, clients, group.measuredAt);
+      const age = (app.overview?.time ?? 0) - group.measuredAt;
       const [headline, evidence] = answer(group);
       return html`<section class="answer"><div class="acts"><button @click=${() => start(resetOffsets(name))}>Reset offsets…</button><button @click=${() => start(deleteGroup(name))}>Delete…</button></div>
-          <h1>${headline}</h1><p>${evidence}</p>${error ? html`<p class="t-warn" role="alert">Not up to date: ${error.message}</p>` : nothing}</section>
+          <h1>${headline}</h1><p>${evidence}</p>${error || age > CURRENT_MS ? html`<p class="t-warn" role="status">Not up to date: these values are ${duration(Math.max(0, age))} old. ${capital(error?.message ?? 'the coordinator has not responded since')}.</p>` : nothing}</section>
         <div class="cols two"><div class="stack"><section><h2>${group.explanation?.healthy === false ? 'Why' : 'State'}</h2>
             <ul class="why">${checks(group, stuck).map(([state, text, note]) => html`<li>${mark(state)}<div>${text}<small>${note}</small></div></li>`)}</ul>
             ${nextSteps(group, stuck, history.data && forecast(history.data))}</section>${group.members.length ? memberTable(group, clients, stuck) : nothing}</div>

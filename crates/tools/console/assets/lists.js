@@ -6,6 +6,8 @@ import { app, read, resource, steady } from './state.js';
 import { count, exact } from './format.js';
 
 const ROWS = 100;
+/** The number of rows with a trend. Each one needs a request. */
+const TRENDS_MAX = 25;
 
 /**
  * The largest width for which columns, limited to it, need `excess` less in total. The widest
@@ -36,7 +38,9 @@ function fitTables() {
     const room = parseFloat(style.gridTemplateColumns) || parent.clientWidth - parseFloat(style.paddingLeft) - parseFloat(style.paddingRight);
     const excess = table.offsetWidth - room;
     if (excess < 1) return null;
-    const cells = /** @type {HTMLElement[]} */ ([...table.querySelectorAll('.cut')]);
+    const cells = /** @type {HTMLTableCellElement[]} */ ([...table.querySelectorAll('.cut')]).filter(cell => cell.offsetWidth);
+    // A cell that spans columns counts only if no other begins at the same place.
+    cells.sort((a, b) => b.colSpan - a.colSpan);
     return widthLimit([...new Map(cells.map(cell => [cell.offsetLeft, cell.offsetWidth])).values()], excess + 1);
   });
   tables.forEach((table, i) => { if (limits[i] != null) table.style.setProperty('--cut', `${limits[i]}px`); });
@@ -56,23 +60,27 @@ export function keepTablesFitted() {
  * @property {string} url
  * @property {string} dmq
  * @property {string} noun
- * @property {{name: string, sort: string, number?: boolean, wide?: boolean}[]} columns The first one sorts upwards.
+ * @property {{name: string, sort: string, number?: boolean, wide?: boolean, isTrend?: boolean}[]} columns The first one sorts upwards.
  * @property {string} sort The column that is sorted first.
  * @property {(row: Row) => unknown} key
  * @property {(row: Row) => import('./view.js').Template} row
  * @property {(overview: any) => string} headline
  * @property {() => unknown} [buttons]
  * @property {() => unknown} empty
+ * @property {(overview: any) => unknown} [note] Follows the number of rows.
+ * @property {(overview: any) => number} [internal] The number of rows that are shown only on request.
+ * @property {(first: Row[]) => void} [loadDetails] Receives the first rows, after they are drawn.
  */
 
 /** @template Row @param {List<Row>} list @returns {import('./state.js').Page} */
 export function listPage(list) {
-  let filter = '', sort = list.sort, descending = sort !== 'name', offset = 0;
+  let filter = '', sort = list.sort, descending = sort !== 'name', offset = 0, internal = false;
   /** @type {Row[]} */ let shown = [];
-  const url = () => `${list.url}${query({ filter, sort, descending, offset, limit: ROWS })}`;
+  const url = () => `${list.url}${query({ filter, sort, descending, offset, limit: ROWS, ...(internal && { internal }) })}`;
   const rows = resource(async () => {
     const { rows, total } = await call(url());
     shown = steady(shown, rows, list.key);
+    globalThis.requestAnimationFrame?.(() => setTimeout(() => list.loadDetails?.(shown.slice(0, TRENDS_MAX))));
     return { total };
   });
   const change = () => { app.update(); rows.refresh(); };
@@ -82,20 +90,24 @@ export function listPage(list) {
     offset = 0;
     change();
   };
-  const head = (/** @type {any} */ column) => html`<th class=${`${column.number ? 'num' : ''} ${column.wide ? 'wide' : ''}`}
+  const internalSwitch = () => {
+    const number = app.overview && list.internal?.(app.overview);
+    return number ? html`<label class="dim"><input type="checkbox" .checked=${internal} @change=${() => { internal = !internal; offset = 0; change(); }}> Show ${count(number, `internal ${list.noun}`)}</label>` : nothing;
+  };
+  const head = (/** @type {any} */ column) => column.isTrend ? html`<th class="trend wide"><span class="hidden">${column.name}</span></th>` : html`<th class=${`${column.number ? 'num' : ''} ${column.wide ? 'wide' : ''}`}
     aria-sort=${column.sort === sort ? (descending ? 'descending' : 'ascending') : nothing}>${column.sort
       ? html`<button class="plain" @click=${() => sortBy(column.sort)}>${column.name}${column.sort === sort ? (descending ? ' ↓' : ' ↑') : ''}</button>` : column.name}</th>`;
   return {
     title: list.title, section: list.section, interval: 2000, loads: 'first', refresh: () => rows.refresh(),
-    command: () => read(url(), list.dmq),
+    command: () => read(url(), internal ? `${list.dmq} --all` : list.dmq),
     view() {
       const total = rows.data?.total ?? 0;
       return html`<section class="answer"><div class="acts">${list.buttons?.() ?? nothing}</div><h1>${app.overview ? list.headline(app.overview) : list.title}</h1>
-          <p>${rows.data ? count(total, list.noun) : 'Loading…'}${filter ? ` with “${filter}”` : ''}</p></section>
-        <label class="filter"><span class="hidden">Filter by name</span><input data-filter type="search" placeholder="Filter by name" .value=${filter} spellcheck="false"
-          @input=${(/** @type {Event} */ event) => { filter = /** @type {HTMLInputElement} */ (event.target).value; offset = 0; change(); }}></label>
+          <p>${rows.data ? count(total, list.noun) : 'Loading…'}${filter ? ` with “${filter}”` : ''}${rows.data ? '. ' : ''}${rows.data && app.overview ? list.note?.(app.overview) : nothing}</p></section>
+        <div class="filters"><label class="filter"><span class="hidden">Filter by name</span><input data-filter type="search" placeholder="Filter by name" .value=${filter} spellcheck="false"
+          @input=${(/** @type {Event} */ event) => { filter = /** @type {HTMLInputElement} */ (event.target).value; offset = 0; change(); }}></label>${internalSwitch()}</div>
         ${rows.error ? html`<p class="t-bad" role="alert">${rows.error.message}</p>` : nothing}
-        ${total ? html`<table><thead><tr>${list.columns.map(head)}</tr></thead><tbody>${repeat(shown, list.key, list.row)}</tbody></table>`
+        ${total ? html`<table class="list"><thead><tr>${list.columns.map(head)}</tr></thead><tbody>${repeat(shown, list.key, list.row)}</tbody></table>`
           : rows.data && !filter ? list.empty() : nothing}
         ${total > ROWS ? html`<p class="pager"><button ?disabled=${!offset} @click=${() => { offset = Math.max(0, offset - ROWS); change(); }}>Previous</button>
           ${exact(offset + 1)} to ${exact(Math.min(total, offset + ROWS))} of ${exact(total)}
@@ -103,3 +115,7 @@ export function listPage(list) {
     },
   };
 }
+
+/** The input that filters a list. @param {string} filter @param {(text: string) => void} set */
+export const filterInput = (filter, set) => html`<label class="filter"><span class="hidden">Filter by name</span><input data-filter type="search" placeholder="Filter by name" .value=${filter} spellcheck="false"
+  @input=${(/** @type {Event} */ event) => set(/** @type {HTMLInputElement} */ (event.target).value)}></label>`;

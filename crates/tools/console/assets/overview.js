@@ -3,11 +3,12 @@
 import { html, nothing } from './view.js';
 import { call, path } from './api.js';
 import { app, read, resource } from './state.js';
-import { bytes, count, duration, exact, short } from './format.js';
+import { bytes, count, exact, latency, short } from './format.js';
 import { mark, replicas, spark } from './charts.js';
 import { firstClient, produceForm, startCommand, startView } from './start.js';
-import { eventSource } from './events.js';
-import { BEHIND_MS } from './groups.js';
+import { awaitsVerdict, eventSource, readHistory } from './events.js';
+import { isBehind, lagCell } from './groups.js';
+import { figure } from './topics.js';
 import { problemList, stopCell } from './problems.js';
 import { throughputChart, trends } from './throughput.js';
 
@@ -19,24 +20,25 @@ const TRENDS_MAX = 12;
 const trendHead = html`<th class="trend"><span class="hidden">Last 15 minutes</span></th>`;
 
 /** Without an answer, the user may not see the metadata nodes. @param {any} overview @param {Trends} load */
-const nodes = ({ answer, nodes, brokers }, load) => html`<section><table><thead><tr><th>Nodes</th><th><span class="hidden">Role</span></th><th class="num">p99</th><th class="num">Can stop</th>${trendHead}</tr></thead><tbody>
+const nodes = ({ answer, nodes, brokers }, load) => html`<section><table class="nodes"><thead><tr><th>Nodes</th><th><span class="hidden">Role</span></th><th class="num">p99</th><th class="num">Can stop</th>${trendHead}</tr></thead><tbody>
   ${(answer ? nodes : []).map((/** @type {any} */ node) => html`<tr><td><a data-row href="/quorum"><b>${node.nodeId ?? '?'}</b></a></td>
     <td class="dim" colspan="2"><span class="say">${node.error ? mark('bad') : nothing}${node.error ? 'does not work' : node.state === 'LEADER' ? 'controller' : 'quorum follower'}</span></td>${stopCell(`metadata node ${node.nodeId}`)}<td class="trend"></td></tr>`)}
   ${brokers.map((/** @type {any} */ broker) => html`<tr><td><a data-row href=${`/brokers/${broker.brokerId}`}><b>${broker.brokerId}</b></a></td>
-    <td class="cut dim"><span class="say">${broker.status === 'ONLINE' ? nothing : mark('bad')}${broker.status === 'ONLINE' ? `leads ${count(broker.leaderPartitions, 'partition')}` : broker.status}</span></td>
-    <td class="num">${duration(broker.produceP99Ms)}</td>${stopCell(`broker ${broker.brokerId}`)}<td class="trend">${spark(load.of(broker.brokerId))}</td></tr>`)}</tbody></table></section>`;
+    <td class="cut dim"><span class="say">${broker.status !== 'ONLINE' ? mark('bad') : broker.isSilent ? mark('warn') : nothing}${
+      broker.status !== 'ONLINE' ? broker.status : broker.isSilent ? 'no response' : `leads ${count(broker.leaderPartitions, 'partition')}`}</span></td>
+    <td class="num">${latency(broker.produceP99Ms)}</td>${stopCell(`broker ${broker.brokerId}`)}<td class="trend">${spark(load.of(broker.brokerId))}</td></tr>`)}</tbody></table></section>`;
 
 /** @param {any} groups @param {Trends} lag */
 const groups = (groups, lag) => html`<section><table><thead><tr><th>Groups by lag</th><th class="num">Lag</th><th class="num">Records</th>${trendHead}</tr></thead><tbody>
   ${groups.top.map((/** @type {any} */ group) => html`<tr><td class="cut"><a data-row href=${path`/groups/${group.groupId}`}>${group.groupId}</a></td>
-    <td class=${group.lagMs > BEHIND_MS ? 'num t-warn' : 'num'}>${duration(group.lagMs)}</td><td class="num dim">${exact(group.lag)}</td><td class="trend">${spark(lag.of(group.groupId), group.lagMs > BEHIND_MS)}</td></tr>`)}
+    ${lagCell(group)}<td class="num dim">${exact(group.lag)}</td><td class="trend">${spark(lag.of(group.groupId), isBehind(group))}</td></tr>`)}
   ${groups.total > groups.top.length ? html`<tr><td colspan="4"><a class="dim" href="/groups">${count(groups.total - groups.top.length, 'other')}</a></td></tr>` : nothing}
   ${groups.total ? nothing : html`<tr><td class="dim" colspan="4">No consumer groups yet.</td></tr>`}</tbody></table></section>`;
 
 /** @param {any} topics @param {Trends} rate */
 const topics = (topics, rate) => html`<section><table><thead><tr><th>Topics by throughput</th><th class="num">Records/s</th><th class="num">Size</th>${trendHead}</tr></thead><tbody>
   ${topics.top.map((/** @type {any} */ topic) => html`<tr><td class="cut"><span class="say">${topic.offline ? mark('bad') : topic.underReplicated ? mark('warn') : nothing}<a data-row href=${path`/topics/${topic.topicName}`}>${topic.topicName}</a></span></td>
-    <td class="num" title="average of the last 10 s">${short(topic.recordsIn)}</td><td class="num dim">${bytes(topic.sizeBytes)}</td><td class="trend">${spark(rate.of(topic.topicName))}</td></tr>`)}
+    <td class="num" title="average of the last 10 s">${figure(topic, short(topic.recordsIn))}</td><td class="num dim">${figure(topic, bytes(topic.sizeBytes))}</td><td class="trend">${spark(rate.of(topic.topicName))}</td></tr>`)}
   ${topics.total > topics.top.length ? html`<tr><td colspan="4"><a class="dim" href="/topics">${count(topics.total - topics.top.length, 'other')}</a></td></tr>` : nothing}</tbody></table></section>`;
 
 /** The replicas of all partitions by broker. */

@@ -8,14 +8,19 @@ import { BEHIND_MS } from './groups.js';
 
 /** The number of groups that are asked for their topics. */
 const GROUPS_MAX = 50;
+/** The list names at most this many topics of a group. */
+const TOPICS_MAX = 100;
 
 /** Those with the largest lag come first. @param {string} topic */
 export async function readersOf(topic) {
   const { rows, total } = await call(`/api/v1/lists/groups${query({ sort: 'lag', descending: true, limit: GROUPS_MAX })}`);
-  const answers = await Promise.allSettled(rows.map((/** @type {any} */ it) => call(path`/api/v1/groups/${it.groupId}`)));
+  const mayRead = (/** @type {any} */ { topics = [] }) => !topics.length || topics.length >= TOPICS_MAX || topics.some((/** @type {any} */ it) => wanted.includes(it.topic));
+  const candidates = rows.filter(mayRead);
+  // A coordinator that hangs would delay the others.
+  const answers = await Promise.allSettled(candidates.filter((/** @type {any} */ it) => !it.isOutdated).map((/** @type {any} */ it) => call(path`/api/v1/groups/${it.groupId}`)));
   const known = answers.flatMap(answer => (answer.status === 'fulfilled' ? [answer.value] : []));
-  const groups = known.map(group => ({ ...group, offsets: group.offsets.filter((/** @type {any} */ it) => it.topic === topic) }));
-  return { groups: groups.filter(group => group.offsets.length), unknown: total - known.length };
+  const groups = known.map(group => ({ ...group, offsets: group.offsets.filter((/** @type {any} */ it) => wanted.includes(it.topic)) }));
+  return { groups: groups.filter(group => group.offsets.length), unknown: total - rows.length + candidates.length - known.length };
 }
 
 /** @param {{groups: any[], unknown: number}} readers */

@@ -3,7 +3,7 @@
 import { html, nothing } from './view.js';
 import { call, query } from './api.js';
 import { app, atMostEvery, resource } from './state.js';
-import { bytes, duration, short } from './format.js';
+import { bytes, latency, names, short } from './format.js';
 import { timeline } from './charts.js';
 
 /** The console keeps the throughput of this time. */
@@ -34,6 +34,12 @@ export function trends(kind, rows) {
 /** A click into a chart opens the cluster at that time. @param {number} time */
 export const choose = time => app.go(`/timeline?at=${Math.round(time)}`);
 
+/** Names the brokers that are missing from the totals. `null` if the totals are complete. @param {any} overview */
+export function partialNote({ brokers, throughput }) {
+  const missing = brokers.filter((/** @type {any} */ it) => it.status === 'ONLINE' && it.recordsIn == null).map((/** @type {any} */ it) => it.brokerId);
+  return throughput.isPartial ? html`<span class="t-warn">The figures do not include ${missing.length === 1 ? 'broker' : 'brokers'} ${names(missing)}.</span>` : null;
+}
+
 /** @param {number} lengthMs */
 export function throughputChart(lengthMs) {
   const series = resource(() => call(`/api/v1/series${query({ from: Date.now() - lengthMs })}`));
@@ -47,9 +53,9 @@ export function throughputChart(lengthMs) {
       // The console may be younger than the chart is long.
       const minutes = Math.round((data.bytesIn.length * data.step) / 60000);
       const title = minutes >= 60 ? 'Last hour' : minutes > 1 ? `Last ${minutes} minutes` : 'Last minute';
-      return html`<section><div class="head"><h2>${title}</h2><span class="right note"><span class="key-in">written <b>${bytes(value('bytesIn'))}</b>/s</span>
-        <span class="key-out">read <b>${bytes(value('bytesOut'))}</b>/s</span> <span class="wide"><b>${short(value('recordsIn'))}</b> records/s, produce p99 <b>${duration(value('produceP99Ms'))}</b></span></span></div>
-        ${timeline({ from: data.from, step: data.step, first: data.bytesIn, second: data.bytesOut, label: 'Bytes written per second', format: bytes, markers, choose, cursor })}</section>`;
+      return html`<section><div class="head"><h2>${title}</h2>${(!cursor && partialNote(app.overview)) || nothing}<span class="right note"><span class="key-in">written <b>${bytes(value('bytesIn'))}</b>/s</span>
+        <span class="key-out">read <b>${bytes(value('bytesOut'))}</b>/s</span> <span class="wide"><b>${short(value('recordsIn'))}</b> records/s, produce p99 <b>${latency(value('produceP99Ms'))}</b></span></span></div>
+        ${timeline({ from: data.from, step: data.step, first: data.bytesIn, second: data.bytesOut, partial: data.partial, label: 'Bytes written per second', format: bytes, markers, choose, cursor })}</section>`;
     },
   };
 }

@@ -30,11 +30,18 @@ export function defects(partitions) {
   return { offline, lacking };
 }
 
-/** @param {any[]} partitions @param {string} [search] The query of the links. */
-export const partitionTable = (partitions, search = '') => html`<table><thead><tr><th>Partition</th><th>Leader</th><th>Replicas</th><th>State</th><th class="num wide">Leader epoch</th></tr></thead>
+/** @typedef {Record<number, {logStartOffset: number, highWatermark: number, sizeBytes: number} | undefined>} Logs */
+
+/** @param {Logs[number]} log */
+const logCells = log => html`<td class="num dim wide">${exact(log?.logStartOffset)}</td><td class="num">${exact(log?.highWatermark)}</td><td class="num">${bytes(log?.sizeBytes)}</td>`;
+
+/** @param {any[]} partitions @param {string} [search] The query of the links. @param {Logs} [logs] The past has none. */
+export const partitionTable = (partitions, search = '', logs) => html`<table class="list"><thead><tr><th>Partition</th>${
+  logs ? html`<th class="num wide">First offset</th><th class="num">Next offset</th><th class="num">Size</th>` : nothing}<th class=${logs ? 'wide' : ''}>Leader</th><th class=${logs ? 'wide' : ''}>Replicas</th><th>State</th><th class="num wide">Leader epoch</th></tr></thead>
   <tbody>${partitions.slice(0, PARTITIONS_MAX).map(it => {
     const { state, text } = stateOf(it);
-    return html`<tr><td>${it.id}</td><td>${it.leader == null ? '–' : html`<a href=${`/brokers/${it.leader}${search}`}>${it.leader}</a>`}</td><td class="dim">${it.replicas.join(', ')}</td><td><span class="say">${mark(state)}${text}</span></td><td class="num dim wide">${it.leaderEpoch}</td></tr>`;
+    return html`<tr><td>${it.id}</td>${logs ? logCells(logs[it.id]) : nothing}<td class=${logs ? 'wide' : ''}>${it.leader == null ? '–' : html`<a href=${`/brokers/${it.leader}${search}`}>${it.leader}</a>`}</td>
+      <td class=${logs ? 'dim wide' : 'dim'}>${it.replicas.join(', ')}</td><td class="cut"><span class="say">${mark(state)}${text}</span></td><td class="num dim wide">${it.leaderEpoch}</td></tr>`;
   })}</tbody></table>${partitions.length > PARTITIONS_MAX ? html`<p class="faint">and ${exact(partitions.length - PARTITIONS_MAX)} more</p>` : nothing}`;
 
 /** @param {string} name @param {URLSearchParams} search @returns {import('./state.js').Page} */
@@ -42,15 +49,18 @@ export function topicPage(name, search) {
   const url = path`/api/v1/metadata/topics/${name}`;
   const wanted = search.get('tab') ?? '', tab = TABS.includes(wanted) ? wanted : 'records';
   const topic = resource(() => call(url));
-  const row = resource(async () => (await call(`/api/v1/lists/topics${query({ filter: name, limit: 1000 })}`)).rows.find((/** @type {any} */ it) => it.topicName === name));
-  const history = resource(() => call(`/api/v1/metadata/history${query({ topic: name, limit: 100 })}`));
+  const row = resource(async () => (await call(`/api/v1/lists/topics${query({ filter: name, internal: true, limit: 1000 })}`)).rows.find((/** @type {any} */ it) => it.topicName === name));
+  const history = resource(async () => (await readHistory({ topic: name })).events);
+  const effective = settingsTable({ topic: name }, search.get('filter') ?? '');
   const writers = resource(() => call(path`/api/v1/topics/${name}/writers`));
+  const logs = resource(() => call(`/api/v1/lists/partitions${query({ topic: name })}`));
   const readers = resource(() => readersOf(name));
   const list = records(name, search);
   let isStarted = false, readersDue = 0;
 
-  const partitions = () => html`${partitionTable(topic.data.partitions)}
-    <p><button @click=${() => start(addPartitions(name, topic.data.partitions.length))}>Add partitions…</button></p>`;
+  const partitions = () => html`${partitionTable(topic.data.partitions, '', logs.data ?? {})}
+    ${logs.data && Object.keys(logs.data).length < topic.data.partitions.length ? html`<p class="dim">Offsets and sizes come from the metrics of the leaders, which require the permission Describe on the cluster and list only the largest partitions.</p>` : nothing}
+    <p class="buttons"><button @click=${() => start(addPartitions(name, topic.data.partitions.length))}>Add partitions…</button></p>`;
   const producers = () => {
     if (!writers.data) return html`<p class="dim">${writers.error?.message ?? 'Loading…'}</p>`;
     const { writers: rows, missingBrokers: missing } = writers.data;
@@ -76,13 +86,13 @@ export function topicPage(name, search) {
   const headline = () => {
     const retention = Number(topic.data.configs['retention.ms'] ?? NaN);
     const kept = retention > 0 ? ` and retains them for ${duration(retention)}` : retention === -1 ? ' and retains them forever' : '';
-    return row.data?.recordsIn ? `${name} receives ${short(row.data.recordsIn)} records per second${kept}.` : `${name} stores records in ${count(topic.data.partitions.length, 'partition')}${kept}.`;
+    return row.data?.recordsIn ? `${name} receives ${row.data.isPartial ? 'at least ' : ''}${short(row.data.recordsIn)} records per second${kept}.` : `${name} stores records in ${count(topic.data.partitions.length, 'partition')}${kept}.`;
   };
   /** @type {import('./state.js').Page} */ const page = {
     title: name, section: '/topics', parent: '/topics', interval: 5000, close: list.close,
     async reload() { isStarted = false; await page.refresh?.(); },
     async refresh() {
-      await Promise.all([topic.refresh(), row.refresh()]);
+      await Promise.all([topic.refresh(), row.refresh(), tab === 'partitions' && logs.refresh()]);
       if (topic.data) list.setPartitions(topic.data.partitions.length);
       if (tab === 'producers') await writers.refresh();
       if (tab === 'history') await history.refresh();
@@ -100,11 +110,12 @@ export function topicPage(name, search) {
       if (!data) return html`<section class="answer"><h1>${name}</h1><p role="status">${error?.message ?? 'Loading…'}</p></section>`;
       const { offline, lacking } = defects(data.partitions);
       return html`<section class="answer"><div class="acts"><button @click=${() => start(produce(name))}>Produce a record…</button></div><h1>${headline()}</h1>
-          <p>${row.data?.recordsIn ? `${count(data.partitions.length, 'partition')}, replication` : 'Replication'} factor ${data.replicationFactor}${row.data?.sizeBytes ? `, ${bytes(row.data.sizeBytes)}` : ''}.${offline ? html` <span class="t-bad">${count(offline, 'partition')} without a leader.</span>` : nothing}${
+          <p>${row.data?.recordsIn ? `${count(data.partitions.length, 'partition')}, replication` : 'Replication'} factor ${data.replicationFactor}${row.data?.sizeBytes ? `, ${row.data.isPartial ? 'at least ' : ''}${bytes(row.data.sizeBytes)}` : ''}${
+            row.data?.groupCount ? `, ${count(row.data.groupCount, 'consumer group')}` : ''}.${offline ? html` <span class="t-bad">${count(offline, 'partition')} without a leader.</span>` : nothing}${
             lacking ? html` <span class="t-warn">Replicas are missing from ${count(lacking, 'partition')}.</span>` : nothing}</p>
           ${error ? html`<p class="t-warn" role="alert">Not up to date: ${error.message}</p>` : nothing}</section>
         <nav class="tabs" aria-label="Parts of the topic">${TABS.map(it => html`<a href=${path`/topics/${name}` + (it === 'records' ? '' : `?tab=${it}`)} aria-current=${it === tab ? 'page' : nothing}>${it[0].toUpperCase() + it.slice(1)}${
-          it === 'partitions' ? html`<small>${data.partitions.length}</small>` : it === 'settings' ? html`<small>${Object.keys(data.configs).length}</small>` : nothing}</a>`)}</nav>
+          it === 'groups' && row.data?.groupCount ? html`<small>${exact(row.data.groupCount)}</small>` : it === 'partitions' ? html`<small>${data.partitions.length}</small>` : it === 'settings' ? html`<small>${Object.keys(data.configs).length}</small>` : nothing}</a>`)}</nav>
         <section>${content()}</section>`;
     },
   };

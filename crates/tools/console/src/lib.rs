@@ -34,6 +34,11 @@ mod overview_api;
 mod server;
 mod session_api;
 mod sessions;
+mod tiers;
+mod transactions;
+mod settings_api;
+mod timeline;
+mod topic_details;
 mod upstream;
 mod watch;
 

@@ -10,14 +10,16 @@ use axum::{
     response::{IntoResponse as _, Response},
 };
 use common::BrokerId;
-use http_api::{TopicInfo, groups::GroupListEntry};
+use http_api::TopicInfo;
 use http_server::{NoQueryParams, ProblemResponse, QueryParams};
+use itertools::Itertools as _;
 use serde::{Deserialize, Serialize};
 
 use crate::{
     Console,
-    observer::{Observed, TopicRow},
+    observer::{GroupRow, Observed, TopicRow},
     overview_api::observer,
+    topic_details::{Readers, TopicDetails},
 };
 
 /// The default number of rows per page.
@@ -48,6 +50,9 @@ pub(crate) struct ListQuery {
     #[serde(default)]
     offset: usize,
     limit: Option<usize>,
+    /// Whether to include internal topics.
+    #[serde(default)]
+    internal: bool,
 }
 
 /// A column of a list.
@@ -61,7 +66,7 @@ enum Column {
     SizeBytes,
     /// Topics: by the number of leaderless partitions, then under-replicated ones.
     Missing,
-    /// Groups: the age of the first unread record.
+    /// The age of the first unread record. For a topic, that of the group that is furthest behind.
     Lag,
     Members,
 }
@@ -100,7 +105,17 @@ pub(crate) async fn topics(
     headers: HeaderMap,
 ) -> Result<Response, ProblemResponse> {
     let observed = observer(&console, &headers)?.recent().await?;
-    Ok(Json(query.apply(&observed.topics, |row| row.topic_name.as_str(), compare_topics)).into_response())
+    let readers = Readers::of(&observed.groups);
+    let compare =
+        |column: Column, (a, _): &(&TopicRow, &TopicInfo), (b, _): &(&TopicRow, &TopicInfo)| match column {
+            Column::Lag => readers.highest_lag(a).cmp(&readers.highest_lag(b)),
+            _ => compare_topics(column, a, b),
+        };
+    let all = observed.topics.iter().zip(&observed.image.topics);
+    let shown: Vec<_> = all.filter(|(row, _)| query.internal || !row.is_internal).collect();
+    let Page { rows, total } = query.apply(&shown, |(row, _)| row.topic_name.as_str(), compare);
+    let rows = rows.into_iter().map(|(row, topic)| TopicDetails::new(row, topic, &readers)).collect();
+    Ok(Json(Page { rows, total }).into_response())
 }
 
 /// `GET /api/v1/lists/groups`
@@ -136,8 +151,10 @@ pub(crate) async fn find(
     let brokers = observed.image.brokers.iter();
     let brokers = brokers.map(|broker| ("broker", Cow::<str>::from(broker.broker_id.to_string())));
     let all = groups.chain(topics).chain(brokers);
-    let found = all.filter(|(_, name)| query.matches(name)).take(RESULTS_MAX);
-    let found: Vec<Found> = found.map(|(kind, name)| Found { kind, name: name.into_owned() }).collect();
+    // The shortest names come first, so that many longer ones do not hide an exact match.
+    let matching = all.filter(|(_, name)| query.matches(name)).enumerate();
+    let found = matching.k_smallest_by_key(RESULTS_MAX, |(index, (_, name))| (name.len(), *index));
+    let found: Vec<Found> = found.map(|(_, (kind, name))| Found { kind, name: name.into_owned() }).collect();
     Ok(Json(found).into_response())
 }
 
@@ -190,7 +207,7 @@ fn compare_topics(column: Column, a: &TopicRow, b: &TopicRow) -> Ordering {
     }
 }
 
-fn compare_groups(column: Column, a: &GroupListEntry, b: &GroupListEntry) -> Ordering {
+fn compare_groups(column: Column, a: &GroupRow, b: &GroupRow) -> Ordering {
     match column {
         Column::Lag => (a.lag_ms, a.lag).cmp(&(b.lag_ms, b.lag)),
         Column::Members => a.members.cmp(&b.members),
@@ -247,6 +264,7 @@ mod tests {
             replication_factor: 3,
             under_replicated: 0,
             offline: 0,
+            is_partial: false,
             metrics: Default::default(),
         };
         row.metrics.records_in = records_in;
@@ -260,6 +278,7 @@ mod tests {
             sort: if query.contains("rate") { Column::RecordsIn } else { Column::Name },
             offset: usize::from(query.contains("second")),
             limit: query.contains("two").then_some(2),
+            ..ListQuery::default()
         };
         let rows = [row("orders", Some(5.0)), row("b", None), row("Orders-eu", Some(7.0)), row("a", None)];
         let page = query.apply(&rows, |row| row.topic_name.as_str(), compare_topics);

@@ -77,6 +77,7 @@ pub(crate) fn router(console: Arc<Console>, pools: Metrics) -> Router {
         .route("/api/v1/live", get(live::stream))
         .route("/api/v1/lists/topics", get(lists::topics))
         .route("/api/v1/lists/groups", get(lists::groups))
+        .route("/api/v1/lists/partitions", get(crate::topic_details::partitions))
         .route("/api/v1/lists/replicas", get(lists::replicas))
         .route("/api/v1/find", get(lists::find))
         .route("/api/v1/drills", get(drills::list).post(drills::start))

@@ -1,16 +1,26 @@
-//! The readiness and the metrics of the brokers. All users who may see them share the responses, so
-//! additional users do not cause more requests.
+//! The readiness and the metrics of the brokers.
+//!
+//! Each broker has its own requests and its own interval, so a slow one does not delay the others.
+//! All users who may see the responses share them, so additional users do not cause more requests.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
 
 use axum::http::StatusCode;
 use common::BrokerId;
 use futures_util::future::{join, join_all};
 use http_api::{Readiness, paths};
 use metadata_client::survey;
-use tokio::{sync::Mutex, time::Instant};
+use runtime::{TaskKind, Tasks};
+use tokio::{
+    sync::{Semaphore, watch},
+    time::{Instant, timeout},
+};
 
-use super::counters::BrokerCounters;
+use super::{counters::BrokerCounters, series::STEP_MS};
 use crate::{
     login::Login,
     upstream::{READ_TIMEOUT, Upstream},
@@ -21,122 +31,161 @@ const CONCURRENT_BROKERS: usize = 32;
 
 /// The interval between requests, as a multiple of the response time. This limits the cost to a
 /// loaded broker to about one percent of a CPU.
-pub(super) const PAUSE_FACTOR: u32 = 100;
+const PAUSE_FACTOR: u32 = 100;
 
-/// The brokers to read, with their base URLs.
-type BrokerUrls = Vec<(BrokerId, String)>;
+/// The minimum interval between requests to a broker.
+pub(super) const INTERVAL_MIN: Duration = Duration::from_millis(STEP_MS);
+
+/// The maximum interval between requests to a broker. Throughput is averaged over this interval.
+const INTERVAL_MAX: Duration = Duration::from_secs(10);
+
+/// A broker with its base URL.
+pub(super) type BrokerUrl = (BrokerId, String);
 
 /// The state of a broker.
 #[derive(Debug)]
 pub(super) struct BrokerResponse {
-    pub(super) id: BrokerId,
+    /// When the requests were sent.
+    pub(super) read_at: Instant,
     pub(super) readiness: Result<Readiness, String>,
-    /// The metrics, or on failure the HTTP status if the broker responded.
-    pub(super) counters: Result<BrokerCounters, Option<StatusCode>>,
+    pub(super) counters: Result<Arc<BrokerCounters>, NoCounters>,
     duration: Duration,
 }
 
-/// The responses from all brokers at one moment.
-#[derive(Debug)]
-pub(super) struct BrokerReading {
-    /// When the requests were sent.
-    pub(super) read_at: Instant,
-    ended_at: Instant,
-    pub(super) responses: Vec<BrokerResponse>,
-    brokers: BrokerUrls,
+/// Why a response has no metrics.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum NoCounters {
+    NotRequested,
+    /// The broker refused this user. Others may have the permission.
+    Refused(Login, StatusCode),
+    Failed,
 }
 
-impl BrokerReading {
-    /// Reads the state of all brokers. `has_metrics` indicates whether the user may see the
-    /// metrics.
-    pub(super) async fn read(
-        upstream: &Upstream,
-        login: &Login,
-        brokers: BrokerUrls,
-        has_metrics: bool,
-    ) -> Self {
-        let read_at = Instant::now();
-        let mut responses = Vec::with_capacity(brokers.len());
-        for some in brokers.chunks(CONCURRENT_BROKERS) {
-            let requests = some.iter().map(|(id, url)| read_broker(upstream, login, *id, url, has_metrics));
-            responses.extend(join_all(requests).await);
-        }
-        Self { read_at, ended_at: Instant::now(), responses, brokers }
+impl BrokerResponse {
+    /// The time until the next request.
+    pub(super) fn interval(&self) -> Duration {
+        self.duration.saturating_mul(PAUSE_FACTOR).clamp(INTERVAL_MIN, INTERVAL_MAX)
     }
 
-    /// The longest time that a broker took to return its metrics. Includes requests that timed out.
-    pub(super) fn duration(&self) -> Duration {
-        self.responses.iter().map(|response| response.duration).max().unwrap_or_default()
-    }
-
-    /// Whether a broker refused the user. Other users may have the permission.
-    fn is_refused(&self) -> bool {
-        self.responses.iter().any(|response| {
-            matches!(response.counters, Err(Some(StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN)))
-        })
+    fn applies_to(&self, login: &Login) -> bool {
+        !matches!(&self.counters, Err(NoCounters::Refused(refused, _)) if refused != login)
     }
 }
 
-/// The most recent responses. Clones share them.
-#[derive(Debug, Clone, Default)]
-pub(super) struct SharedReading(Arc<Mutex<Option<Arc<BrokerReading>>>>);
+/// The requests to one broker.
+#[derive(Debug, Default)]
+struct BrokerSlot {
+    last: Option<Arc<BrokerResponse>>,
+    is_reading: bool,
+}
 
-impl SharedReading {
-    /// Returns the cached responses if they are younger than `age_max`, and queries the brokers
-    /// otherwise. Call this only for users with Describe permission on the cluster.
+/// The user on whose behalf brokers are read.
+#[derive(Debug, Clone)]
+pub(super) struct Reader {
+    pub(super) upstream: Upstream,
+    pub(super) login: Login,
+    /// Whether the user may see the metrics.
+    pub(super) has_metrics: bool,
+}
+
+/// The most recent response of each broker. Clones share them.
+#[derive(Debug, Clone)]
+pub(super) struct BrokerReadings {
+    slots: Arc<Mutex<BTreeMap<BrokerUrl, watch::Sender<BrokerSlot>>>>,
+    permits: Arc<Semaphore>,
+    tasks: Tasks,
+}
+
+impl BrokerReadings {
+    pub(super) fn new(tasks: Tasks) -> Self {
+        Self { slots: Arc::default(), permits: Arc::new(Semaphore::new(CONCURRENT_BROKERS)), tasks }
+    }
+
+    /// Starts the requests that are due, and waits up to `patience` for those. Returns the latest
+    /// response of each broker that has one. Brokers for which `is_hurried` holds are read at the
+    /// minimum interval while they respond.
     pub(super) async fn get(
         &self,
-        upstream: &Upstream,
-        login: &Login,
-        brokers: BrokerUrls,
-        age_max: Duration,
-    ) -> Arc<BrokerReading> {
-        let requested_at = Instant::now();
-        // Other users wait here and then get the same responses, even if a broker has timed out.
-        let mut last = self.0.lock().await;
-        if let Some(reading) = &*last
-            && reading.brokers == brokers
-            && (reading.read_at.elapsed() < age_max || reading.ended_at > requested_at)
-        {
-            return Arc::clone(reading);
+        reader: &Reader,
+        brokers: &[BrokerUrl],
+        is_hurried: impl Fn(BrokerId) -> bool,
+        patience: Duration,
+    ) -> BTreeMap<BrokerId, Arc<BrokerResponse>> {
+        let slots = self.slots_of(brokers);
+        let mut started = Vec::new();
+        for ((id, url), slot) in brokers.iter().zip(&slots) {
+            let is_current = |last: &Arc<BrokerResponse>| {
+                let is_hurried = is_hurried(*id) && last.counters.is_ok();
+                let interval = if is_hurried { INTERVAL_MIN } else { last.interval() };
+                last.applies_to(&reader.login) && last.read_at.elapsed() < interval
+            };
+            let is_due = slot.send_if_modified(|slot| {
+                let is_due = !slot.is_reading && !slot.last.as_ref().is_some_and(is_current);
+                slot.is_reading |= is_due;
+                is_due
+            });
+            if is_due {
+                started.push(slot.subscribe());
+                self.start(reader.clone(), url.clone(), slot.clone());
+            }
         }
-        let reading = Arc::new(BrokerReading::read(upstream, login, brokers, true).await);
-        if !reading.is_refused() {
-            *last = Some(Arc::clone(&reading));
+        if !patience.is_zero() {
+            let ends =
+                started.iter_mut().map(|slot| async { slot.wait_for(|it| !it.is_reading).await.is_ok() });
+            // A later call returns the responses that take longer.
+            let _ = timeout(patience, join_all(ends)).await;
         }
-        reading
+        let last = |slot: &watch::Sender<BrokerSlot>| slot.borrow().last.clone();
+        let responses = brokers.iter().zip(&slots).filter_map(|((id, _), slot)| Some((*id, last(slot)?)));
+        responses.filter(|(_, response)| response.applies_to(&reader.login)).collect()
+    }
+
+    /// Returns the slots of these brokers, and forgets all others.
+    fn slots_of(&self, brokers: &[BrokerUrl]) -> Vec<watch::Sender<BrokerSlot>> {
+        let mut all = self.slots.lock().unwrap_or_else(PoisonError::into_inner);
+        let slots: Vec<_> = brokers.iter().map(|broker| all.remove(broker).unwrap_or_default()).collect();
+        *all = brokers.iter().cloned().zip(slots.iter().cloned()).collect();
+        slots
+    }
+
+    fn start(&self, reader: Reader, url: String, slot: watch::Sender<BrokerSlot>) {
+        let permits = Arc::clone(&self.permits);
+        self.tasks.spawn(TaskKind::Background, "console.read_broker", move |_| async move {
+            let _permit = permits.acquire().await;
+            let last = Some(Arc::new(reader.read(&url).await));
+            slot.send_replace(BrokerSlot { last, is_reading: false });
+        });
     }
 }
 
-async fn read_broker(
-    upstream: &Upstream,
-    login: &Login,
-    id: BrokerId,
-    url: &str,
-    has_metrics: bool,
-) -> BrokerResponse {
-    let counters = async {
-        let started = Instant::now();
-        let counters = if has_metrics { read_counters(upstream, login, url).await } else { Err(None) };
-        (counters, started.elapsed())
-    };
-    let (readiness, (counters, duration)) =
-        join(survey::readiness(&upstream.as_user(login), url, READ_TIMEOUT), counters).await;
-    BrokerResponse { id, readiness, counters, duration }
-}
-
-async fn read_counters(
-    upstream: &Upstream,
-    login: &Login,
-    url: &str,
-) -> Result<BrokerCounters, Option<StatusCode>> {
-    let Ok(response) = upstream.fetch(login, url, paths::METRICS, None, READ_TIMEOUT).await else {
-        return Err(None);
-    };
-    if response.status != StatusCode::OK {
-        return Err(Some(response.status));
+impl Reader {
+    async fn read(&self, url: &str) -> BrokerResponse {
+        let read_at = Instant::now();
+        let counters = async { (self.read_counters(url).await, read_at.elapsed()) };
+        let (readiness, (counters, duration)) =
+            join(survey::readiness(&self.upstream.as_user(&self.login), url, READ_TIMEOUT), counters).await;
+        if readiness.is_err() {
+            self.upstream.avoid_broker(url);
+        }
+        BrokerResponse { read_at, readiness, counters, duration }
     }
-    Ok(BrokerCounters::parse(&String::from_utf8_lossy(&response.body)))
+
+    async fn read_counters(&self, url: &str) -> Result<Arc<BrokerCounters>, NoCounters> {
+        if !self.has_metrics {
+            return Err(NoCounters::NotRequested);
+        }
+        // Otherwise the broker measures the lag of groups, and waits for each leader that hangs.
+        let path = format!("{}?local=true", paths::METRICS);
+        let response = self.upstream.fetch(&self.login, url, &path, None, READ_TIMEOUT).await;
+        let response = response.map_err(|_| NoCounters::Failed)?;
+        match response.status {
+            StatusCode::OK => Ok(Arc::new(BrokerCounters::parse(&String::from_utf8_lossy(&response.body)))),
+            StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => {
+                Err(NoCounters::Refused(self.login.clone(), response.status))
+            }
+            _ => Err(NoCounters::Failed),
+        }
+    }
 }
 
 #[cfg(test)]
@@ -145,24 +194,28 @@ mod tests {
 
     use axum::{Router, extract::Request};
     use http_server::{HttpLimits, KnownHosts};
-    use runtime::Tasks;
 
     use super::*;
 
+    fn login(user: &str) -> Login {
+        Login::basic(user, "pencil").unwrap()
+    }
+
+    fn response(duration: Duration, counters: NoCounters) -> BrokerResponse {
+        let readiness = Err("no response".to_owned());
+        BrokerResponse { read_at: Instant::now(), readiness, counters: Err(counters), duration }
+    }
+
     #[test]
     fn a_broker_without_a_response_is_slow() {
-        let response = |duration, counters| BrokerResponse {
-            id: BrokerId(101),
-            readiness: Err("no response".to_owned()),
-            counters,
-            duration,
-        };
-        let fast = response(Duration::from_millis(5), Ok(BrokerCounters::parse("")));
-        let responses = vec![fast, response(READ_TIMEOUT, Err(None))];
-        let now = Instant::now();
-        let reading = BrokerReading { read_at: now, ended_at: now, responses, brokers: Vec::new() };
-        assert_eq!(reading.duration(), READ_TIMEOUT);
-        assert!(!reading.is_refused());
+        assert_eq!(response(READ_TIMEOUT, NoCounters::Failed).interval(), INTERVAL_MAX);
+        assert_eq!(response(Duration::from_millis(5), NoCounters::Failed).interval(), INTERVAL_MIN);
+    }
+
+    #[test]
+    fn a_refusal_applies_only_to_its_user() {
+        let refusal = response(Duration::ZERO, NoCounters::Refused(login("bob"), StatusCode::FORBIDDEN));
+        assert!(refusal.applies_to(&login("bob")) && !refusal.applies_to(&login("alice")));
     }
 
     #[tokio::test]
@@ -180,23 +233,25 @@ mod tests {
             }
         };
         let listener = runtime::listen::bind("127.0.0.1", 0).await.unwrap();
-        let url = format!("http://{}", listener.local_addr().unwrap());
+        let brokers = [(BrokerId(101), format!("http://{}", listener.local_addr().unwrap()))];
         let router = Router::new().fallback(respond);
         http_server::serve(&tasks, listener, router, HttpLimits::default(), KnownHosts::default());
 
-        let (upstream, shared) = (Upstream::new(Vec::new(), None), SharedReading::default());
-        let read = async |user: &str, age_max: Duration| {
-            let (login, brokers) =
-                (Login::basic(user, "pencil").unwrap(), vec![(BrokerId(101), url.clone())]);
-            let reading = shared.get(&upstream, &login, brokers, age_max).await;
-            assert!(reading.responses[0].counters.is_ok(), "{reading:?}");
+        let (upstream, shared) = (Upstream::new(Vec::new(), None), BrokerReadings::new(tasks.clone()));
+        let read = async |user: &str, patience: Duration| {
+            let reader = Reader { upstream: upstream.clone(), login: login(user), has_metrics: true };
+            shared.get(&reader, &brokers, |_| false, patience).await.remove(&BrokerId(101))
         };
-        read("alice", Duration::MAX).await;
-        read("bob", Duration::MAX).await;
-        assert_eq!(requests.load(Ordering::Relaxed), 1);
-        read("bob", Duration::ZERO).await;
+        let first = read("alice", Duration::MAX).await.unwrap();
+        assert!(first.counters.is_ok(), "{first:?}");
+        tokio::time::pause();
+        if first.read_at.elapsed() < first.interval() {
+            assert!(Arc::ptr_eq(&first, &read("bob", Duration::MAX).await.unwrap()));
+        }
+        tokio::time::advance(INTERVAL_MAX).await;
+        tokio::time::resume();
+        let (_, of_bob) = tokio::join!(biased; read("alice", Duration::MAX), read("bob", Duration::MAX));
+        assert!(Arc::ptr_eq(&first, &of_bob.unwrap()), "bob does not wait for the request of alice");
         assert_eq!(requests.load(Ordering::Relaxed), 2);
-        tokio::join!(read("alice", Duration::ZERO), read("bob", Duration::ZERO));
-        assert_eq!(requests.load(Ordering::Relaxed), 3, "bob waits for the responses to alice");
     }
 }

@@ -5,20 +5,19 @@ use std::{collections::BTreeMap, mem, sync::Arc, time::Duration};
 use axum::http::{HeaderValue, StatusCode};
 use common::{BrokerId, BrokerStatus, ClusterId};
 use explain::{ClusterObservation, ObservedNode};
-use http_api::{BrokerInfo, ClusterImage, ErrorCode, Readiness, TopicInfo, paths};
+use http_api::{BrokerInfo, ClusterImage, ErrorCode, TopicInfo, paths};
 use metadata_client::survey::{NodeView, newest};
-use runtime::clock;
+use runtime::{Tasks, clock};
 use tokio::time::Instant;
 
 use super::{
     Observed,
-    broker_reading::{BrokerReading, PAUSE_FACTOR, SharedReading},
+    broker_reading::{BrokerReadings, BrokerResponse, BrokerUrl, INTERVAL_MIN, NoCounters, Reader},
     findings::{Findings, FindingsBasis},
     groups::ListedGroups,
     overview::{BrokerRow, GroupsSummary, NodeRow, Overview, total_throughput},
     quorum::{LastElection, QuorumReader},
     samples::BrokerSamples,
-    series::STEP_MS,
     topics::TopicTable,
 };
 use crate::{
@@ -26,11 +25,8 @@ use crate::{
     upstream::{READ_TIMEOUT, Upstream, UpstreamError},
 };
 
-/// The minimum interval between requests to the brokers.
-const BROKER_INTERVAL_MIN: Duration = Duration::from_millis(STEP_MS);
-
-/// The maximum interval between requests to the brokers. Throughput is averaged over this interval.
-const BROKER_INTERVAL_MAX: Duration = Duration::from_secs(10);
+/// How long an observation waits for the brokers. The next one includes later responses.
+const BROKER_PATIENCE: Duration = Duration::from_millis(200);
 
 /// How long to wait after a request is denied. Each denied request is written to the audit log.
 const REFUSAL_PAUSE: Duration = Duration::from_secs(60);
@@ -53,11 +49,14 @@ pub(super) struct Collector {
     topics: TopicTable,
     /// Whether `image` has changes that `topics` does not reflect yet.
     has_new_topics: bool,
-    readiness: BTreeMap<BrokerId, Result<Readiness, String>>,
+    /// The last response of each ONLINE broker.
+    responses: BTreeMap<BrokerId, Arc<BrokerResponse>>,
     samples: BTreeMap<BrokerId, BrokerSamples>,
-    shared_reading: SharedReading,
-    /// The time of the last requests to all brokers, and how long the slowest one took.
-    brokers_read: Option<(Instant, Duration)>,
+    shared_readings: BrokerReadings,
+    /// Replaces `shared_readings` if the user may not see the state of the cluster.
+    own_readings: BrokerReadings,
+    /// When the metadata was last read even if that takes several requests.
+    fully_read_at: Option<Instant>,
     findings: Option<(FindingsBasis, Arc<Findings>)>,
 }
 
@@ -77,11 +76,16 @@ impl Refusal {
 }
 
 impl Collector {
-    pub(super) fn new(upstream: Upstream, login: Login, shared_reading: SharedReading) -> Self {
+    pub(super) fn new(
+        upstream: Upstream,
+        login: Login,
+        shared_readings: BrokerReadings,
+        tasks: Tasks,
+    ) -> Self {
         Self {
             upstream,
             login,
-            quorum: QuorumReader::default(),
+            quorum: QuorumReader::new(tasks.clone()),
             election: LastElection::default(),
             refusing_nodes: Vec::new(),
             quorum_refusal: Refusal::default(),
@@ -91,47 +95,52 @@ impl Collector {
             image_tag: None,
             topics: TopicTable::default(),
             has_new_topics: false,
-            readiness: BTreeMap::new(),
+            responses: BTreeMap::new(),
             samples: BTreeMap::new(),
-            shared_reading,
-            brokers_read: None,
+            shared_readings,
+            own_readings: BrokerReadings::new(tasks),
+            fully_read_at: None,
             findings: None,
         }
     }
 
     /// Collects the current state. Unavailable parts keep their last known state.
     ///
-    /// If `is_urgent` is set, a page is waiting for the result. The broker metrics, which take
-    /// longest, are then deferred to the next call.
+    /// If `is_urgent` is set, a page is waiting for the result. New broker metrics, which take
+    /// longest, are then left to the next call.
     pub(super) async fn collect(&mut self, groups: &ListedGroups, is_urgent: bool) -> Observed {
         let nodes = self.read_quorum().await;
         self.election.update(&self.upstream, &self.login, &nodes).await;
-        let interval = self.broker_interval();
-        let is_round_complete = self.brokers_read.is_none_or(|(time, _)| time.elapsed() >= interval);
+        let interval = self.responses.values().map(|it| it.interval()).min().unwrap_or(INTERVAL_MIN);
+        let reads_all = self.fully_read_at.is_none_or(|time| time.elapsed() >= interval);
+        if reads_all {
+            self.fully_read_at = Some(Instant::now());
+        }
         let mut missing = Vec::new();
         let is_login_required = is_refused(&nodes, ErrorCode::NotAuthenticated);
-        if !is_login_required && let Err(error) = self.read_image(&nodes, is_round_complete).await {
+        if !is_login_required && let Err(error) = self.read_image(&nodes, reads_all).await {
             missing.push(format!("cannot read topics and brokers: {error}"));
         }
         let image = self.image.clone().unwrap_or_else(|| Arc::new(empty_image()));
-        let reads_brokers = is_round_complete && (!is_urgent || self.brokers_read.is_none());
-        if reads_brokers {
-            let may_describe = nodes.iter().any(|node| node.response.is_ok());
-            self.read_brokers(&image.brokers, may_describe, interval).await;
-        }
+        let online = online_brokers(&image);
+        let may_describe = nodes.iter().any(|node| node.response.is_ok());
+        let patience = if is_urgent { Duration::ZERO } else { BROKER_PATIENCE };
+        let has_new_metrics = self.read_brokers(&online, may_describe, patience).await;
         let has_new_topics = mem::take(&mut self.has_new_topics);
-        if has_new_topics || reads_brokers {
-            self.topics.update(has_new_topics.then_some(image.topics.as_slice()), &self.samples);
+        if has_new_topics || has_new_metrics {
+            let has_rates = |id: &BrokerId| self.samples.get(id).is_some_and(|it| it.rates().is_some());
+            let unmeasured = online.iter().map(|(id, _)| *id).filter(|id| !has_rates(id)).collect();
+            self.topics.update(&image.topics, has_new_topics, &self.samples, &unmeasured);
         }
+        let silent = online.iter().filter(|(id, _)| self.is_silent(*id));
+        missing
+            .extend(silent.map(|(id, _)| format!("broker {id} does not respond; totals do not include it")));
         self.summarize(&nodes, image, groups, missing, is_login_required)
     }
 
-    /// Returns the time between two requests to each broker.
-    fn broker_interval(&self) -> Duration {
-        // The throughput is unknown until the second response.
-        let has_rates = self.samples.values().all(|samples| samples.rates().is_some());
-        let slowest = self.brokers_read.filter(|_| has_rates).map_or(Duration::ZERO, |(_, slowest)| slowest);
-        slowest.saturating_mul(PAUSE_FACTOR).clamp(BROKER_INTERVAL_MIN, BROKER_INTERVAL_MAX)
+    /// Whether the last request for the metrics of a broker failed.
+    fn is_silent(&self, id: BrokerId) -> bool {
+        self.responses.get(&id).is_some_and(|it| matches!(it.counters, Err(NoCounters::Failed)))
     }
 
     fn summarize(
@@ -144,11 +153,13 @@ impl Collector {
     ) -> Observed {
         let time = clock::unix_ms();
         let observed_nodes: Vec<ObservedNode<'_>> = nodes.iter().map(NodeView::observed).collect();
+        let readiness: BTreeMap<_, _> =
+            self.responses.iter().map(|(id, it)| (*id, it.readiness.clone())).collect();
         let cluster = ClusterObservation {
             now_ms: time,
             nodes: &observed_nodes,
             image: &image,
-            readiness: &self.readiness,
+            readiness: &readiness,
             groups: &groups.observed,
         };
         let basis = FindingsBasis::new(&image, &groups.all, nodes);
@@ -161,7 +172,7 @@ impl Collector {
                 findings
             }
         };
-        let throughput = total_throughput(self.samples.values());
+        let throughput = total_throughput(self.samples.values(), online_brokers(&image).len());
         let overview = Overview {
             time,
             cluster_id: image.cluster_id.to_string(),
@@ -170,11 +181,7 @@ impl Collector {
             last_election: self.election.get().cloned(),
             findings,
             nodes: NodeRow::all(nodes),
-            brokers: image
-                .brokers
-                .iter()
-                .map(|broker| BrokerRow::new(broker, self.samples.get(&broker.broker_id)))
-                .collect(),
+            brokers: image.brokers.iter().map(|broker| self.broker_row(broker)).collect(),
             topics: self.topics.summary(),
             groups: GroupsSummary::new(&groups.all),
             throughput,
@@ -189,11 +196,16 @@ impl Collector {
             broker_rates: self.broker_rates(),
             nodes: nodes.iter().map(|node| (node.id, node.url.clone())).collect(),
             image,
-            readiness: self.readiness.clone(),
+            readiness,
             findings: overview.findings,
             topics: self.topics.rows(),
             groups: Arc::clone(&groups.all),
+            counters: self.samples.values().filter_map(BrokerSamples::newest).cloned().collect(),
         }
+    }
+
+    fn broker_row(&self, broker: &BrokerInfo) -> BrokerRow {
+        BrokerRow::new(broker, self.samples.get(&broker.broker_id), self.is_silent(broker.broker_id))
     }
 
     fn broker_rates(&self) -> Vec<(String, f64)> {
@@ -280,38 +292,50 @@ impl Collector {
         }
     }
 
-    /// Reads the readiness and the metrics of all ONLINE brokers. `may_describe` indicates whether
-    /// the metadata nodes let the user see the cluster state. The metrics require the same
-    /// permission.
-    async fn read_brokers(&mut self, brokers: &[BrokerInfo], may_describe: bool, age_max: Duration) {
-        let online = brokers.iter().filter(|broker| broker.status == BrokerStatus::Online);
-        let online = online.map(|broker| (broker.broker_id, broker.url())).collect();
+    /// Takes over the latest readiness and metrics of the brokers, and returns whether any changed.
+    /// `may_describe` indicates whether the metadata nodes let the user see the cluster state. The
+    /// metrics require the same permission.
+    async fn read_brokers(&mut self, online: &[BrokerUrl], may_describe: bool, patience: Duration) -> bool {
         let has_metrics = !self.metrics_refusal.is_recent();
-        let reading = if may_describe && has_metrics {
-            self.shared_reading.get(&self.upstream, &self.login, online, age_max).await
-        } else {
-            Arc::new(BrokerReading::read(&self.upstream, &self.login, online, has_metrics).await)
-        };
-        self.brokers_read = Some((reading.read_at, reading.duration()));
-        // The readiness can change the findings.
-        self.findings = None;
-        self.samples.retain(|id, _| reading.responses.iter().any(|response| response.id == *id));
-        self.readiness.clear();
-        for response in &reading.responses {
-            self.readiness.insert(response.id, response.readiness.clone());
+        let reader = Reader { upstream: self.upstream.clone(), login: self.login.clone(), has_metrics };
+        let readings = if may_describe && has_metrics { &self.shared_readings } else { &self.own_readings };
+        // The throughput is unknown until the second response.
+        let is_hurried = |id| self.samples.get(&id).is_none_or(|samples| samples.rates().is_none());
+        let responses = readings.get(&reader, online, is_hurried, patience).await;
+        let known = self.responses.len();
+        self.responses.retain(|id, _| online.iter().any(|(other, _)| other == id));
+        self.samples.retain(|id, _| self.responses.contains_key(id));
+        let mut has_changed = self.responses.len() < known;
+        for (id, response) in responses {
+            if self.responses.get(&id).is_some_and(|known| known.read_at >= response.read_at) {
+                continue;
+            }
             match &response.counters {
                 Ok(counters) => {
-                    self.samples.entry(response.id).or_default().add(reading.read_at, counters.clone());
+                    self.samples.entry(id).or_default().add(response.read_at, Arc::clone(counters))
                 }
-                Err(status) => {
-                    self.samples.remove(&response.id);
-                    if *status == Some(StatusCode::FORBIDDEN) {
+                Err(reason) => {
+                    self.samples.remove(&id);
+                    if matches!(reason, NoCounters::Refused(_, StatusCode::FORBIDDEN)) {
                         self.metrics_refusal.begin();
                     }
                 }
             }
+            self.responses.insert(id, response);
+            has_changed = true;
         }
+        if has_changed {
+            // The readiness can change the findings.
+            self.findings = None;
+        }
+        has_changed
     }
+}
+
+/// Returns the ONLINE brokers with their base URLs.
+pub(super) fn online_brokers(image: &ClusterImage) -> Vec<BrokerUrl> {
+    let online = image.brokers.iter().filter(|broker| broker.status == BrokerStatus::Online);
+    online.map(|broker| (broker.broker_id, broker.url())).collect()
 }
 
 /// Whether the cluster refuses the user with this code. One node may not have the latest users and
@@ -349,25 +373,76 @@ pub(super) fn empty_image() -> ClusterImage {
 
 #[cfg(test)]
 mod tests {
+    use std::future::pending;
+
+    use axum::{Router, extract::Request};
     use common::NodeId;
     use http_api::RaftStatus;
-    use serde_json::json;
+    use http_server::{HttpLimits, KnownHosts};
+    use serde_json::{Value, json};
+    use tokio::time::timeout;
 
     use super::*;
 
-    #[tokio::test(start_paused = true)]
-    async fn a_page_does_not_wait_for_new_metrics() {
-        let upstream = Upstream::new(Vec::new(), None);
-        let mut collector = Collector::new(upstream, Login::default(), SharedReading::default());
-        let groups = ListedGroups::default();
+    /// Like a broker next to one that hangs: it responds only if it needs no other broker.
+    async fn respond(request: Request) -> &'static str {
+        if request.uri().path() == paths::METRICS && request.uri().query() != Some("local=true") {
+            pending::<()>().await;
+        }
+        "dmq_log_size_bytes 7"
+    }
+
+    /// A collector for brokers on these ports. Each leads one topic.
+    fn collector(ports: [u16; 2], tasks: &Tasks) -> Collector {
+        let uuid = "00000000-0000-0000-0000-000000000001";
+        let mut image = empty_image();
+        for (id, port) in (101..).zip(ports) {
+            let broker = json!({
+                "brokerId": id, "brokerEpoch": 1, "incarnationId": uuid, "host": "127.0.0.1", "port": port,
+                "status": "ONLINE", "leaderPartitions": 1, "replicaPartitions": 1,
+            });
+            let topic = json!({
+                "topicName": format!("t{id}"), "topicId": uuid, "numPartitions": 1, "replicationFactor": 1,
+                "partitions": [{
+                    "id": 0, "leader": id, "leaderEpoch": 1, "partitionEpoch": 1, "replicas": [id], "isr": [id],
+                }],
+            });
+            image.brokers.push(serde_json::from_value(broker).unwrap());
+            image.topics.push(serde_json::from_value(topic).unwrap());
+        }
+        let (upstream, shared) = (Upstream::new(Vec::new(), None), BrokerReadings::new(tasks.clone()));
+        let mut collector = Collector::new(upstream, Login::default(), shared, tasks.clone());
+        collector.set_image(image);
+        collector
+    }
+
+    #[tokio::test]
+    async fn a_hung_broker_removes_only_its_own_figures() {
+        let (tasks, groups) = (Tasks::new(), ListedGroups::default());
+        let working = runtime::listen::bind("127.0.0.1", 0).await.unwrap();
+        let hung = runtime::listen::bind("127.0.0.1", 0).await.unwrap();
+        let mut collector = collector([&working, &hung].map(|it| it.local_addr().unwrap().port()), &tasks);
+        let router = Router::new().fallback(respond);
+        http_server::serve(&tasks, working, router, HttpLimits::default(), KnownHosts::default());
+
         collector.collect(&groups, true).await;
-        let first = collector.brokers_read;
-        assert!(first.is_some(), "without earlier metrics, it waits");
-        tokio::time::advance(BROKER_INTERVAL_MAX).await;
-        collector.collect(&groups, true).await;
-        assert_eq!(collector.brokers_read, first);
-        collector.collect(&groups, false).await;
-        assert!(collector.brokers_read > first);
+        assert!(collector.responses.is_empty(), "a page does not wait for new metrics");
+        let observe = async {
+            loop {
+                let observed = collector.collect(&groups, false).await;
+                if collector.is_silent(BrokerId(102)) && observed.throughput.records_in.is_some() {
+                    break observed;
+                }
+                tokio::time::sleep(Duration::from_millis(20)).await;
+            }
+        };
+        let observed = timeout(Duration::from_secs(60), observe).await.expect("broker 101 has figures");
+        let overview: Value = serde_json::from_slice(&observed.json).unwrap();
+        let sizes = [0, 1].map(|index| overview["brokers"][index]["sizeBytes"].as_f64());
+        assert_eq!(sizes, [Some(7.0), None]);
+        assert_eq!(overview["throughput"]["isPartial"], true);
+        assert_eq!(overview["missing"], json!(["broker 102 does not respond; totals do not include it"]));
+        assert_eq!(observed.topics.iter().map(|row| row.is_partial).collect::<Vec<_>>(), [false, true]);
     }
 
     #[test]

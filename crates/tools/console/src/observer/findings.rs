@@ -5,10 +5,12 @@ use std::{sync::Arc, time::Duration};
 
 use common::{NodeId, Term};
 use explain::{Answer, ClusterObservation, Problem, StopCheck, Summary};
-use http_api::{ClusterImage, RaftState, groups::GroupListEntry};
+use http_api::{ClusterImage, RaftState};
 use metadata_client::survey::NodeView;
 use serde::Serialize;
 use tokio::time::Instant;
+
+use super::GroupRow;
 
 /// How long findings stay valid when only continuously changing values, such as log end offsets,
 /// differ.
@@ -52,16 +54,12 @@ type NodeState = Option<(RaftState, Term, Option<NodeId>, Option<String>)>;
 pub(super) struct FindingsBasis {
     found_at: Instant,
     image: Arc<ClusterImage>,
-    groups: Arc<Vec<GroupListEntry>>,
+    groups: Arc<Vec<GroupRow>>,
     nodes: Vec<NodeState>,
 }
 
 impl FindingsBasis {
-    pub(super) fn new(
-        image: &Arc<ClusterImage>,
-        groups: &Arc<Vec<GroupListEntry>>,
-        nodes: &[NodeView],
-    ) -> Self {
+    pub(super) fn new(image: &Arc<ClusterImage>, groups: &Arc<Vec<GroupRow>>, nodes: &[NodeView]) -> Self {
         let state = |node: &NodeView| {
             let status = node.response.as_ref().ok()?;
             Some((status.state, status.current_term, status.leader_id, status.problem.clone()))

@@ -30,11 +30,13 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
 use common::{BrokerId, NodeId};
-use http_api::{ClusterImage, Readiness, groups::GroupListEntry};
+use http_api::{ClusterImage, Readiness};
 use tokio::time::Instant;
 
 pub(crate) use self::{
+    counters::{BrokerCounters, logs_of},
     findings::Findings,
+    groups::GroupRow,
     registry::Observers,
     run::Observer,
     series::{SeriesInfo, Throughput},
@@ -70,5 +72,7 @@ pub(crate) struct Observed {
     pub(crate) findings: Arc<Findings>,
     pub(crate) topics: Arc<Vec<TopicRow>>,
     /// The groups, sorted by lag in descending order.
-    pub(crate) groups: Arc<Vec<GroupListEntry>>,
+    pub(crate) groups: Arc<Vec<GroupRow>>,
+    /// The latest metrics of the brokers that respond.
+    pub(crate) counters: Vec<Arc<BrokerCounters>>,
 }

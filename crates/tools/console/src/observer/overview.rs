@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use common::{BrokerId, BrokerStatus, NodeId};
-use http_api::{BrokerInfo, RaftState, StorageKind, groups::GroupListEntry, raft::RaftTerm};
+use http_api::{BrokerInfo, RaftState, StorageKind, raft::RaftTerm};
 use metadata_client::survey::{NodeView, newest};
 use serde::Serialize;
 
 use super::{
     findings::Findings,
+    groups::GroupRow,
     samples::{BrokerRates, BrokerSamples},
     series::Throughput,
     topics::TopicsSummary,
@@ -78,7 +79,11 @@ pub(super) struct BrokerRow {
     leader_partitions: usize,
     replica_partitions: usize,
     last_heartbeat: Option<u64>,
+    /// Whether the broker is ONLINE, but the last request for its metrics failed.
+    is_silent: bool,
     size_bytes: Option<f64>,
+    disk_free_bytes: Option<f64>,
+    disk_bytes: Option<f64>,
     #[serde(flatten)]
     throughput: Throughput,
 }
@@ -89,8 +94,10 @@ pub(super) struct BrokerRow {
 pub(super) struct GroupsSummary {
     total: usize,
     behind: usize,
+    /// The number of groups whose coordinator does not respond.
+    outdated: usize,
     /// The groups that are furthest behind.
-    top: Vec<GroupListEntry>,
+    top: Vec<GroupRow>,
 }
 
 impl NodeRow {
@@ -120,7 +127,9 @@ impl NodeRow {
 }
 
 impl BrokerRow {
-    pub(super) fn new(broker: &BrokerInfo, samples: Option<&BrokerSamples>) -> Self {
+    pub(super) fn new(broker: &BrokerInfo, samples: Option<&BrokerSamples>, is_silent: bool) -> Self {
+        let counters = samples.and_then(BrokerSamples::newest);
+        let disk = counters.filter(|counters| counters.disk_bytes > 0.0);
         Self {
             broker_id: broker.broker_id,
             url: broker.url(),
@@ -130,7 +139,10 @@ impl BrokerRow {
             leader_partitions: broker.leader_partitions,
             replica_partitions: broker.replica_partitions,
             last_heartbeat: broker.last_heartbeat,
-            size_bytes: samples.and_then(BrokerSamples::newest).map(|counters| counters.size_bytes),
+            is_silent,
+            size_bytes: counters.map(|counters| counters.size_bytes),
+            disk_free_bytes: disk.map(|counters| counters.disk_free_bytes),
+            disk_bytes: disk.map(|counters| counters.disk_bytes),
             throughput: samples.and_then(BrokerSamples::rates).map(of_broker).unwrap_or_default(),
         }
     }
@@ -142,11 +154,15 @@ fn of_broker(rates: &BrokerRates) -> Throughput {
         bytes_in: Some(rates.bytes_in),
         bytes_out: Some(rates.bytes_out),
         produce_p99_ms: rates.produce_p99_ms,
+        is_partial: false,
     }
 }
 
-/// The combined throughput of all brokers. Values that lack data are `None`.
-pub(super) fn total_throughput<'a>(samples: impl Iterator<Item = &'a BrokerSamples>) -> Throughput {
+/// The combined throughput of `online` brokers. Values that lack data are `None`.
+pub(super) fn total_throughput<'a>(
+    samples: impl Iterator<Item = &'a BrokerSamples>,
+    online: usize,
+) -> Throughput {
     let rates: Vec<&BrokerRates> = samples.filter_map(BrokerSamples::rates).collect();
     if rates.is_empty() {
         return Throughput::default();
@@ -157,15 +173,17 @@ pub(super) fn total_throughput<'a>(samples: impl Iterator<Item = &'a BrokerSampl
         bytes_in: Some(sum(|rates| rates.bytes_in)),
         bytes_out: Some(sum(|rates| rates.bytes_out)),
         produce_p99_ms: rates.iter().filter_map(|rates| rates.produce_p99_ms).reduce(f64::max),
+        is_partial: rates.len() < online,
     }
 }
 
 impl GroupsSummary {
     /// Summarizes `groups`, which must be sorted by lag in descending order.
-    pub(super) fn new(groups: &[GroupListEntry]) -> Self {
+    pub(super) fn new(groups: &[GroupRow]) -> Self {
         Self {
             total: groups.len(),
-            behind: groups.iter().filter(|group| explain::groups::is_behind(group)).count(),
+            behind: groups.iter().filter(|group| group.is_behind()).count(),
+            outdated: groups.iter().filter(|group| group.is_outdated).count(),
             top: groups.iter().take(ROWS_MAX).cloned().collect(),
         }
     }
@@ -190,6 +208,6 @@ mod tests {
             let counters = BrokerCounters { bytes_out: 400.0, ..BrokerCounters::default() };
             samples.add(start + Duration::from_secs(4), counters);
         }
-        assert_eq!(total_throughput([&old, &new].into_iter()).bytes_out, Some(300.0));
+        assert_eq!(total_throughput([&old, &new].into_iter(), 2).bytes_out, Some(300.0));
     }
 }

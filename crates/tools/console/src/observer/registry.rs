@@ -12,7 +12,7 @@ use common::pool::{Owner, PoolUsage, Shares};
 use http_api::{ErrorCode, Problem};
 use runtime::{TaskKind, Tasks, connections::current_client};
 
-use super::{Observer, broker_reading::SharedReading, groups};
+use super::{Observer, broker_reading::BrokerReadings, collector::Collector, groups};
 use crate::{login::Login, login_attempts::LoginAttempts, upstream::Upstream};
 
 /// The maximum number of logins with an observer.
@@ -27,7 +27,7 @@ pub(crate) struct Observers {
     upstream: Upstream,
     login_attempts: Arc<LoginAttempts>,
     tasks: Tasks,
-    shared_reading: SharedReading,
+    shared_readings: BrokerReadings,
     running: Arc<Mutex<RunningObservers>>,
     refusals: AtomicU64,
 }
@@ -51,12 +51,12 @@ fn find_evictable(running: &RunningObservers, owner: &Owner) -> Option<Login> {
 
 impl Observers {
     pub(crate) fn new(upstream: Upstream, login_attempts: Arc<LoginAttempts>, tasks: Tasks) -> Self {
-        let shared_reading = SharedReading::default();
+        let shared_readings = BrokerReadings::new(tasks.clone());
         Self {
             upstream,
             login_attempts,
             tasks,
-            shared_reading,
+            shared_readings,
             running: Arc::default(),
             refusals: AtomicU64::new(0),
         }
@@ -114,11 +114,12 @@ impl Observers {
     fn start(&self, login: Login, observer: Arc<Observer>) {
         let (upstream, running) = (self.upstream.clone(), Arc::clone(&self.running));
         let login_attempts = Arc::clone(&self.login_attempts);
-        let shared_reading = self.shared_reading.clone();
+        let collector =
+            Collector::new(upstream.clone(), login.clone(), self.shared_readings.clone(), self.tasks.clone());
         self.tasks.spawn(TaskKind::Background, "console.observe", move |_| async move {
             login_attempts.begin(&login).await;
             tokio::select! {
-                () = observer.run(&upstream, &login, &login_attempts, shared_reading) => {}
+                () = observer.run(collector, &login, &login_attempts) => {}
                 () = groups::watch(&observer, &upstream, &login) => {}
             }
             let mut running = running.lock().unwrap_or_else(PoisonError::into_inner);

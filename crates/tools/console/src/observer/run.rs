@@ -16,10 +16,13 @@ use tokio::{
 };
 
 use super::{
-    Observed, SeriesInfo, Trend, TrendKind, broker_reading::SharedReading, collector::Collector,
-    groups::ListedGroups, series::Series, trends::Trends,
+    Observed, SeriesInfo, Trend, TrendKind,
+    collector::Collector,
+    groups::{Coordinators, ListedGroups},
+    series::Series,
+    trends::Trends,
 };
-use crate::{login::Login, login_attempts::LoginAttempts, upstream::Upstream};
+use crate::{login::Login, login_attempts::LoginAttempts};
 
 /// The interval between observations while a page is open.
 const ACTIVE_INTERVAL: Duration = Duration::from_millis(500);
@@ -46,6 +49,7 @@ const RECENT_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) struct Observer {
     latest: watch::Sender<Option<Arc<Observed>>>,
     groups: Mutex<ListedGroups>,
+    coordinators: watch::Sender<Coordinators>,
     lags: Mutex<Trends>,
     topic_rates: Mutex<Trends>,
     broker_rates: Mutex<Trends>,
@@ -61,6 +65,7 @@ impl Observer {
         Self {
             latest: watch::Sender::new(None),
             groups: Mutex::default(),
+            coordinators: watch::Sender::default(),
             lags: Mutex::default(),
             topic_rates: Mutex::default(),
             broker_rates: Mutex::default(),
@@ -72,14 +77,7 @@ impl Observer {
     }
 
     /// Observes the cluster until the login is refused or no longer used.
-    pub(super) async fn run(
-        &self,
-        upstream: &Upstream,
-        login: &Login,
-        attempts: &LoginAttempts,
-        shared_reading: SharedReading,
-    ) {
-        let mut collector = Collector::new(upstream.clone(), login.clone(), shared_reading);
+    pub(super) async fn run(&self, mut collector: Collector, login: &Login, attempts: &LoginAttempts) {
         let mut is_urgent = false;
         while login.is_anonymous() || self.is_watched() || self.unused_time() < UNUSED_TIME_MAX {
             let started = Instant::now();
@@ -90,6 +88,10 @@ impl Observer {
             }
             let is_refused = observed.is_login_required;
             attempts.end(login, !is_refused);
+            let coordinators = Coordinators::of(&observed);
+            if *self.coordinators.borrow() != coordinators {
+                self.coordinators.send_replace(coordinators);
+            }
             self.add_to_history(&observed);
             self.latest.send_replace(Some(Arc::new(observed)));
             if is_refused {
@@ -110,7 +112,7 @@ impl Observer {
         let mut trends = self.trends(TrendKind::Topic);
         // Update only when a value is due, because a cluster can have 100,000 topics.
         if trends.is_due(time) {
-            let topics = observed.topics.iter();
+            let topics = observed.topics.iter().filter(|row| !row.is_partial);
             trends
                 .add(time, topics.filter_map(|row| Some((row.topic_name.as_str(), row.metrics.records_in?))));
         }
@@ -160,7 +162,7 @@ impl Observer {
     }
 
     pub(super) fn set_groups(&self, groups: ListedGroups) {
-        let lags = groups.all.iter().filter_map(|group| {
+        let lags = groups.all.iter().filter(|group| !group.is_outdated).filter_map(|group| {
             // Durations are capped at 49 days.
             let lag_ms = u32::try_from(group.lag_ms?.max(0)).unwrap_or(u32::MAX);
             Some((group.summary.group_id.as_str(), f64::from(lag_ms)))
@@ -169,9 +171,9 @@ impl Observer {
         *self.groups.lock().unwrap_or_else(PoisonError::into_inner) = groups;
     }
 
-    /// Keeps the last known groups but marks them as stale.
-    pub(super) fn set_groups_error(&self, error: String) {
-        self.groups.lock().unwrap_or_else(PoisonError::into_inner).observed.error = Some(error);
+    /// Returns a receiver for the brokers that coordinate groups.
+    pub(super) fn coordinators(&self) -> watch::Receiver<Coordinators> {
+        self.coordinators.subscribe()
     }
 
     /// Returns a receiver for all future observations.

@@ -2,6 +2,7 @@
 
 use std::{
     collections::{BTreeMap, VecDeque},
+    sync::Arc,
     time::Duration,
 };
 
@@ -16,7 +17,7 @@ const WINDOW: Duration = Duration::from_secs(10);
 #[derive(Debug, Default)]
 pub(super) struct BrokerSamples {
     /// Oldest first.
-    samples: VecDeque<(Instant, BrokerCounters)>,
+    samples: VecDeque<(Instant, Arc<BrokerCounters>)>,
     rates: Option<BrokerRates>,
 }
 
@@ -33,7 +34,8 @@ pub(super) struct BrokerRates {
 
 impl BrokerSamples {
     /// Adds the current counters.
-    pub(super) fn add(&mut self, now: Instant, counters: BrokerCounters) {
+    pub(super) fn add(&mut self, now: Instant, counters: impl Into<Arc<BrokerCounters>>) {
+        let counters = counters.into();
         let has_restarted = self
             .newest()
             .is_some_and(|last| counters.records_in < last.records_in || counters.bytes_out < last.bytes_out);
@@ -49,7 +51,7 @@ impl BrokerSamples {
     }
 
     /// Returns the most recent counters.
-    pub(super) fn newest(&self) -> Option<&BrokerCounters> {
+    pub(super) fn newest(&self) -> Option<&Arc<BrokerCounters>> {
         self.samples.back().map(|(_, counters)| counters)
     }
 

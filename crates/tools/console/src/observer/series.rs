@@ -2,6 +2,7 @@
 
 use std::{collections::VecDeque, iter};
 
+use itertools::Itertools as _;
 use serde::Serialize;
 
 /// The time between two values, in milliseconds.
@@ -27,6 +28,9 @@ pub(crate) struct Throughput {
     pub(crate) bytes_out: Option<f64>,
     /// The 99th percentile of the produce latency on the slowest broker.
     pub(crate) produce_p99_ms: Option<f64>,
+    /// Whether an ONLINE broker is missing from the values.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_partial: bool,
 }
 
 /// The throughput values in time order. Steps without data have no value.
@@ -49,6 +53,8 @@ pub(crate) struct SeriesInfo {
     bytes_in: Vec<Option<f64>>,
     bytes_out: Vec<Option<f64>>,
     produce_p99_ms: Vec<Option<f64>>,
+    /// The indexes of the values from which a broker is missing.
+    partial: Vec<usize>,
 }
 
 impl Series {
@@ -87,6 +93,7 @@ impl Series {
             bytes_in: values().map(|value| value.bytes_in).collect(),
             bytes_out: values().map(|value| value.bytes_out).collect(),
             produce_p99_ms: values().map(|value| value.produce_p99_ms).collect(),
+            partial: values().positions(|value| value.is_partial).collect(),
         }
     }
 }

@@ -1,12 +1,16 @@
 //! The topics with their throughput.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use common::{BrokerId, TopicName};
 use http_api::TopicInfo;
 use serde::Serialize;
 
 use super::{
+    counters::logs_of,
     overview::ROWS_MAX,
     samples::{BrokerRates, BrokerSamples},
 };
@@ -30,6 +34,8 @@ pub(crate) struct TopicRow {
     pub(crate) under_replicated: usize,
     /// Number of partitions without a leader.
     pub(crate) offline: usize,
+    /// Whether a partition is missing from the metrics, because its leader does not report any.
+    pub(crate) is_partial: bool,
     #[serde(flatten)]
     pub(crate) metrics: TopicMetrics,
 }
@@ -49,6 +55,8 @@ pub(crate) struct TopicMetrics {
 #[serde(rename_all = "camelCase")]
 pub(super) struct TopicsSummary {
     total: usize,
+    /// The number of internal topics.
+    internal: usize,
     /// The partitions of all topics, including internal ones.
     partitions: usize,
     under_replicated: usize,
@@ -58,31 +66,39 @@ pub(super) struct TopicsSummary {
 }
 
 impl TopicTable {
-    /// Replaces all topics if the metadata has changed, and updates their metrics.
+    /// Replaces all rows if `topics` are new, and updates their metrics. `unmeasured` are the
+    /// brokers whose throughput is unknown.
     pub(super) fn update(
         &mut self,
-        changed_topics: Option<&[TopicInfo]>,
+        topics: &[TopicInfo],
+        are_new: bool,
         samples: &BTreeMap<BrokerId, BrokerSamples>,
+        unmeasured: &BTreeSet<BrokerId>,
     ) {
-        if let Some(topics) = changed_topics {
+        if are_new {
             self.rows = Arc::new(topics.iter().map(TopicRow::new).collect());
         }
         let metrics = AllMetrics::new(samples);
-        let rows = self.rows.iter().enumerate();
-        let changed: Vec<(usize, TopicMetrics)> = rows
-            .map(|(index, row)| (index, row.metrics, metrics.of(&row.topic_name)))
-            .filter(|(_, old, new)| old != new)
-            .map(|(index, _, new)| (index, new))
+        let is_partial = |topic: &TopicInfo| {
+            let mut leaders = topic.partitions.iter().map(|partition| partition.leader);
+            leaders.any(|leader| leader.is_none_or(|leader| unmeasured.contains(&leader)))
+        };
+        let rows = self.rows.iter().zip(topics).enumerate();
+        let changed: Vec<(usize, (TopicMetrics, bool))> = rows
+            .filter_map(|(index, (row, topic))| {
+                let new = (metrics.of(&row.topic_name), is_partial(topic));
+                (new != (row.metrics, row.is_partial)).then_some((index, new))
+            })
             .collect();
         if !changed.is_empty() {
             let rows = Arc::make_mut(&mut self.rows);
-            for (index, metrics) in &changed {
+            for (index, new) in &changed {
                 if let Some(row) = rows.get_mut(*index) {
-                    row.metrics = *metrics;
+                    (row.metrics, row.is_partial) = *new;
                 }
             }
         }
-        if changed_topics.is_some() || !changed.is_empty() {
+        if are_new || !changed.is_empty() {
             self.summary = TopicsSummary::new(&self.rows);
         }
     }
@@ -107,6 +123,7 @@ impl TopicRow {
             replication_factor: topic.replication_factor,
             under_replicated: partitions().filter(|it| it.isr.len() < it.settled_replicas()).count(),
             offline: partitions().filter(|it| it.leader.is_none()).count(),
+            is_partial: false,
             metrics: TopicMetrics::default(),
         }
     }
@@ -127,8 +144,11 @@ impl<'a> AllMetrics<'a> {
         for (name, rate) in all_rates.iter().flat_map(|rates| &rates.topics) {
             *by_name.entry(name).or_default().records_in.get_or_insert(0.0) += rate;
         }
-        for (name, topic) in samples.values().filter_map(BrokerSamples::newest).flat_map(|it| &it.topics) {
-            *by_name.entry(name).or_default().size_bytes.get_or_insert(0.0) += topic.size_bytes;
+        let newest = || samples.values().filter_map(BrokerSamples::newest);
+        let brokers: Vec<_> = newest().cloned().collect();
+        for name in newest().flat_map(|counters| counters.partitions.keys()) {
+            let size = || logs_of(name, &brokers).values().map(|log| log.size_bytes).sum();
+            by_name.entry(name).or_default().size_bytes.get_or_insert_with(size);
         }
         // Topics without records have no metrics.
         Self { by_name, idle: if all_rates.is_empty() { None } else { Some(0.0) } }
@@ -144,6 +164,7 @@ impl TopicsSummary {
     fn new(rows: &[TopicRow]) -> Self {
         Self {
             total: rows.iter().filter(|row| !row.is_internal).count(),
+            internal: rows.iter().filter(|row| row.is_internal).count(),
             partitions: rows.iter().map(|row| row.partitions).sum(),
             under_replicated: rows.iter().map(|row| row.under_replicated).sum(),
             offline: rows.iter().map(|row| row.offline).sum(),
@@ -153,12 +174,12 @@ impl TopicsSummary {
 }
 
 /// Returns the topics with the highest throughput, excluding internal ones.
-pub(crate) fn busiest(rows: &[TopicRow], limit: usize) -> Vec<TopicRow> {
+pub(crate) fn busiest<'a>(rows: impl IntoIterator<Item = &'a TopicRow>, limit: usize) -> Vec<TopicRow> {
     let rate = |row: &TopicRow| row.metrics.records_in.unwrap_or_default();
     let order = |a: &&TopicRow, b: &&TopicRow| {
         rate(b).total_cmp(&rate(a)).then_with(|| a.topic_name.cmp(&b.topic_name))
     };
-    let mut own: Vec<&TopicRow> = rows.iter().filter(|row| !row.is_internal).collect();
+    let mut own: Vec<&TopicRow> = rows.into_iter().filter(|row| !row.is_internal).collect();
     // Faster than sorting all topics.
     if own.len() > limit {
         own.select_nth_unstable_by(limit, order);
@@ -188,7 +209,7 @@ mod tests {
 
     /// The counters of a broker that leads `orders`.
     fn counters(records_in: f64) -> BrokerCounters {
-        let topics = [("orders".to_owned(), TopicCounters { records_in, size_bytes: 7.0 })].into();
+        let topics = [("orders".to_owned(), TopicCounters { records_in })].into();
         BrokerCounters { topics, ..BrokerCounters::default() }
     }
 
@@ -200,7 +221,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn rows_change_only_with_their_data() {
         let (mut table, mut samples) = (TopicTable::default(), BTreeMap::new());
-        table.update(Some(&["a", "b", "orders", "__jobs"].map(topic)), &samples);
+        let (topics, none) = (["a", "b", "orders", "__jobs"].map(topic), BTreeSet::new());
+        table.update(&topics, true, &samples, &none);
         let first = table.rows();
         assert_eq!(first.len(), 4);
         assert_eq!(table.summary().total, 3);
@@ -209,7 +231,7 @@ mod tests {
         let start = Instant::now();
         broker.add(start, counters(10.0));
         broker.add(start + Duration::from_secs(2), counters(30.0));
-        table.update(None, &samples);
+        table.update(&topics, false, &samples, &none);
         let expected = [("orders", 10.0), ("a", 0.0), ("b", 0.0)];
         assert_eq!(top(&table), expected.map(|(name, rate)| (name.to_owned(), Some(rate))));
         assert_eq!(
@@ -219,9 +241,9 @@ mod tests {
         );
 
         let second = table.rows();
-        table.update(None, &samples);
+        table.update(&topics, false, &samples, &none);
         assert!(Arc::ptr_eq(&second, &table.rows()), "nothing has changed");
-        table.update(Some(&[topic("orders")]), &samples);
+        table.update(&[topic("orders")], true, &samples, &none);
         assert_eq!(top(&table), [("orders".to_owned(), Some(10.0))]);
     }
 

@@ -3,15 +3,16 @@
 const now = 1797596284000;
 const broker = (brokerId, status = 'ONLINE') => ({
   brokerId, url: `http://localhost:${7980 + brokerId}`, kafka: `localhost:${brokerId}92`, status, rack: 'a', leaderPartitions: 45, replicaPartitions: 134,
-  lastHeartbeat: null, sizeBytes: 104e9, recordsIn: 1240.4, bytesIn: 1e6, bytesOut: 2e6, produceP99Ms: 4.1,
+  lastHeartbeat: null, sizeBytes: 104e9, diskFreeBytes: 46e9, diskBytes: 270e9, recordsIn: 1240.4, bytesIn: 1e6, bytesOut: 2e6, produceP99Ms: 4.1,
 });
 const node = (nodeId, state = 'FOLLOWER') => ({
   nodeId, url: `http://localhost:${9090 + nodeId}`, state, term: 8, lastLogIndex: 48131, commitIndex: 48131, lastApplied: 48131, snapshotIndex: 40000, storage: 'sqlite', hasVote: true,
 });
 const stop = (process, canStop = true) => ({ id: 1, process, canStop, reason: 'all partitions keep enough in-sync replicas' });
 
-export const topic = { topicName: 'orders', isInternal: false, partitions: 2, replicationFactor: 3, underReplicated: 0, offline: 0, recordsIn: 1240.4, sizeBytes: 104e9 };
-export const group = { groupId: 'billing', groupType: 'classic', state: 'Stable', protocolType: 'consumer', coordinatorId: 101, members: 2, lag: 17468, lagMs: 72000 };
+export const topic = { topicName: 'orders', isInternal: false, partitions: 2, replicationFactor: 3, underReplicated: 0, offline: 0, recordsIn: 1240.4, sizeBytes: 104e9,
+  isPartial: false, configs: { 'retention.ms': '86400000' }, groupCount: 1, groups: [{ groupId: 'billing', lag: 17468, lagMs: 72000, measuredAt: now, isOutdated: false }] };
+export const group = { groupId: 'billing', groupType: 'classic', state: 'Stable', protocolType: 'consumer', coordinatorId: 101, members: 2, lag: 17468, lagMs: 72000, measuredAt: now, isOutdated: false };
 
 export const overview = {
   time: now, clusterId: 'shop', version: 48131, term: 8,
@@ -70,6 +71,7 @@ export const responses = [
   ].map(([us, nodeId, term, kind, peer, reason], id) => ({ id, timeUs: now * 1000 + us, nodeId, term, kind, peer, reason }))],
   ['/api/v1/lists/replicas', { version: 48131, topics: [['orders', 2], ['__consumer_offsets', 3]], brokers: [[101, '33222'], [102, '22321'], [103, '22200']] }],
   ['/api/v1/lists/topics', { rows: [topic], total: 1 }],
+  ['/api/v1/lists/partitions', { 0: { logStartOffset: 1200, highWatermark: 94418213, sizeBytes: 52e9 } }],
   ['/api/v1/lists/groups', { rows: [group], total: 1 }],
   ['/api/v1/metadata/topics/orders', { topicName: 'orders', topicId: '1', numPartitions: 2, replicationFactor: 3, configs: { 'retention.ms': '86400000' }, partitions: [partition(0), partition(1, [101, 102])] }],
   ['/api/v1/metadata/brokers/102/configs', { configs: { 'log.retention.ms': '1000' } }],

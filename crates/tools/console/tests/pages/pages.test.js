@@ -60,6 +60,24 @@ test('the first request of a list is the one that the console preloads', async (
   }
 });
 
+test('partial totals say so, and old values show their age', async () => {
+  const { brokers, groups, throughput, topics } = app.overview;
+  Object.assign(brokers[1], { isSilent: true, recordsIn: null });
+  Object.assign(groups.top[0], { isOutdated: true, measuredAt: overview.time - 45000 });
+  throughput.isPartial = topics.top[0].isPartial = true;
+  const text = await show(pages.overviewPage());
+  for (const part of ['The figures do not include broker 102.', 'no response', '72 s (45 s ago)', '≥ 104 GB']) assert.ok(text.includes(part), `${part} is missing in ${text}`);
+});
+
+test('the retention combines three settings', () => {
+  const text = (policy, ms, size) => pages.retention({ 'cleanup.policy': policy, 'retention.ms': ms, 'retention.bytes': size });
+  assert.equal(text('delete', '604800000', '-1'), '7 days');
+  assert.equal(text('delete', '-1', '-1'), 'forever');
+  assert.equal(text('compact', '1000', '5'), 'compacted');
+  assert.equal(text('compact,delete', '604800000', '1000000000'), 'compacted, 7 days or 1 GB per partition');
+  assert.equal(text(), null);
+});
+
 test('an empty cluster shows the first steps', async () => {
   app.overview = { ...overview, problems: [], topics: { total: 0, partitions: 0, underReplicated: 0, offline: 0, top: [] } };
   const text = await show(pages.overviewPage());
@@ -107,9 +125,9 @@ test('a group shows why it is behind', async () => {
 
 test('lists, brokers, quorum and timeline are shown', async () => {
   for (const [page, parts] of [
-    [pages.topicsPage(), ['1 topic', 'orders', '104 GB', 'in sync']],
+    [pages.topicsPage(), ['1 topic', 'orders', '104 GB', '72 s', 'billing', '24 h', 'in sync']],
     [pages.groupsPage(), ['1 group', 'billing', '72 s']],
-    [pages.brokersPage(), ['2 of 3 brokers are online.', 'Do not stop broker 102.', 'OFFLINE']],
+    [pages.brokersPage(), ['2 of 3 brokers are online.', 'Do not stop broker 102.', 'OFFLINE', '46 GB of 270 GB']],
     [pages.brokerPage('102'), ['Do not stop broker 102 now.', 'log.retention.ms']],
     [pages.quorumPage(search('')), ['Node 1 took over in 14.6 ms after node 2 failed.', '2 of 3 metadata nodes respond.', 'connection refused', 'Election of node 1 in term 8', 'no changes for 14.6 ms', 'the port refuses connections']],
     [pages.drillsPage(), ['kill-partition-leader passed.', '1,200 writes acknowledged. No guarantee was violated.', 'No acknowledged write is lost kept', 'writes continue31 ms', 'Run…', 'killed broker-102', 'Longest wait', '33 ms']],
