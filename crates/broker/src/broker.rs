@@ -139,7 +139,7 @@ impl Broker {
         let mut data_plane =
             DataPlane::start(&settings, &data_dirs, incarnation_id, tasks, &http, &image, &link).await?;
         let kafka_ports = data_plane.kafka_ports();
-        let (collector, rest) = (state_collector(&link, &image, &data_plane), http_server(&settings));
+        let (collector, rest) = (state_collector(&link, &image, &data_plane), http_server(&settings, &image));
         let metrics = all_metrics(&link_metrics, &gateway_metrics, &data_plane, &rest, collector);
         let context =
             rest_context(&settings, tasks, &http, &data_plane, incarnation_id, metrics, gateway_metrics);
@@ -333,8 +333,11 @@ fn advertised_port(settings: &Settings, listener: &transport::Listener) -> u16 {
 }
 
 /// The server of the REST API.
-fn http_server(settings: &Settings) -> HttpServer {
+fn http_server(settings: &Settings, image: &SharedImage) -> HttpServer {
+    let (id, image) = (settings.broker_id, Arc::clone(image));
+    let own_address = move || Vec::from_iter(image.read(|state| state.broker(id)?.client_address()));
     HttpServer::new(HttpLimits::within(settings.file_shares.http_connections, memory_limit() / 16))
+        .with_kafka_addresses(own_address)
 }
 
 /// The HTTP client for metadata nodes and other brokers.

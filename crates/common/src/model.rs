@@ -256,6 +256,11 @@ impl Broker {
         }
     }
 
+    /// Returns an address for clients. Of several listeners, the first is for other brokers.
+    pub fn client_address(&self) -> Option<Endpoint> {
+        self.listeners.last().map(Listener::endpoint).or_else(|| self.inter_broker_address())
+    }
+
     /// Returns the address for clients of the listener `name`, if the broker has this listener. A
     /// registration without listeners uses the same address for every listener name.
     pub fn listener_address(&self, name: &ListenerName) -> Option<Endpoint> {

@@ -376,7 +376,7 @@ impl Node {
         audit::start(&config.security, &consensus, &authorizer, tasks);
         let kv = KvService::start(consensus.clone(), tasks);
         let api = Api::new(consensus.clone(), store, controller, kv, metrics, authorizer, tasks);
-        let (server, mut pools) = (HttpServer::new(http_limits()), PoolCollector::default());
+        let (server, mut pools) = (http_server(&consensus), PoolCollector::default());
         server.report_pools(&mut pools);
         api.report_pools(pools);
         let routes = http::router(api).merge(http_server::livez(tasks, livez));
@@ -417,6 +417,13 @@ impl Node {
         tasks.supervise(DRAIN_GRACE).await.map_err(|error| StartError::Failed(error.to_string()))?;
         Ok(Admission::Participate)
     }
+}
+
+fn http_server(consensus: &Consensus) -> HttpServer {
+    let consensus = consensus.clone();
+    HttpServer::new(http_limits()).with_kafka_addresses(move || {
+        consensus.read(|state| state.brokers().filter_map(common::Broker::client_address).collect())
+    })
 }
 
 /// The limits of the REST API. Some file descriptors are reserved for the database and for

@@ -58,7 +58,7 @@ pub(super) async fn serve(
             server.metrics.connection_aborted();
             tracing::info!(event = "kafka.connection_cut", %peer, "connection closed: {error}");
             if let AcceptError::Plain(socket) = error {
-                http_clients::refuse_plain(&socket);
+                http_clients::refuse_plain(&socket, &server, peer);
             }
             return;
         }
@@ -128,7 +128,11 @@ async fn serve_requests(
             tracing::info!(event = "kafka.connection_cut", %peer, "connection closed: {reason}");
             timeout(LINGER, writing).await.ok()
         }
-        Some(ended @ (ConnectionEnd::Closed | ConnectionEnd::Idle | ConnectionEnd::Http)) => {
+        Some(ConnectionEnd::Http) => {
+            http_clients::report(server, peer);
+            timeout(LINGER, writing).await.ok()
+        }
+        Some(ended @ (ConnectionEnd::Closed | ConnectionEnd::Idle)) => {
             tracing::debug!(event = "kafka.connection_end", %peer, ?ended, "closed");
             timeout(LINGER, writing).await.ok()
         }

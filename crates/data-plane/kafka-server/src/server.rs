@@ -95,6 +95,7 @@ pub struct Server {
     pub(super) fetch_sessions: FetchSessions,
     pub(super) followers: FollowerCheck,
     pub(super) memory: ServerMemory,
+    pub(super) http_client_warnings: runtime::WarningLimit,
     /// Identifies users and checks their permissions. The REST API uses it, too.
     authorizer: Arc<Authorizer>,
     /// Limits clients to their quotas. The REST API uses it, too.
@@ -137,6 +138,7 @@ impl Server {
             activity: services.activity,
             fetch_sessions: FetchSessions::new(limits.fetch_sessions_max, limits.fetch_session_eviction),
             memory: ServerMemory::new(&limits, services.responses, services.long_work),
+            http_client_warnings: runtime::WarningLimit::default(),
             open_listeners: AtomicUsize::new(0),
         }
     }

@@ -50,6 +50,7 @@ use transport::{AcceptError, Socket, Stream, simulation};
 use super::{
     HttpLimits, KnownHosts, PeerName, ProblemResponse,
     body::{ActiveBody, StallTimeoutBody},
+    kafka_clients::KafkaClientWarning,
     request_span,
     responses::{ResponseCharge, ResponseMemory},
 };
@@ -86,6 +87,7 @@ pub(super) async fn serve(
     socket: Socket,
     peer: SocketAddr,
     service: Service,
+    kafka_clients: Arc<KafkaClientWarning>,
     limits: HttpLimits,
     stop: StopSignal,
 ) {
@@ -95,7 +97,7 @@ pub(super) async fn serve(
         Some(Err(error)) => {
             tracing::debug!(event = "http.not_accepted", %peer, %error, "connection refused");
             if let AcceptError::Plain(socket) = error {
-                refuse_plain(&socket);
+                refuse_plain(&socket, peer, &kafka_clients);
             }
             return;
         }
@@ -109,7 +111,8 @@ pub(super) async fn serve(
     };
     let identity = client.identity.clone();
     let activity = Arc::new(Activity::default());
-    let transport = TimeoutStream::new(stream, limits, Arc::clone(&activity));
+    let mut transport = TimeoutStream::new(stream, limits, Arc::clone(&activity));
+    transport.first_read = Some((kafka_clients, peer));
     let service = service_fn(move |request| {
         let active = ActiveRequest::begin(Arc::clone(&activity));
         respond(service.clone(), request, client.clone(), limits.body_stall_timeout, active)
@@ -143,9 +146,11 @@ pub(super) async fn serve(
 }
 
 /// Explains the refusal to the client, if that is possible without waiting.
-fn refuse_plain(socket: &TcpStream) {
+fn refuse_plain(socket: &TcpStream, peer: SocketAddr, kafka_clients: &KafkaClientWarning) {
     // Drain the request first; otherwise the operating system discards the response on close.
-    let _ = socket.try_read(&mut [0; 4096]);
+    let mut request = [0; 4096];
+    let length = socket.try_read(&mut request).unwrap_or(0);
+    kafka_clients.check(request.get(..length).unwrap_or_default(), peer);
     let _ = socket.try_write(TLS_REQUIRED);
 }
 
@@ -267,6 +272,8 @@ struct TimeoutStream {
     state: (ReadState, u64, Instant),
     /// The deadline for the client to read more of the response. Set only while a write is pending.
     write_timeout: Option<Pin<Box<Sleep>>>,
+    /// The check of the first bytes, with the address of the client. `None` after the first read.
+    first_read: Option<(Arc<KafkaClientWarning>, SocketAddr)>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -283,7 +290,7 @@ impl TimeoutStream {
     fn new(stream: Stream, limits: HttpLimits, activity: Arc<Activity>) -> Self {
         let timer = Box::pin(tokio::time::sleep(limits.header_timeout));
         let state = (ReadState::Idle, 0, Instant::now());
-        Self { stream, limits, activity, timer, state, write_timeout: None }
+        Self { stream, limits, activity, timer, state, write_timeout: None, first_read: None }
     }
 
     /// Updates the state. Setting the same state again for the same request does not extend the
@@ -367,6 +374,9 @@ impl AsyncRead for TimeoutStream {
         let filled = buffer.filled().len();
         match Pin::new(&mut self.stream).poll_read(cx, buffer) {
             Poll::Ready(result) => {
+                if let Some((kafka_clients, peer)) = self.first_read.take() {
+                    kafka_clients.check(buffer.filled().get(filled..).unwrap_or_default(), peer);
+                }
                 if buffer.filled().len() > filled && !self.activity.is_active.load(Ordering::Relaxed) {
                     self.set_state(ReadState::Head);
                 }

@@ -22,6 +22,7 @@ mod connection;
 mod fallback;
 mod hosts;
 mod json;
+mod kafka_clients;
 mod limits;
 mod listener;
 mod livez;

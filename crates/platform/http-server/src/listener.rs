@@ -1,6 +1,9 @@
 //! Accepts connections.
 
+use std::sync::Arc;
+
 use axum::{Router, extract::DefaultBodyLimit};
+use common::Endpoint;
 use runtime::{
     accept_connections,
     budget::PoolCollector,
@@ -12,6 +15,7 @@ use transport::Listener;
 use super::{
     HttpLimits, KnownHosts,
     connection::{self, Service},
+    kafka_clients::KafkaClientWarning,
     limits::CONNECTION_BYTES,
     responses::ResponseMemory,
 };
@@ -27,13 +31,29 @@ pub struct HttpServer {
     limits: HttpLimits,
     connections: ConnectionPool,
     responses: ResponseMemory,
+    kafka_clients: KafkaClientWarning,
 }
 
 impl HttpServer {
     /// Creates a server with empty pools.
     pub fn new(limits: HttpLimits) -> Self {
         let responses = ResponseMemory::new(limits.unsent_bytes_max);
-        Self { limits, connections: ConnectionPool::default(), responses }
+        Self {
+            limits,
+            connections: ConnectionPool::default(),
+            responses,
+            kafka_clients: KafkaClientWarning::default(),
+        }
+    }
+
+    /// Sets the source of the addresses that the log names if a Kafka client connects by mistake.
+    #[must_use]
+    pub fn with_kafka_addresses(
+        mut self,
+        addresses: impl Fn() -> Vec<Endpoint> + Send + Sync + 'static,
+    ) -> Self {
+        self.kafka_clients.addresses = Box::new(addresses);
+        self
     }
 
     /// Adds the pools of connections and of responses to the metrics.
@@ -50,13 +70,15 @@ impl HttpServer {
     /// Each request has the extension `Arc<ClientSession>`. Requests from web pages of other sites
     /// are rejected; `hosts` contains the names of this server.
     pub fn serve(self, tasks: &Tasks, listener: Listener, router: Router, hosts: KnownHosts) {
-        let Self { limits, connections, responses } = self;
+        let Self { limits, connections, responses, mut kafka_clients } = self;
+        kafka_clients.port = listener.local_addr().map_or(0, |address| address.port());
         let router = router.layer(DefaultBodyLimit::max(limits.body_bytes_max));
-        let (service, connection_tasks) = (Service { router, hosts, responses }, tasks.clone());
+        let service = Service { router, hosts, responses };
+        let (kafka_clients, connection_tasks) = (Arc::new(kafka_clients), tasks.clone());
         let start = move |socket, peer, slot: ConnectionSlot| {
-            let service = service.clone();
+            let (service, kafka_clients) = (service.clone(), Arc::clone(&kafka_clients));
             connection_tasks.spawn(TaskKind::Connection, "http.connection", move |stop| {
-                slot.serve(Box::pin(connection::serve(socket, peer, service, limits, stop)))
+                slot.serve(Box::pin(connection::serve(socket, peer, service, kafka_clients, limits, stop)))
             });
         };
         let counts = ConnectionLimits { total: limits.connections_max, per_address: usize::MAX };

@@ -2,10 +2,11 @@
 
 use std::{io, net::SocketAddr, time::Duration};
 
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{sleep, timeout};
 use transport::{Listener, Socket};
 
 use crate::{
+    WarningLimit,
     connections::{ConnectionLimits, ConnectionPool, ConnectionSlot},
     tasks::StopSignal,
 };
@@ -13,9 +14,6 @@ use crate::{
 /// The pause after an `accept` that failed for lack of file descriptors or memory. Retrying
 /// immediately would only waste CPU time. The situation improves when connections close.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
-
-/// The minimum time between two warnings about connections that were closed or not accepted.
-const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Accepts connections into `pool` until `stop` is requested. `start` begins serving a connection.
 /// Evictions and errors are logged under the event name `event`.
@@ -27,7 +25,7 @@ pub async fn accept_connections(
     limits: impl Fn() -> ConnectionLimits,
     start: impl Fn(Socket, SocketAddr, ConnectionSlot),
 ) {
-    let mut last_warning: Option<Instant> = None;
+    let warnings = WarningLimit::default();
     while let Some(accepted) = stop.or(listener.accept()).await {
         let reason = match accepted {
             Ok((socket, peer)) => {
@@ -47,8 +45,7 @@ pub async fn accept_connections(
                 format!("cannot accept connections: {error}")
             }
         };
-        if last_warning.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
-            last_warning = Some(Instant::now());
+        if warnings.try_acquire() {
             tracing::warn!(event, "{reason}");
         }
     }

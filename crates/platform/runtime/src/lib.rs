@@ -15,6 +15,7 @@
 //! | [`security`] | encrypt the connections of a server; watch its certificates |
 //! | [`services_json`] | read `services.json` from disk |
 //! | [`telemetry`] | write log lines as text or JSON |
+//! | [`WarningLimit`] | limit the rate of a warning that clients can cause |
 //! | [`recent_logs`] | keep the recent log lines for the REST API |
 //! | [`metrics`] | the Prometheus registry, with metrics of the process itself |
 //! | [`spans`] | record requests for an OpenTelemetry collector |
@@ -50,6 +51,7 @@ mod start_error;
 pub mod tasks;
 pub mod telemetry;
 pub mod termination_log;
+mod warning_limit;
 pub mod web;
 pub mod worst_cases;
 
@@ -59,3 +61,4 @@ pub use running_clock::RunningClock;
 pub use shutdown::{Shutdown, ShutdownReason};
 pub use start_error::StartError;
 pub use tasks::{StopSignal, TaskHandle, TaskKind, Tasks};
+pub use warning_limit::WarningLimit;

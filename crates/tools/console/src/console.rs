@@ -94,7 +94,9 @@ pub fn start(options: ConsoleOptions, tasks: &Tasks) {
     }
     // Each connection may need a second one to the cluster.
     let limits = HttpLimits::within(open_files::connections_max(open_files::limit()) / 2, memory_limit() / 4);
-    let (console, http) = (Arc::new(console), HttpServer::new(limits));
+    let upstream = console.upstream.clone();
+    let http = HttpServer::new(limits).with_kafka_addresses(move || upstream.kafka_addresses());
+    let console = Arc::new(console);
     let metrics = pool_metrics(&console, &http);
     http.serve(tasks, options.listener, server::router(console, metrics), options.hosts.with_links());
 }

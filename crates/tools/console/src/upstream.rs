@@ -78,6 +78,8 @@ struct KnownProcesses {
     /// The ONLINE brokers. The first one receives the next request.
     brokers: Vec<String>,
     brokers_read_at: Option<Instant>,
+    /// The addresses of the ONLINE brokers for Kafka clients.
+    kafka_addresses: Vec<common::Endpoint>,
 }
 
 impl Upstream {
@@ -114,13 +116,20 @@ impl Upstream {
     /// Remembers the ONLINE brokers.
     pub(crate) fn set_brokers(&self, brokers: &[BrokerInfo]) {
         let online = brokers.iter().filter(|broker| broker.status == BrokerStatus::Online);
+        let kafka_addresses = online.clone().filter_map(|broker| broker.kafka_addresses().pop()).collect();
         let mut urls: Vec<String> = online.map(BrokerInfo::url).collect();
         self.with_known(|known| {
             // Keeps the order, so that a broker that did not respond stays at the end.
             urls.sort_by_key(|url| known.brokers.iter().position(|other| other == url));
             known.brokers = urls;
+            known.kafka_addresses = kafka_addresses;
             known.brokers_read_at = Some(Instant::now());
         });
+    }
+
+    /// Returns the last known addresses for Kafka clients.
+    pub(crate) fn kafka_addresses(&self) -> Vec<common::Endpoint> {
+        self.with_known(|known| known.kafka_addresses.clone())
     }
 
     /// Moves a broker to the end of the list, so that later requests try the others first.
