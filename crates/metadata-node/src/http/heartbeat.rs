@@ -1,9 +1,9 @@
 //! `POST /api/v1/metadata/heartbeat/{brokerId}`, the most frequent request. It reads the applied
 //! state and the broker sessions, and does not wait for the quorum, so that a busy quorum does not
 //! expire the sessions of live brokers (KAFKA-15019). Only a broker that shuts down waits until its
-//! partitions have new leaders.
+//! partitions have new leaders, and a broker without a key waits briefly until it is ONLINE again.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use axum::{Json, extract::State};
 use common::{BrokerEpoch, BrokerId, BrokerStatus, MetadataVersion};
@@ -16,6 +16,9 @@ use super::{
     api::Api, brokers::unknown_broker, params::PathParams, problem_response::ApiResult, proposer::Proposer,
     responses::WriteProblems, sender_proof::SenderProof,
 };
+
+/// How long the heartbeat of a broker without a key waits until the broker is ONLINE again.
+const UNFENCE_WAIT: Duration = Duration::from_secs(1);
 
 /// Send the heartbeat of a broker
 ///
@@ -81,10 +84,15 @@ pub(super) async fn post(
             (_, metadata_version) = proposer.for_broker(broker_id).propose(command).await?;
             status = BrokerStatus::Draining;
         }
-        // The response does not wait until the broker is unfenced. A later response shows the new
-        // status.
         BrokerStatus::Offline if !want_shutdown || only_if_safe => {
-            api.controller.request_unfence(broker_id, broker_epoch)
+            api.controller.request_unfence(broker_id, broker_epoch);
+            // A broker process has a key. It does not wait, because its next heartbeat is due soon
+            // and returns the new status. A script may send only one.
+            if key.is_none()
+                && let Some(version) = wait_until_online(&api, broker_id, broker_epoch).await
+            {
+                (status, metadata_version) = (BrokerStatus::Online, version);
+            }
         }
         BrokerStatus::Online | BrokerStatus::Offline | BrokerStatus::Draining => {}
     }
@@ -97,6 +105,24 @@ pub(super) async fn post(
         shutdown_notice,
         timestamp: clock::unix_ms(),
     }))
+}
+
+/// Returns a version at which the broker is ONLINE, or `None` after [`UNFENCE_WAIT`].
+async fn wait_until_online(api: &Api, broker_id: BrokerId, epoch: BrokerEpoch) -> Option<MetadataVersion> {
+    let mut versions = api.consensus.watch_version();
+    let online = async {
+        loop {
+            let version = api.consensus.read(|state| {
+                let broker = state.broker(broker_id).filter(|broker| broker.broker_epoch == epoch)?;
+                (broker.status == BrokerStatus::Online).then(|| state.version())
+            });
+            if version.is_some() {
+                return version;
+            }
+            versions.changed().await.ok()?;
+        }
+    };
+    tokio::time::timeout(UNFENCE_WAIT, online).await.ok().flatten()
 }
 
 /// The response to a broker that wants to shut down as soon as that is safe.

@@ -253,7 +253,12 @@ impl LeaderTerm {
         let is_watched = self.watched.get(&broker).is_some_and(|watched| watched.epoch == epoch);
         if is_watched && !self.fencing.contains(&registration) && self.to_fence.insert(registration) {
             self.context.metrics.controller.fenced_gone.inc();
-            tracing::warn!(event = "broker.gone", %broker, %epoch, %proof, "the broker's process has ended");
+            let status = self.context.consensus.read(|state| state.broker(broker).map(|it| it.status));
+            if status == Some(common::BrokerStatus::Draining) {
+                tracing::info!(event = "broker.gone", %broker, %epoch, %proof, "the broker has shut down");
+            } else {
+                tracing::warn!(event = "broker.gone", %broker, %epoch, %proof, "the broker's process has ended");
+            }
         }
     }
 

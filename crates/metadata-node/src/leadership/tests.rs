@@ -167,12 +167,11 @@ fn silent_broker_is_offline_after_its_session_and_returns_with_a_heartbeat() {
         broker.register(&node).await;
         let elapsed = wait_for_status(&node, 101, BrokerStatus::Offline).await;
         assert!((session..=session + DETECTION).contains(&elapsed), "{elapsed:?}");
-        // The process is alive, but was silent. This response does not wait until the broker is
-        // unfenced; a later one shows it.
+        // The process is alive, but was silent.
         let heartbeat = "/api/v1/metadata/heartbeat/101";
         let answer = node.send_empty(axum::http::Method::POST, heartbeat).await.expect_status(200);
-        assert_eq!(answer["brokerStatus"], "OFFLINE");
-        wait_for_status(&node, 101, BrokerStatus::Online).await;
+        assert_eq!(answer["brokerStatus"], "ONLINE");
+        assert_eq!(status(&node, 101), BrokerStatus::Online);
     });
 }
 

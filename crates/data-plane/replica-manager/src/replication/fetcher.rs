@@ -76,7 +76,9 @@ impl Fetcher {
                         };
             let Err(error) = ended else { continue };
             self.context.metrics.failed();
-            if failures == 0 {
+            // A leader that shuts down closes its connections.
+            let status = self.context.image.read(|state| state.broker(self.leader).map(|it| it.status));
+            if failures == 0 && status != Some(common::BrokerStatus::Draining) {
                 tracing::warn!(
                     event = "replication.fetch_failed", leader = %self.leader, %error,
                     "cannot fetch from the leader",

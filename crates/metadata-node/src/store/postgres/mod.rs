@@ -22,9 +22,18 @@ pub(super) mod sql {
     crate::store::common_sql::common_sql!(sqlx::Postgres);
 }
 
+/// Returns the text of an error. The client library appends the line in the source code of
+/// Postgres, which looks like a line in a file of the user.
+fn describe(error: &sqlx::Error) -> String {
+    match error {
+        sqlx::Error::Database(database) => format!("error returned from database: {}", database.message()),
+        error => error.to_string(),
+    }
+}
+
 /// Classifies Postgres' error codes (appendix A of its manual).
 fn classify(error: sqlx::Error) -> DatabaseError {
-    let text = error.to_string();
+    let text = describe(&error);
     match &error {
         sqlx::Error::Database(database) => match database.code().as_deref() {
             // Connection exceptions, shutdown, crash of another process, startup, too many

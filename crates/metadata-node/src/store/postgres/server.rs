@@ -7,11 +7,13 @@ use settings::services_json::redact_url;
 use sqlx::{AssertSqlSafe, ConnectOptions as _, Connection as _, PgConnection, postgres::PgConnectOptions};
 use thiserror::Error;
 
+use super::describe;
+
 /// An error that occurred while creating or dropping databases.
 #[derive(Debug, Error)]
 pub enum PostgresServerError {
     /// The server does not accept the connection.
-    #[error("cannot connect to {url}: {source}")]
+    #[error("cannot connect to {url}: {}", describe(.source))]
     Connect {
         /// The URL without secrets.
         url: String,
@@ -19,12 +21,21 @@ pub enum PostgresServerError {
         source: sqlx::Error,
     },
     /// A database could not be read, created or dropped.
-    #[error("cannot read, create or drop database {name}: {source}")]
+    #[error("cannot read, create or drop database {name}: {}{}", describe(.source), advice(.source))]
     Database {
         name: String,
         /// The error returned by the server.
         source: sqlx::Error,
     },
+}
+
+fn advice(error: &sqlx::Error) -> &'static str {
+    let lacks_privilege = error.as_database_error().is_some_and(|it| it.code().as_deref() == Some("42501"));
+    if lacks_privilege {
+        "; the role must own the database, or be allowed to create it: `ALTER ROLE name CREATEDB`"
+    } else {
+        ""
+    }
 }
 
 /// A server on which this process may create databases.
