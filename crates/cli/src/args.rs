@@ -26,6 +26,7 @@ use crate::{
         job::JobCommand,
         kv::KvCommand,
         log::LogCommand,
+        logs::LogsCommand,
         metadata::MetadataCommand,
         metadata_node::MetadataNodeCommand,
         mirror::MirrorCommand,
@@ -40,7 +41,7 @@ use crate::{
         top::TopCommand,
         topic::TopicCommand,
         transaction::TransactionCommand,
-        up::UpCommand,
+        up::{DownCommand, UpCommand},
         user::{TokenCommand, UserCommand},
         version::{self, version_text},
     },
@@ -67,7 +68,7 @@ pub(crate) struct CommandLine {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Start a whole cluster on this machine; Ctrl-C stops it
+    /// Start a whole cluster on this machine; Ctrl-C or `dmq down` stops it
     ///
     /// Without a services.json in the working directory, the cluster consists of 3 metadata nodes
     /// and 3 brokers, or as many as in the previous run. `--port-offset 100` runs it next to
@@ -76,7 +77,26 @@ enum Command {
     /// To choose ports or other settings, list the processes in services.json. For an example, see
     /// data/services.running.json while the cluster is running.
     Up(UpCommand),
-    /// Run one broker for application tests; the default command of the container image
+    /// Stop the cluster that `dmq up` runs in this directory; the data is kept
+    ///
+    /// Waits until all processes have exited. The exit code is also 0 if no cluster is running.
+    /// `--context NAME` selects a named cluster that `dmq up` runs on this machine.
+    Down(DownCommand),
+    /// Show the log lines of brokers and metadata nodes, merged by time
+    ///
+    /// In the directory of `dmq up`, this reads the log files, also after the cluster has stopped.
+    /// For another cluster, it requests the last 10,000 lines that each process keeps in memory.
+    Logs(LogsCommand),
+    /// Run a temporary cluster for an application's tests: `dmq dev -- pytest`
+    ///
+    /// The cluster has one broker and free ports, and its data is deleted at the end. The command
+    /// gets the addresses in `DMQ_BOOTSTRAP`, `KAFKA_BOOTSTRAP_SERVERS`, `DMQ_REST_URL` and
+    /// `DMQ_METADATA`. The exit code is that of the command.
+    ///
+    /// Without a command, the addresses are printed, and the cluster runs until Ctrl-C. `-o json`
+    /// prints them as one line for a test fixture.
+    Dev(DevCommand),
+    /// Run one broker in place of Kafka's image; the default command of the container image
     ///
     /// The KAFKA_* variables of the image apache/kafka configure it. By default, it accepts Kafka
     /// clients on port 9092 of all addresses, without TLS or logins.
@@ -265,6 +285,8 @@ impl Command {
     async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         match self {
             Self::Up(command) => command.run(connection).await,
+            Self::Down(command) => command.run(connection).await,
+            Self::Logs(command) => command.run(connection).await,
             Self::Standalone(command) => Box::pin(command.run(connection)).await,
             Self::Cluster(command) => command.run(connection).await,
             Self::Top(command) => command.run(connection).await,

@@ -18,6 +18,7 @@ pub(crate) mod health;
 pub(crate) mod job;
 pub(crate) mod kv;
 pub(crate) mod log;
+pub(crate) mod logs;
 pub(crate) mod metadata;
 pub(crate) mod metadata_node;
 pub(crate) mod mirror;

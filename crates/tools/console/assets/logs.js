@@ -22,7 +22,7 @@ export function logsPage(search) {
   return {
     title: 'Logs', section: '/logs', interval: until ? undefined : 2000,
     refresh: logs.refresh,
-    command: () => read(`/api/v1/logs${parameters()}`, app.session?.isLocal ? `tail -f data/logs/${process || '*'}.log` : `dmq node logs ${process.split('-')[1] ?? 'ID'}`),
+    command: () => read(`/api/v1/logs${parameters()}`, `dmq logs ${process}`.trim()),
     view() {
       const { data, error } = logs;
       return html`<section class="answer"><h1>Logs</h1><p>${until ? html`Lines until ${moment(Number(until))}. <a class="link" href="/logs">Show the newest</a>` : 'The newest lines are at the top.'}</p></section>

@@ -3,13 +3,7 @@
 
 mod processes;
 
-use std::{
-    collections::BTreeMap,
-    fs::File,
-    io::{self, Read as _, Seek as _, SeekFrom},
-    path::Path,
-    sync::Arc,
-};
+use std::{io, iter, path::Path, sync::Arc};
 
 use axum::{
     Json,
@@ -24,8 +18,8 @@ use http_api::{
 };
 use http_server::{ProblemResponse, QueryParams};
 use itertools::Itertools as _;
+use local_cluster::log_files::{LogReader, list_processes, log_path};
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 use crate::Console;
 
@@ -119,120 +113,28 @@ impl Logs {
 }
 
 fn read(directory: &Path, query: &LogQuery, recent: &LogsQuery) -> io::Result<Logs> {
+    let processes = list_processes(directory)?;
     let mut logs = Logs::default();
-    for entry in std::fs::read_dir(directory)? {
-        let path = entry?.path();
-        let is_log = path.extension().is_some_and(|extension| extension == "log");
-        let process = path.file_stem().and_then(|name| name.to_str()).filter(|_| is_log);
-        let Some(process) = process else { continue };
-        logs.processes.push(process.to_owned());
-        if query.process.as_deref().is_none_or(|wanted| wanted == process) {
-            let lines = parse(&read_end(&path)?).into_iter().rev();
-            let selected = lines.filter(|line| recent.selects(line) && query.has_text(line));
-            logs.add(selected.map(|line| ProcessLine { process: process.to_owned(), line }));
-        }
+    for process in processes.iter().filter(|it| query.process.as_ref().is_none_or(|wanted| wanted == *it)) {
+        let mut reader = LogReader::open(&log_path(directory, process), END_BYTES)?;
+        let lines: Vec<LogLine> = iter::from_fn(|| reader.next_line().transpose()).try_collect()?;
+        let selected = lines.into_iter().rev().filter(|line| recent.selects(line) && query.has_text(line));
+        logs.add(selected.map(|line| ProcessLine { process: process.clone(), line }));
     }
-    logs.processes.sort();
-    Ok(logs)
-}
-
-/// Returns the last complete lines of a file.
-fn read_end(path: &Path) -> io::Result<String> {
-    let mut file = File::open(path)?;
-    let start = file.metadata()?.len().saturating_sub(END_BYTES);
-    file.seek(SeekFrom::Start(start))?;
-    let mut bytes = Vec::new();
-    file.take(END_BYTES).read_to_end(&mut bytes)?;
-    let text = String::from_utf8_lossy(&bytes);
-    let complete = if start == 0 { &*text } else { text.split_once('\n').map_or("", |(_, rest)| rest) };
-    Ok(complete.to_owned())
-}
-
-/// Parses lines in either format. A line without a timestamp continues the previous line.
-fn parse(text: &str) -> Vec<LogLine> {
-    let mut lines: Vec<LogLine> = Vec::new();
-    for text in text.lines() {
-        if let Some(line) = parse_text(text).or_else(|| parse_json(text)) {
-            lines.push(line);
-        } else if let Some(last) = lines.last_mut() {
-            last.message.push('\n');
-            last.message.push_str(text);
-        }
-    }
-    lines
-}
-
-/// Parses `2026-12-01T10:00:00.123456Z  INFO broker: started event="up"`. The fields stay in the
-/// message, because no delimiter separates them from it.
-fn parse_text(line: &str) -> Option<LogLine> {
-    let (time, rest) = line.split_once(' ')?;
-    let (level, text) = rest.trim_start().split_once(' ')?;
-    let is_target = |text: &str| text.chars().all(|char| char.is_ascii_alphanumeric() || "_:".contains(char));
-    let (target, message) =
-        text.split_once(": ").filter(|(target, _)| is_target(target)).unwrap_or(("", text));
-    Some(LogLine {
-        time: parse_time(time)?,
-        level: level_of(level)?,
-        target: target.to_owned(),
-        event: None,
-        message: message.to_owned(),
-        fields: BTreeMap::new(),
-    })
-}
-
-/// Parses `{"timestamp":"2026-12-01T10:00:00.123456Z","level":"INFO","message":"started",...}`.
-fn parse_json(line: &str) -> Option<LogLine> {
-    let mut fields: BTreeMap<String, Value> = serde_json::from_str(line).ok()?;
-    let mut take = |name: &str| match fields.remove(name) {
-        Some(Value::String(text)) => Some(text),
-        _ => None,
-    };
-    let (time, level) = (parse_time(&take("timestamp")?)?, level_of(&take("level")?)?);
-    let (target, message) = (take("target").unwrap_or_default(), take("message").unwrap_or_default());
-    let event = take("event");
-    Some(LogLine { time, level, target, event, message, fields })
-}
-
-/// Returns the time in Unix milliseconds.
-fn parse_time(text: &str) -> Option<u64> {
-    u64::try_from(DateTime::parse_from_rfc3339(text).ok()?.timestamp_millis()).ok()
-}
-
-fn level_of(name: &str) -> Option<LogLevel> {
-    match name {
-        "ERROR" => Some(LogLevel::Error),
-        "WARN" => Some(LogLevel::Warn),
-        "INFO" => Some(LogLevel::Info),
-        "DEBUG" => Some(LogLevel::Debug),
-        "TRACE" => Some(LogLevel::Trace),
-        _ => None,
-    }
+    Ok(Logs { processes, ..logs })
 }
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use local_cluster::log_files::parse_line;
 
-    #[test]
-    fn both_formats_are_parsed() {
-        let text = "incomplete\n\
-                    2026-12-01T10:00:00.123456Z  WARN broker: slow disk event=\"disk.slow\"\n  at line 2\n\
-                    {\"timestamp\":\"2026-12-01T10:00:01.000000Z\",\"level\":\"INFO\",\"event\":\"up\",\
-                    \"message\":\"started\",\"target\":\"broker\"}\n";
-        let lines = parse(text);
-        let found: Vec<_> = lines.iter().map(|line| (line.level, line.text())).collect();
-        let slow = "broker: slow disk event=\"disk.slow\"\n  at line 2".to_owned();
-        let started = "broker: started event=\"up\"".to_owned();
-        assert_eq!(found, [(LogLevel::Warn, slow), (LogLevel::Info, started)]);
-        assert_eq!(lines[1].time - lines[0].time, 877);
-        assert_eq!((lines[0].target.as_str(), lines[1].event.as_deref()), ("broker", Some("up")));
-    }
+    use super::*;
 
     #[test]
     fn the_lines_of_a_process_keep_their_order_if_its_clock_goes_backwards() {
         let line = |second: u32| ProcessLine {
             process: String::new(),
-            line: parse_text(&format!("2026-12-01T10:00:0{second}Z  INFO a: {second}")).unwrap(),
+            line: parse_line(&format!("2026-12-01T10:00:0{second}Z  INFO a: {second}")).unwrap(),
         };
         let mut logs = Logs::default();
         logs.add([3, 4, 1].map(line));

@@ -302,7 +302,9 @@ impl LocalCluster {
         tokio::select! {
             waited = wait_until_ready(&urls, deadline) => Ok(waited?),
             (name, status) = self.next_exit() => {
-                let log = self.process(&name)?.log_tail(20);
+                let process = self.process_mut(&name)?;
+                process.flush_log().await;
+                let log = process.log_tail(20);
                 Err(ClusterError::Ended { name, status: describe_exit(status), code: status.code(), log })
             }
         }
@@ -460,6 +462,7 @@ impl LocalCluster {
             let running = |process: &&mut Process| process.member().role == role && process.pid().is_some();
             let stopping = self.processes.iter_mut().filter(running).map(async |process| {
                 let end = process.terminate(STOP_PATIENCE).await;
+                process.flush_log().await;
                 (process.name().to_owned(), end)
             });
             ends.extend(join_all(stopping).await);

@@ -7,7 +7,8 @@
 //!
 //! Each request and each response is a single line. The requests are `start metadata-1`,
 //! `stop metadata-1 SIGKILL`, `add broker-104 8084 19095` (with the REST port and the Kafka port)
-//! and `forget broker-104`. The response is `ok 4711` with the process id, or `error <reason>`.
+//! and `forget broker-104`. `down all` stops the cluster. The response is `ok 4711` with the
+//! process id, or `error <reason>`.
 
 use std::{
     fs::{File, TryLockError},
@@ -54,12 +55,18 @@ const EXIT_DEADLINE: Duration = Duration::from_secs(30);
 /// How long `dmq up` may take to respond.
 const RESPONSE_DEADLINE: Duration = Duration::from_secs(30);
 
+/// How long `dmq up` may take to stop. It first completes a start that is in progress.
+const DOWN_DEADLINE: Duration = Duration::from_secs(300);
+
 /// The state of a running cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ClusterState {
     /// Process id of `dmq up`.
     pub pid: u32,
+    /// The working directory of `dmq up`.
+    #[serde(default)]
+    pub working_directory: String,
     pub members: Vec<Member>,
 }
 
@@ -128,6 +135,8 @@ pub enum Action {
     },
     /// Do not start this removed broker with the next `dmq up`.
     Forget,
+    /// Stop all processes and exit.
+    Down,
 }
 
 impl ControlServer {
@@ -166,7 +175,8 @@ impl ControlServer {
     /// # Errors
     /// Returns an error if it cannot be written.
     pub fn publish(&self, cluster: &LocalCluster) -> io::Result<()> {
-        let state = ClusterState { pid: std::process::id(), members: cluster.members() };
+        let working_directory = std::env::current_dir().unwrap_or_default().display().to_string();
+        let state = ClusterState { pid: std::process::id(), working_directory, members: cluster.members() };
         let new = self.state_file.with_extension("json.new");
         std::fs::write(&new, serde_json::to_vec_pretty(&state)?)?;
         std::fs::rename(new, &self.state_file)
@@ -202,6 +212,7 @@ fn parse_request(line: &str) -> Option<(Action, String)> {
     let action = match (action, options.as_slice()) {
         ("start", []) => Action::Start,
         ("forget", []) => Action::Forget,
+        ("down", []) if name == "all" => Action::Down,
         ("stop", ["SIGTERM"]) => Action::Stop(Signal::SIGTERM),
         ("stop", ["SIGKILL"]) => Action::Stop(Signal::SIGKILL),
         ("add", [port, kafka_port]) => {
@@ -379,6 +390,39 @@ impl ControlClient {
         self.request(&format!("forget {}", broker_name(id))).await.map(drop)
     }
 
+    /// Stops the cluster in `directory`, and waits until its `dmq up` has exited. Returns false if
+    /// none is running.
+    ///
+    /// # Errors
+    /// Returns an error if a process does not stop cleanly, or not in time.
+    pub async fn shut_down(directory: &Path) -> Result<bool, ControlError> {
+        use io::ErrorKind::{ConnectionRefused, InvalidInput, NotFound};
+        let path = directory.join(SOCKET);
+        let fail = |source| ControlError::Io { path: path.display().to_string(), source };
+        let stream = match UnixStream::connect(&path).await {
+            // A path that is too long for a socket is invalid input.
+            Err(error) if matches!(error.kind(), NotFound | ConnectionRefused | InvalidInput) => {
+                return Ok(false);
+            }
+            connected => connected.map_err(fail)?,
+        };
+        let pid = stream.peer_cred().ok().and_then(|peer| u32::try_from(peer.pid()?).ok());
+        let response = tokio::time::timeout(DOWN_DEADLINE, exchange(stream, "down all")).await;
+        let response = response.map_err(|elapsed| fail(elapsed.into()))?;
+        // The id is 0 if the process is in another namespace.
+        let exited = async || match pid.filter(|pid| *pid != 0 && is_running(*pid)) {
+            Some(pid) => Err(format!("it is still running as process {pid}")),
+            None if Self::is_running(directory) => Err("its socket is still open".to_owned()),
+            None => Ok(()),
+        };
+        wait_for("`dmq up` exits", DOWN_DEADLINE, exited).await?;
+        // A `dmq up` that was already stopping closes the connection without a response.
+        match response.unwrap_or_default().strip_prefix("error ") {
+            Some(reason) => Err(ControlError::Refused(reason.to_owned())),
+            None => Ok(true),
+        }
+    }
+
     /// Sends a request to `dmq up`. Returns the process id in the response.
     async fn request(&self, request: &str) -> Result<u32, ControlError> {
         let response = tokio::time::timeout(RESPONSE_DEADLINE, self.exchange(request)).await;
@@ -392,16 +436,21 @@ impl ControlClient {
     async fn exchange(&self, request: &str) -> Result<u32, ControlError> {
         let path = self.directory.join(SOCKET);
         let fail = |source| ControlError::Io { path: path.display().to_string(), source };
-        let mut stream = UnixStream::connect(&path).await.map_err(fail)?;
-        stream.write_all(format!("{request}\n").as_bytes()).await.map_err(fail)?;
-        let mut answer = String::new();
-        stream.take(LINE_BYTES_MAX).read_to_string(&mut answer).await.map_err(fail)?;
-        let answer = answer.trim();
+        let stream = UnixStream::connect(&path).await.map_err(fail)?;
+        let answer = exchange(stream, request).await.map_err(fail)?;
         match answer.strip_prefix("ok ").and_then(|pid| pid.parse().ok()) {
             Some(pid) => Ok(pid),
             None => Err(ControlError::Refused(answer.trim_start_matches("error ").to_owned())),
         }
     }
+}
+
+/// Sends a request, and returns the response without its line feed.
+async fn exchange(mut stream: UnixStream, request: &str) -> io::Result<String> {
+    stream.write_all(format!("{request}\n").as_bytes()).await?;
+    let mut response = String::new();
+    stream.take(LINE_BYTES_MAX).read_to_string(&mut response).await?;
+    Ok(response.trim().to_owned())
 }
 
 #[cfg(test)]
@@ -425,13 +474,14 @@ mod tests {
     #[tokio::test]
     async fn files_of_a_killed_run_are_ignored() {
         let directory = tempfile::tempdir().unwrap();
-        let state = ClusterState { pid: 1, members: Vec::new() };
+        let state = ClusterState { pid: 1, working_directory: String::new(), members: Vec::new() };
         std::fs::write(directory.path().join(STATE_FILE), serde_json::to_vec(&state).unwrap()).unwrap();
         // The file of a socket outlives its listener.
         drop(UnixListener::bind(directory.path().join(SOCKET)).unwrap());
         let error = ControlClient::open(directory.path()).unwrap_err();
         assert!(matches!(error, ControlError::NotRunning { .. }), "{error}");
         assert!(!ControlClient::is_running(directory.path()));
+        assert!(!ControlClient::shut_down(directory.path()).await.unwrap());
         let _server = ControlServer::bind(directory.path()).unwrap();
         ControlClient::open(directory.path()).unwrap();
         assert!(ControlClient::is_running(directory.path()));

@@ -6,7 +6,10 @@ use runtime::telemetry::LogOptions;
 use settings::services_json::ClusterConfig;
 use tokio::sync::mpsc;
 
-use crate::process::{Member, Process, Role};
+use crate::{
+    log_files::{LOGS_DIRECTORY, log_path},
+    process::{Member, Process, Role},
+};
 
 /// A line of a process's output.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,7 +34,8 @@ pub struct LaunchOptions {
     pub secrets: Vec<(String, String)>,
     /// Log level and format of all processes.
     pub log: LogOptions,
-    /// If set, receives a copy of each line that the processes write to their logs.
+    /// If set, receives a copy of each line that the processes write to their logs. Only then
+    /// are the logs rotated while the processes run, even if the receiver is dropped.
     pub echo: Option<mpsc::Sender<OutputLine>>,
 }
 
@@ -56,7 +60,7 @@ impl LaunchOptions {
 
     fn process(&self, role: Role, command: &str, id: u64, url: String) -> Process {
         let name = format!("{role}-{id}");
-        let log = self.directory.join("logs").join(format!("{name}.log"));
+        let log = log_path(&self.directory.join(LOGS_DIRECTORY), &name);
         let id_text = id.to_string();
         let format = self.log.format.as_str();
         let args = [

@@ -8,6 +8,7 @@
 //! | [`process`] | a process of the cluster: start, SIGTERM, SIGKILL, SIGSTOP, SIGCONT |
 //! | [`control`] | state file and socket through which drills reach the cluster of `dmq up` |
 //! | [`supervisor`] | runs the cluster of `dmq up`, and restarts processes that crash |
+//! | [`log_files`] | writes, rotates and reads the logs of the processes |
 //! | [`port_check`] | checks whether the ports of a cluster are free |
 //! | [`client_files`] | certificates and configuration files for clients |
 //! | [`process_search`] | finds members that were started manually |
@@ -25,6 +26,7 @@ pub mod cluster;
 pub mod control;
 pub mod fault_proxy;
 pub mod launch;
+pub mod log_files;
 mod new_broker;
 pub mod observe;
 pub mod port_check;

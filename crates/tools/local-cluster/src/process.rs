@@ -3,8 +3,8 @@
 use std::{
     ffi::OsString,
     fmt,
-    fs::{File, OpenOptions},
-    io::{self, BufRead as _, BufReader, Write as _},
+    fs::File,
+    io::{self, BufRead as _, BufReader},
     os::unix::process::ExitStatusExt as _,
     path::PathBuf,
     process::{ExitStatus, Stdio},
@@ -22,10 +22,13 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use tokio::process::{Child, ChildStderr, Command};
 
-use crate::launch::OutputLine;
+use crate::{
+    launch::OutputLine,
+    log_files::{LINE_BYTES_MAX, LogWriter},
+};
 
-/// Output without a line feed is split after this length.
-const LINE_BYTES_MAX: u64 = 64 * 1024;
+/// How long to wait for the last output of a process that has exited.
+const OUTPUT_WAIT: Duration = Duration::from_secs(5);
 
 /// These variables configure a single process. Child processes must not inherit them.
 const ONE_PROCESS_VARS: [&str; 11] = [
@@ -117,12 +120,14 @@ pub struct Process {
     environment: Vec<(OsString, OsString)>,
     echo: Option<tokio::sync::mpsc::Sender<OutputLine>>,
     child: Option<Child>,
+    /// Closed when all output of the last start is in the log.
+    output_end: Option<tokio::sync::oneshot::Receiver<()>>,
 }
 
 impl Process {
     /// Creates a process without starting it.
     pub fn new(member: Member, program: PathBuf, args: Vec<OsString>) -> Self {
-        Self { member, program, args, environment: Vec::new(), echo: None, child: None }
+        Self { member, program, args, environment: Vec::new(), echo: None, child: None, output_end: None }
     }
 
     /// Sets an environment variable.
@@ -177,23 +182,16 @@ impl Process {
         if let Some(pid) = self.pid() {
             return Err(ProcessError::Running { name: self.member.name.clone(), pid });
         }
-        let log = self.open_log().map_err(|source| self.start_error(source))?;
-        let command = self.command(&log).map_err(|source| self.start_error(source))?;
+        let log = LogWriter::open(&self.member.log).map_err(|source| self.start_error(source))?;
+        let command = self.command(log.file()).map_err(|source| self.start_error(source))?;
         let mut child = spawn_on_lasting_thread(command).await.map_err(|source| self.start_error(source))?;
         if let (Some(echo), Some(output)) = (self.echo.clone(), child.stderr.take()) {
-            copy_output(output, log, self.member.name.clone(), echo)
-                .map_err(|source| self.start_error(source))?;
+            let end = copy_output(output, log, self.member.name.clone(), echo);
+            self.output_end = Some(end.map_err(|source| self.start_error(source))?);
         }
         let pid = child.id().unwrap_or_default();
         self.child = Some(child);
         Ok(pid)
-    }
-
-    fn open_log(&self) -> io::Result<File> {
-        if let Some(directory) = self.member.log.parent() {
-            runtime::private_directory::create(directory)?;
-        }
-        OpenOptions::new().create(true).append(true).open(&self.member.log)
     }
 
     fn command(&self, log: &File) -> io::Result<Command> {
@@ -294,6 +292,13 @@ impl Process {
         Some(status)
     }
 
+    /// Waits until the log contains the last output of a process that has exited.
+    pub(crate) async fn flush_log(&mut self) {
+        if let Some(end) = self.output_end.take_if(|_| self.child.is_none()) {
+            let _ = tokio::time::timeout(OUTPUT_WAIT, end).await;
+        }
+    }
+
     pub fn log_tail(&self, lines: usize) -> String {
         let text = std::fs::read(&self.member.log).unwrap_or_default();
         let text = String::from_utf8_lossy(&text);
@@ -312,15 +317,17 @@ pub fn describe_exit(status: ExitStatus) -> String {
 }
 
 /// Copies the output of a process to its log and to `echo`. A separate thread does this, so that a
-/// busy parent does not block the process.
+/// busy parent does not block the process. The returned channel closes at the end of the output.
 fn copy_output(
     output: ChildStderr,
-    mut log: File,
+    mut log: LogWriter,
     name: String,
     echo: tokio::sync::mpsc::Sender<OutputLine>,
-) -> io::Result<()> {
+) -> io::Result<tokio::sync::oneshot::Receiver<()>> {
     let mut output = BufReader::new(File::from(output.into_owned_fd()?));
+    let (copying, end) = tokio::sync::oneshot::channel();
     std::thread::Builder::new().name(format!("log-{name}")).spawn(move || {
+        let _copying = copying;
         let mut line = Vec::new();
         loop {
             line.clear();
@@ -330,13 +337,13 @@ fn copy_output(
             }
             // If the log cannot be written, for example because the disk is full, the process
             // continues to run.
-            let _ = log.write_all(&line);
+            let _ = log.append(&line);
             let line = String::from_utf8_lossy(&line).trim_end().to_owned();
             // If the receiver was dropped, output is still written to the log.
             let _ = echo.blocking_send(OutputLine { name: name.clone(), line });
         }
     })?;
-    Ok(())
+    Ok(end)
 }
 
 type SpawnJob = Box<dyn FnOnce() + Send>;

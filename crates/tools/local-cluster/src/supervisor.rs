@@ -8,7 +8,7 @@ use std::{
 };
 
 use explain::text::count;
-use runtime::{StopSignal, TaskKind, Tasks};
+use runtime::{ShutdownReason, Tasks};
 use tokio::{sync::mpsc, time::Instant};
 
 use crate::{
@@ -40,6 +40,8 @@ pub struct Supervisor {
     restarts: RestartPolicy,
     /// Processes that did not stop cleanly at shutdown.
     not_stopped: BTreeSet<String>,
+    /// The request of `dmq down`. It is answered when the processes have stopped.
+    down: Option<ControlRequest>,
 }
 
 /// The log lines of all processes. `None` if they are not shown.
@@ -47,7 +49,19 @@ pub type Lines = Option<mpsc::Receiver<OutputLine>>;
 
 impl Supervisor {
     pub fn new(cluster: LocalCluster, control: ControlServer, reporter: Box<dyn Reporter>) -> Self {
-        Self { cluster, control, reporter, restarts: RestartPolicy::default(), not_stopped: BTreeSet::new() }
+        Self {
+            cluster,
+            control,
+            reporter,
+            restarts: RestartPolicy::default(),
+            not_stopped: BTreeSet::new(),
+            down: None,
+        }
+    }
+
+    /// Sends all further events to another reporter.
+    pub fn set_reporter(&mut self, reporter: Box<dyn Reporter>) {
+        self.reporter = reporter;
     }
 
     /// Starts the processes and waits until they are ready. Returns `None` if the user interrupts
@@ -82,8 +96,8 @@ impl Supervisor {
         Ok(Some(begun.elapsed()))
     }
 
-    /// Prints log lines, restarts processes that crash, and handles requests, until Ctrl-C or until
-    /// no process is left.
+    /// Prints log lines, restarts processes that crash, and handles requests, until Ctrl-C or
+    /// `dmq down`, or until no process is left.
     pub async fn run(&mut self, tasks: &Tasks, lines: &mut Lines) {
         while !self.restarts.has_ended() {
             let next_check = self.restarts.next_check();
@@ -98,7 +112,7 @@ impl Supervisor {
                 (name, status) = self.cluster.next_exit() => self.handle_exit(&name, status),
                 line = next_line(lines) => self.reporter.log(&line),
                 request = self.control.next() => match request {
-                    Ok(request) => self.answer(request).await,
+                    Ok(request) => self.answer(request, tasks).await,
                     Err(error) => self.reporter.warn(&format!("the control socket failed: {error}")),
                 },
                 () = sleep_until(next_check) => self.restart_due().await,
@@ -138,7 +152,7 @@ impl Supervisor {
         member.map(|member| start_command(&member, &self.cluster.services_file())).unwrap_or_default()
     }
 
-    async fn answer(&mut self, request: ControlRequest) {
+    async fn answer(&mut self, request: ControlRequest, tasks: &Tasks) {
         let name = request.name.clone();
         let result = match request.action {
             Action::Start => {
@@ -165,6 +179,11 @@ impl Supervisor {
                     self.reporter.inform(&format!("{name} was added on request (pid {pid})"));
                 }
                 added
+            }
+            Action::Down => {
+                tasks.shutdown().request(ShutdownReason::Requested("dmq down".to_owned()));
+                self.down = Some(request);
+                return;
             }
             Action::Forget => {
                 let forgotten = self.cluster.forget_broker(&name);
@@ -214,13 +233,8 @@ impl Supervisor {
         if running > 0 {
             self.reporter.inform(&format!("Stopping {} ...", count(running, "process")));
         }
-        // Keep draining the channel; otherwise it would fill up and block the processes.
-        let quiet = Tasks::new();
-        if let Some(mut lines) = lines {
-            quiet.spawn(TaskKind::Background, "up.discard", move |_: StopSignal| async move {
-                while lines.recv().await.is_some() {}
-            });
-        }
+        // The lines are still written to the logs. A full channel would block the processes.
+        drop(lines);
         for (name, end) in self.cluster.stop_all().await {
             let how = match end {
                 Ok(status) if status.success() => continue,
@@ -229,6 +243,9 @@ impl Supervisor {
             };
             self.reporter.warn(&format!("{name} {how}"));
             self.not_stopped.insert(name);
+        }
+        if let Some(request) = self.down.take() {
+            request.answer(self.check_exits().map(|()| std::process::id())).await;
         }
     }
 

@@ -9,9 +9,9 @@ use clap::Subcommand;
 use explain::StopCheck;
 use serde::Serialize;
 
-use super::{logs::NodeLogsArgs, profile::ProfileArgs};
+use super::profile::ProfileArgs;
 use crate::{
-    commands::cluster::status::CollectedCluster,
+    commands::{cluster::status::CollectedCluster, logs::LogsCommand},
     connection::ConnectionArgs,
     exit::{Exit, Failure},
     output::{Render, say},
@@ -35,10 +35,8 @@ pub(crate) enum NodeCommand {
         #[arg(long)]
         wait: bool,
     },
-    /// Show the recent log lines of a process, oldest first
-    ///
-    /// Each process keeps up to 10,000 lines in memory.
-    Logs(NodeLogsArgs),
+    /// Show the log lines of processes; the same as `dmq logs`
+    Logs(LogsCommand),
     /// Record a CPU profile of a process on this machine
     ///
     /// Requires `perf`. The process keeps running normally.

@@ -10,9 +10,11 @@ use tokio::sync::mpsc;
 use super::{
     built_in::PORT_OFFSET_MAX,
     console::{ConsoleArgs, LocalConsole},
+    detach::{self, Launcher, LogReporter},
     earlier_options::record_start,
     plan::ClusterPlan,
     render::{LineFormatter, UpView},
+    up_cluster::down_command,
 };
 use crate::{
     connection::ConnectionArgs,
@@ -66,7 +68,13 @@ pub(crate) struct UpCommand {
     /// Do not serve the web console
     #[arg(long)]
     no_console: bool,
-    /// Do not print the processes' log output; it is still written to their log files
+    /// Run the cluster in the background, and return when it is ready. `dmq down` stops it
+    #[arg(long, short, aliases = ["background", "daemon"])]
+    detach: bool,
+    /// Print all log lines of the processes, instead of only warnings and errors
+    #[arg(long, short, conflicts_with_all = ["quiet", "detach"])]
+    verbose: bool,
+    /// Do not print the processes' warnings and errors; they are still written to their log files
     #[arg(long, short)]
     quiet: bool,
     #[command(flatten)]
@@ -76,13 +84,17 @@ pub(crate) struct UpCommand {
 impl UpCommand {
     /// Runs the cluster until Ctrl-C, or until no process is left.
     pub(crate) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
+        if self.detach && !detach::is_detached() {
+            return detach::launch().await;
+        }
         let tasks = Tasks::new();
         runtime::shutdown::watch_signals(&tasks)?;
-        let (quiet, output) = (self.quiet, connection.output);
+        let launcher = self.detach.then(|| Launcher::watch(&tasks)).transpose()?;
         let mut plan = ClusterPlan::new(&self, connection)?;
         let control = ControlServer::bind(plan.directory()).map_err(|error| match error.kind() {
             std::io::ErrorKind::AddrInUse => {
-                let advice = "stop it with Ctrl-C and run this again; the data is kept";
+                let down = down_command(plan.directory());
+                let advice = format!("stop it with `{down}` and run this again; the data is kept");
                 self.advise_to_add(Failure::new(Exit::Refused, format!("{error}\n     {advice}")))
             }
             _ => Failure::failed(format!("cannot use the directory {}: {error}", plan.directory().display())),
@@ -95,21 +107,24 @@ impl UpCommand {
         plan.prepare_databases().await?;
         plan.prepare_security()?;
         let (echo, lines) = mpsc::channel(ECHO_LINES);
-        let launch = plan.launch((!quiet).then_some(echo));
+        let launch = plan.launch(Some(echo));
         let console =
             if self.no_console { None } else { Some(LocalConsole::bind(&self.console, &launch).await?) };
         let cluster = LocalCluster::launch(launch).map_err(failure_of)?;
-        let mut running = Supervisor::new(cluster, control, Box::new(LineFormatter::new()));
-        let mut lines = if quiet { None } else { Some(lines) };
+        let formatter = if self.verbose { LineFormatter::new() } else { LineFormatter::warnings_only() };
+        let mut running = Supervisor::new(cluster, control, Box::new(formatter));
+        let mut lines = (!self.quiet && !self.detach).then_some(lines);
         let result = match running.start(&tasks, &mut lines).await {
             Ok(Some(duration)) => {
                 record_start(plan.directory());
                 let view = UpView::new(&running.cluster, &plan, duration, console.as_ref());
-                if let Some(console) = console {
-                    console.serve(&tasks);
+                let mut printed = connection.output.emit(&view);
+                if let (Some(launcher), Ok(())) = (launcher, &printed) {
+                    printed = launcher.release(plan.directory()).map_err(Failure::from);
+                    running.set_reporter(Box::new(LogReporter));
                 }
-                let printed = output.emit(&view);
                 if printed.is_ok() {
+                    self.serve_console(console, &tasks);
                     running.run(&tasks, &mut lines).await;
                 }
                 printed
@@ -121,6 +136,16 @@ impl UpCommand {
         let result = result.and_then(|()| running.check_exits().map_err(Failure::failed));
         plan.finish(result.is_ok()).await;
         result
+    }
+
+    /// Serves the console. It runs in this process, so this process logs its warnings.
+    fn serve_console(&self, console: Option<LocalConsole>, tasks: &Tasks) {
+        let Some(console) = console else { return };
+        if self.detach || !self.quiet {
+            // This fails only if logging is already initialized.
+            let _ = runtime::telemetry::init(&LogOptions { filter: "warn".to_owned(), ..self.log.clone() });
+        }
+        console.serve(tasks);
     }
 
     /// Adds a hint if `--brokers` was given, since the user may want to enlarge the cluster that is

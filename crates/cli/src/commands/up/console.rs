@@ -8,7 +8,7 @@ use common::{Endpoint, endpoint::check_host};
 use console::{ConsoleOptions, DrillInfo, DrillProgram};
 use drill::Drill;
 use http_server::{HostPattern, KnownHosts};
-use local_cluster::LaunchOptions;
+use local_cluster::{LaunchOptions, log_files::LOGS_DIRECTORY};
 use runtime::{Tasks, listen::BindError};
 use settings::services_json::SecurityMode;
 
@@ -78,7 +78,7 @@ impl LocalConsole {
             tls,
             is_read_only: false,
             accepts_remote_logins: false,
-            logs: (config.security.mode == SecurityMode::Off).then(|| launch.directory.join("logs")),
+            logs: (config.security.mode == SecurityMode::Off).then(|| launch.directory.join(LOGS_DIRECTORY)),
             drills: drills(launch),
             assets: None,
         };

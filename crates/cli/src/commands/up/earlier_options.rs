@@ -17,7 +17,7 @@ use crate::{
 
 /// An empty file that exists once the cluster has been ready, even without brokers. After a first
 /// start that failed, the user can still choose another database.
-const STARTED_FILE: &str = "started";
+pub(super) const STARTED_FILE: &str = "started";
 
 /// Binds the cluster in `directory` to its databases.
 pub(super) fn record_start(directory: &Path) {

@@ -7,6 +7,8 @@
 //! |---|---|
 //! | [`command`] | the flags and the order of all steps |
 //! | [`console`] | the web console |
+//! | [`detach`] | runs the cluster in the background |
+//! | [`down`], [`data_removal`] | `dmq down` and its `--delete-data` |
 //! | [`built_in`] | the built-in cluster, and the processes of earlier runs |
 //! | [`earlier_options`] | keeps `--secure` and demands `--postgres` in later runs |
 //! | [`plan`] | configuration, directories and ports of the cluster |
@@ -17,7 +19,10 @@
 mod built_in;
 mod command;
 mod console;
+mod data_removal;
 mod databases;
+mod detach;
+mod down;
 mod earlier_options;
 mod plan;
 mod render;
@@ -25,5 +30,6 @@ mod up_cluster;
 
 pub(crate) use built_in::{built_in_broker, port_offset};
 pub(crate) use command::{ECHO_LINES, UpCommand, failure_of};
+pub(crate) use down::DownCommand;
 pub(crate) use render::LineFormatter;
-pub(crate) use up_cluster::UpCluster;
+pub(crate) use up_cluster::{UpCluster, find_cluster_directory};

@@ -20,6 +20,7 @@ use super::{
     built_in::{add_earlier_brokers, built_in_cluster, find_port_offset},
     databases::{Databases, DatabasesError},
     earlier_options::{LastRun, quorum_of_brokers},
+    up_cluster::EPHEMERAL_PREFIX,
 };
 use crate::{
     connection::ConnectionArgs,
@@ -51,7 +52,7 @@ impl ClusterPlan {
         let services = find_services_file(args, connection)?;
         let temporary = args
             .ephemeral
-            .then(|| tempfile::Builder::new().prefix("dmq-up-").tempdir())
+            .then(|| tempfile::Builder::new().prefix(EPHEMERAL_PREFIX).tempdir())
             .transpose()
             .map_err(|error| Failure::failed(format!("cannot create a temporary directory: {error}")))?;
         let base = match (&temporary, &args.data_dir) {

@@ -6,15 +6,17 @@ use std::{
     time::Duration,
 };
 
+use http_api::logs::LogLevel;
 use local_cluster::{
     LocalCluster, OutputLine,
     client_files::{CURL_FILE, JAVA_FILE, LIBRDKAFKA_FILE},
+    log_files::parse_line,
     supervisor::{Reporter, relative},
 };
 use serde::Serialize;
 use settings::services_json::SecurityMode;
 
-use super::{console::LocalConsole, plan::ClusterPlan};
+use super::{console::LocalConsole, detach::is_detached, plan::ClusterPlan, up_cluster::down_command};
 use crate::output::{Render, Table, count, or_dash, say};
 
 /// The endpoints of a cluster.
@@ -146,17 +148,33 @@ impl Render for UpView {
             writeln!(out, "  {example}")?;
         }
         let fate = if self.ephemeral { "removes all data" } else { "keeps the data" };
-        writeln!(out, "\nCtrl-C stops everything and {fate} ({}).\n", self.directory.display())
+        let down = if self.ephemeral { "dmq down".to_owned() } else { down_command(&self.directory) };
+        let logs = down.replacen("down", "logs", 1);
+        let (shown, stop) = if is_detached() {
+            (
+                format!("The cluster runs in the background. `{logs}` shows its log lines."),
+                format!("`{down}`"),
+            )
+        } else {
+            (format!("`{logs}` shows all log lines."), "Ctrl-C".to_owned())
+        };
+        writeln!(out, "\n{shown}\n{stop} stops everything and {fate} ({}).\n", self.directory.display())
     }
 }
 
 /// Formats log lines, with colors if the terminal supports them.
 pub(crate) struct LineFormatter {
     colored: bool,
+    /// Less severe lines are not shown.
+    level: LogLevel,
 }
 
 /// Colors that are readable on dark and on light backgrounds.
 const COLORS: [u8; 6] = [36, 33, 32, 35, 34, 31];
+
+/// A warning that needs no attention. It is logged for each internal partition whose followers are
+/// still catching up after a restart. The failure of a broker has a warning of its own.
+const SUSPENDED_EVENT: &str = "coordinator.stands";
 
 impl Reporter for LineFormatter {
     fn inform(&self, text: &str) {
@@ -168,13 +186,27 @@ impl Reporter for LineFormatter {
     }
 
     fn log(&self, line: &OutputLine) {
-        say!("{}", self.line(line));
+        if self.shows(line) {
+            say!("{}", self.line(line));
+        }
     }
 }
 
 impl LineFormatter {
     pub(crate) fn new() -> Self {
-        Self { colored: runtime::telemetry::is_color_enabled() }
+        Self { colored: runtime::telemetry::is_color_enabled(), level: LogLevel::Trace }
+    }
+
+    /// Shows only the lines that need attention.
+    pub(crate) fn warnings_only() -> Self {
+        Self { level: LogLevel::Warn, ..Self::new() }
+    }
+
+    /// Output without a level is a fatal error.
+    fn shows(&self, line: &OutputLine) -> bool {
+        self.level == LogLevel::Trace
+            || parse_line(&line.line)
+                .is_none_or(|line| line.level <= self.level && line.event.as_deref() != Some(SUSPENDED_EVENT))
     }
 
     /// Formats a log line with the name of its process. Each process has its own color.
@@ -202,9 +234,27 @@ mod tests {
     use super::*;
 
     #[test]
+    fn only_warnings_errors_and_other_output_need_attention() {
+        for (line, is_shown) in [
+            ("2026-12-01T10:00:00Z  INFO broker: not a WARN", false),
+            (r#"{"timestamp":"2026-12-01T10:00:00Z","level":"DEBUG"}"#, false),
+            ("2026-12-01T10:00:00Z  WARN broker: slow", true),
+            (r#"2026-12-01T10:00:00Z  WARN a: suspended event="coordinator.stands""#, false),
+            ("dmq: refused to start", true),
+        ] {
+            let line = OutputLine { name: String::new(), line: line.to_owned() };
+            assert_eq!(LineFormatter::warnings_only().shows(&line), is_shown, "{line:?}");
+            assert!(LineFormatter::new().shows(&line));
+        }
+    }
+
+    #[test]
     fn colors_are_only_used_on_a_terminal() {
         let line = OutputLine { name: "broker-101".to_owned(), line: "up".to_owned() };
-        assert_eq!(LineFormatter { colored: false }.line(&line), "broker-101 | up");
-        assert_eq!(LineFormatter { colored: true }.line(&line), "\u{1b}[35mbroker-101 |\u{1b}[0m up");
+        assert_eq!(LineFormatter { colored: false, ..LineFormatter::new() }.line(&line), "broker-101 | up");
+        assert_eq!(
+            LineFormatter { colored: true, ..LineFormatter::new() }.line(&line),
+            "\u{1b}[35mbroker-101 |\u{1b}[0m up"
+        );
     }
 }

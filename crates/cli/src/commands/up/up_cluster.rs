@@ -1,20 +1,67 @@
 //! Finds the cluster of a `dmq up` that runs in another terminal.
 
-use std::path::{Path, PathBuf};
+use std::{
+    env, fs,
+    path::{Path, PathBuf},
+};
 
 use common::{BrokerId, Endpoint, NodeId, endpoint::is_loopback};
+use explain::text::shell_word;
 use local_cluster::{
     ControlClient, Member, Role,
     process_search::{command_line, find_server},
-    supervisor::start_command,
+    supervisor::{relative, start_command},
 };
 use runtime::services_json::LoadError;
 use settings::services_json::BrokerEntry;
 
 use crate::{
     connection::{ConnectionArgs, is_same_address},
+    exit::Failure,
     services::{CLUSTER_DIRECTORY, SERVICES_FILE},
 };
+
+/// The start of the name of the temporary directory of `dmq up --ephemeral`.
+pub(super) const EPHEMERAL_PREFIX: &str = "dmq-up-";
+
+/// Returns the directory of the cluster that belongs to `data_dir`, or else to the working
+/// directory. That can be an ephemeral cluster that was started there. The directory may not exist.
+///
+/// # Errors
+/// Returns an error if several ephemeral clusters were started in the working directory.
+pub(crate) fn find_cluster_directory(data_dir: Option<&Path>) -> Result<PathBuf, Failure> {
+    let here = env::current_dir()?;
+    let own = data_dir.map_or_else(|| CLUSTER_DIRECTORY.into(), |base| base.join(CLUSTER_DIRECTORY));
+    if data_dir.is_some() || ControlClient::is_running(&own) {
+        return Ok(own);
+    }
+    let is_from_here = |directory: &PathBuf| {
+        let state = ControlClient::open(directory).and_then(|control| control.state());
+        state.is_ok_and(|state| Path::new(&state.working_directory) == here)
+    };
+    let temporary = fs::read_dir(env::temp_dir()).into_iter().flatten().flatten();
+    let temporary =
+        temporary.filter(|entry| entry.file_name().to_string_lossy().starts_with(EPHEMERAL_PREFIX));
+    let mut found: Vec<PathBuf> =
+        temporary.map(|entry| entry.path().join(CLUSTER_DIRECTORY)).filter(is_from_here).collect();
+    if found.len() > 1 {
+        let bases = found.iter().filter_map(|directory| directory.parent());
+        let options: Vec<String> = bases.map(|base| format!("--data-dir {}", base.display())).collect();
+        let options = options.join(" or ");
+        return Err(Failure::usage(format!(
+            "several clusters were started in this directory; add {options}"
+        )));
+    }
+    Ok(found.pop().unwrap_or(own))
+}
+
+/// The command that stops the cluster in `directory`.
+pub(super) fn down_command(directory: &Path) -> String {
+    match relative(directory).parent().filter(|base| *base != Path::new("")) {
+        Some(base) => format!("dmq down --data-dir {}", shell_word(&base.to_string_lossy())),
+        None => "dmq down".to_owned(),
+    }
+}
 
 /// The cluster of a running `dmq up`.
 pub(crate) struct UpCluster {

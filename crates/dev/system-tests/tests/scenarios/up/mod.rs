@@ -1,5 +1,6 @@
 //! `dmq up`: its output, its data, its exit codes and the end of its processes.
 
+mod background;
 mod earlier_options;
 mod security;
 
@@ -233,7 +234,10 @@ async fn ctrl_c_stops_all_processes_and_keeps_the_data() {
     let second = directory.command().output().await.unwrap();
     assert_eq!(second.status.code(), Some(3), "{}", stderr(&second));
     assert!(stderr(&second).contains("another `dmq up` (pid "), "{}", stderr(&second));
-    assert!(stderr(&second).contains("stop it with Ctrl-C and run this again; the data is kept"));
+    assert!(
+        stderr(&second)
+            .contains(&format!("stop it with `dmq down --data-dir {}`", directory.path().display()))
+    );
     let pids = up.pids();
     let (status, text) = up.interrupt().await;
     assert_eq!(status.code(), Some(0), "{text}");

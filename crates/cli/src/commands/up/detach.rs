@@ -1,0 +1,134 @@
+//! `dmq up --detach`: the launcher starts the same command again, in a session of its own.
+//!
+//! Until the cluster is ready, this detached process writes to the launcher's terminal, so its
+//! output and errors are those of a normal start. Its standard input is a socket to the launcher:
+//!
+//! | event | effect |
+//! |---|---|
+//! | the cluster is ready | the output moves to `logs/up.log`; one byte lets the launcher exit |
+//! | the start fails | the launcher exits with the same code |
+//! | the launcher exits early, as after Ctrl-C | the cluster stops |
+
+use std::{
+    env, io,
+    os::{
+        fd::{AsFd as _, OwnedFd},
+        unix::net::UnixStream,
+    },
+    path::Path,
+};
+
+use chrono::{DateTime, SecondsFormat};
+use local_cluster::{
+    OutputLine,
+    log_files::{LOGS_DIRECTORY, LogWriter, log_path},
+    process::describe_exit,
+    supervisor::Reporter,
+};
+use runtime::{ShutdownReason, TaskKind, Tasks, parent::PARENT_PID_VAR};
+use tokio::{
+    io::{AsyncReadExt as _, AsyncWriteExt as _},
+    process::Command,
+    sync::oneshot,
+};
+
+use crate::{
+    exit::{Exit, Failure},
+    output::say,
+};
+
+/// Set in the environment of the detached process.
+const DETACHED_VAR: &str = "DMQ_UP_DETACHED";
+
+/// The name of the detached process in the logs.
+pub(super) const PROCESS_NAME: &str = "up";
+
+/// Whether a launcher has started this process.
+pub(super) fn is_detached() -> bool {
+    env::var_os(DETACHED_VAR).is_some()
+}
+
+/// Starts the detached process, and waits until its cluster is ready.
+pub(super) async fn launch() -> Result<(), Failure> {
+    let failed = |error: io::Error| Failure::failed(format!("cannot start in the background: {error}"));
+    let (socket, input) = UnixStream::pair().map_err(failed)?;
+    let mut child = Command::new(env::current_exe().map_err(failed)?)
+        .args(env::args_os().skip(1))
+        .env(DETACHED_VAR, "1")
+        .env_remove(PARENT_PID_VAR)
+        .stdin(OwnedFd::from(input))
+        .spawn()
+        .map_err(failed)?;
+    if into_async(socket).map_err(failed)?.read_u8().await.is_ok() {
+        return Ok(());
+    }
+    let status = child.wait().await.map_err(failed)?;
+    let mut exits = [Exit::Failed, Exit::Usage, Exit::Refused, Exit::Unavailable].into_iter();
+    Err(match exits.find(|exit| status.code() == Some(*exit as i32)) {
+        // The process has printed the reason.
+        Some(exit) => Failure::new(exit, ""),
+        None => {
+            Failure::failed(format!("the cluster stopped before it was ready ({})", describe_exit(status)))
+        }
+    })
+}
+
+fn into_async(socket: UnixStream) -> io::Result<tokio::net::UnixStream> {
+    socket.set_nonblocking(true)?;
+    tokio::net::UnixStream::from_std(socket)
+}
+
+/// The process that waits for this one to become ready.
+pub(super) struct Launcher(oneshot::Sender<()>);
+
+impl Launcher {
+    /// Leaves the launcher's session, so that the signals of its terminal do not reach this
+    /// process. Requests the shutdown if the launcher exits before [`Launcher::release`].
+    pub(super) fn watch(tasks: &Tasks) -> io::Result<Self> {
+        nix::unistd::setsid()?;
+        let mut socket = into_async(io::stdin().as_fd().try_clone_to_owned()?.into())?;
+        let (ready, is_ready) = oneshot::channel();
+        let shutdown = tasks.shutdown().clone();
+        tasks.spawn(TaskKind::Background, "up.launcher", move |_stop| async move {
+            let is_released = tokio::select! {
+                _ = socket.read_u8() => false,
+                sent = is_ready => sent.is_ok() && socket.write_u8(0).await.is_ok(),
+            };
+            if !is_released {
+                shutdown.request(ShutdownReason::Requested("the start was canceled".to_owned()));
+            }
+        });
+        Ok(Self(ready))
+    }
+
+    /// Moves the output of this process to its log, and lets the launcher exit.
+    pub(super) fn release(self, directory: &Path) -> io::Result<()> {
+        let log = LogWriter::open(&log_path(&directory.join(LOGS_DIRECTORY), PROCESS_NAME))?;
+        nix::unistd::dup2_stdout(log.file())?;
+        nix::unistd::dup2_stderr(log.file())?;
+        // If the launcher has exited, the shutdown has been requested.
+        let _ = self.0.send(());
+        Ok(())
+    }
+}
+
+/// Writes the events of the supervisor as log lines.
+pub(super) struct LogReporter;
+
+impl Reporter for LogReporter {
+    fn inform(&self, text: &str) {
+        write_line("INFO", text);
+    }
+
+    fn warn(&self, text: &str) {
+        write_line("WARN", text);
+    }
+
+    /// Each process has its own log.
+    fn log(&self, _line: &OutputLine) {}
+}
+
+fn write_line(level: &str, text: &str) {
+    let time = DateTime::from_timestamp_millis(runtime::clock::unix_ms().cast_signed()).unwrap_or_default();
+    say!("{}  {level} supervisor: {}", time.to_rfc3339_opts(SecondsFormat::Millis, true), text.trim_start());
+}
