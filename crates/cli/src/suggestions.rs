@@ -1,9 +1,11 @@
 //! Suggests the equivalent `dmq` command for commands of other tools: Kafka's scripts, `rpk`,
 //! `kubectl`, `nats` or `etcdctl`.
 
+mod advice;
 mod cluster_options;
 mod corrections;
 mod equivalents;
+mod rewrites;
 mod similar;
 
 use std::iter;
@@ -15,9 +17,11 @@ use clap::{
 
 pub(crate) use self::cluster_options::keep_cluster;
 use self::{
+    advice::find_advice,
     cluster_options::METADATA_PLACEHOLDER,
     corrections::{correct, correct_format, correct_hosts, correct_offset, correct_password, correct_search},
     equivalents::COMMANDS,
+    rewrites::{add_noun, rewrite},
     similar::remove_dissimilar,
 };
 use crate::{args::CommandLine, commands::produce::separator_in_format};
@@ -49,24 +53,6 @@ const SAME_OPTIONS: [(&str, &[&str]); 2] = [
 /// `dmq group reset --to`.
 const RESET_POSITIONS: [(&str, &str); 3] =
     [("--to", ""), ("--to-offset", "offset="), ("--shift-by", "shift=")];
-
-/// The suggestion for `dmq broker stop`.
-const STOP_BROKER: &str = "stop the process of the broker with SIGTERM; to remove the broker, \
-                           first move its replicas with `dmq broker drain BROKER`";
-
-/// The suggestion for `dmq down`.
-const STOP_CLUSTER: &str = "press Ctrl-C in the terminal of `dmq up`; the data is kept";
-
-/// The suggestion for `dmq init` and `kafka-storage.sh format`.
-const INITIALIZE: &str = "`dmq up` starts a cluster on this machine without preparation; for several \
-                          machines, `dmq cluster init HOST HOST HOST` writes a services.json";
-
-/// The suggestion for `dmq up --hosts`.
-const SEVERAL_MACHINES: &str = "`dmq up` runs on one machine; for several, `dmq cluster init HOST HOST HOST` \
-                                writes a services.json";
-
-/// The suggestion for `dmq up --detach`.
-const DETACH: &str = "to run the cluster in the background, use `dmq up --quiet &`, systemd or a container";
 
 /// Options that a suggested command keeps if it accepts them.
 const KEPT_OPTIONS: [&str; 5] = ["--since", "--limit", "--watch", "--follow", "--dry-run"];
@@ -146,34 +132,15 @@ fn find_tips(words: &[&str]) -> Vec<String> {
     if let Some(command) = correct_hosts(words).filter(|command| is_valid(command)) {
         return vec![tip(command)];
     }
-    let is_detached = |word: &&str| matches!(*word, "-d" | "--detach" | "--background" | "--daemon");
-    let is_list_of_hosts =
-        |word: &&str| matches!(word.split('=').next(), Some("--host" | "--hosts" | "--machines"));
-    let advice = match words {
-        ["broker", "stop", ..] => Some(STOP_BROKER),
-        ["down" | "stop" | "shutdown" | "kafka-server-stop" | "kafka-server-stop.sh", ..]
-        | ["cluster", "down" | "stop" | "shutdown", ..] => Some(STOP_CLUSTER),
-        ["up", options @ ..] if options.iter().any(is_list_of_hosts) => Some(SEVERAL_MACHINES),
-        ["up", options @ ..] if options.iter().any(is_detached) => Some(DETACH),
-        [
-            "init" | "deploy" | "install" | "provision" | "setup" | "kafka-storage.sh" | "kafka-storage",
-            ..,
-        ]
-        | ["cluster" | "storage" | "services", "init" | "format" | "create" | "deploy", ..] => {
-            Some(INITIALIZE)
-        }
-        _ => None,
-    };
-    if let Some(advice) = advice {
-        return vec![advice.to_owned()];
-    }
-    if let Some(advice) = correct_password(words) {
+    if let Some(advice) = find_advice(words).or_else(|| correct_password(words)) {
         return vec![advice];
     }
     if let Some(command) = correct_format(words).or_else(|| correct_search(words)) {
         return vec![tip(command)];
     }
-    let Some(command) = find_command(words) else { return Vec::new() };
+    let Some(command) = rewrite(words).or_else(|| find_command(words)) else {
+        return add_noun(words).into_iter().map(tip).collect();
+    };
     let more = MORE_TIPS.iter().filter(|(start, _)| command.starts_with(start));
     let mut tips: Vec<String> = more.map(|(_, tip)| (*tip).to_owned()).collect();
     let uses_kafka = ["dmq produce ", "dmq consume ", "dmq transaction "];

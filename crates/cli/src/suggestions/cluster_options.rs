@@ -38,8 +38,10 @@ pub(super) const METADATA_PLACEHOLDER: &str = "--metadata HOST:9091";
 /// Adds the cluster that `args` name to each command in backticks.
 pub(crate) fn keep_cluster(text: &str, args: &[String]) -> String {
     let args: Vec<&str> = args.iter().map(String::as_str).take_while(|arg| *arg != "--").collect();
-    let connects =
-        |part: &str| part.starts_with("dmq ") && !LOCAL_COMMANDS.iter().any(|local| part.starts_with(local));
+    let connects = |part: &str| {
+        let is_local = LOCAL_COMMANDS.iter().any(|local| part.starts_with(local));
+        (part.starts_with("dmq ") && !is_local) || part.contains(" | dmq ")
+    };
     let parts =
         text.split('`').map(|part| if connects(part) { add_cluster(part, &args) } else { part.into() });
     parts.collect::<Vec<_>>().join("`")
@@ -57,7 +59,8 @@ fn add_cluster(command: &str, args: &[&str]) -> String {
     let is_harmless = words.iter().skip(1).take(2).any(|word| HARMLESS_VERBS.contains(word));
     let address = find_address(args).filter(|address| !(is_harmless && *address == TUTORIAL_ADDRESS));
     if let Some(address) = address.filter(|_| find_address(&words).is_none()) {
-        if is_valid(&format!("{start} --bootstrap {TUTORIAL_ADDRESS}")) {
+        let last = start.rsplit(" | ").next().unwrap_or(start);
+        if is_valid(&format!("{last} --bootstrap {TUTORIAL_ADDRESS}")) {
             extended += &format!(" --bootstrap {}", shell_word(address));
         } else if CLUSTER_OPTIONS.iter().all(|option| option_value(args, option).is_none()) {
             extended += &format!(" {METADATA_PLACEHOLDER}");

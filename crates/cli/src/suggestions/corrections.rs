@@ -34,6 +34,7 @@ const CORRECTIONS: [Correction; 10] = [
     omit_broker_id,
     correct_verb,
     correct_logs,
+    correct_backup,
 ];
 
 /// Returns the first corrected command that `dmq` accepts, or the command that changes an ACL.
@@ -242,11 +243,23 @@ fn correct_verb(words: &[&str]) -> Option<String> {
     })
 }
 
-/// Returns `dmq node logs 101` for `logs broker-101`.
+/// Returns `dmq logs broker-101` for `log broker-101`. `dmq log` inspects the files of partitions.
 fn correct_logs(words: &[&str]) -> Option<String> {
-    let ["logs", process, ..] = words else { return None };
-    let id: u64 = process.trim_start_matches("broker-").trim_start_matches("metadata-").parse().ok()?;
-    Some(format!("dmq node logs {id}"))
+    let ["log", first, ..] = words else { return None };
+    let is_for_logs = first.starts_with('-') || first.ends_with(|char: char| char.is_ascii_digit());
+    is_for_logs.then(|| format!("dmq logs {}", words.get(1..).unwrap_or_default().join(" ")))
+}
+
+/// Returns `dmq backup create DIRECTORY` for `backup DIRECTORY`, and the same for `restore`, if the
+/// argument is clearly a path.
+fn correct_backup(words: &[&str]) -> Option<String> {
+    let (verb, first) = match words {
+        ["backup", first, ..] => ("create", first),
+        ["restore", first, ..] => ("restore", first),
+        _ => return None,
+    };
+    let is_location = first.contains('/') || Path::new(first).is_dir();
+    is_location.then(|| format!("dmq backup {verb} {}", words.get(1..).unwrap_or_default().join(" ")))
 }
 
 /// Returns `dmq topic create a --config min.insync.replicas=3` for `topic create a --min-isr 3`.

@@ -48,6 +48,9 @@ pub(crate) struct LockArgs {
     /// Maximum time to wait for the lock [default: no limit]
     #[arg(long, value_name = "TIME", value_parser = parse_timeout)]
     wait: Option<Duration>,
+    /// Exit with code 1 at once if another process holds the lock
+    #[arg(long, short, aliases = ["nonblock", "try"], conflicts_with = "wait")]
+    no_wait: bool,
     /// Command to run while this process holds the lock
     #[arg(last = true, required = true, value_name = "COMMAND")]
     command: Vec<OsString>,
@@ -85,14 +88,16 @@ impl LockArgs {
     pub(crate) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         let holder = KeyHolder::new(connection, self.name, default_candidate(), self.ttl, self.command)?;
         let session = KeptSession::start(&holder.client, holder.ttl).await?;
-        match holder.run(session, self.wait).await? {
+        let wait = if self.no_wait { Some(Duration::ZERO) } else { self.wait };
+        match holder.run(session, wait).await? {
             Some(TurnEnd::Exited(status)) => exit_like(status),
             Some(TurnEnd::KeyLost) => Err(Failure::failed("the lock was lost, and the command was stopped")),
             Some(TurnEnd::WaitInterrupted) => Err(Failure::failed("the session was lost while waiting")),
             None => {
                 let key = &holder.key;
                 let found = holder.client.call(&api::kv::get(key, &KeyQuery::default())).await;
-                let held = format!("another process holds the lock `{key}`; try again, or increase --wait");
+                let held =
+                    format!("another process holds the lock `{key}`; try again, or wait longer with --wait");
                 Err(Failure::failed(found.ok().as_ref().and_then(describe_ordinary_key).unwrap_or(held)))
             }
         }

@@ -10,7 +10,9 @@ use std::{
 use clap::{Args, Subcommand};
 use common::{BrokerId, Offset, Partition, PartitionId, TopicId};
 use explain::text;
-use http_api::{AlterTopicRequest, BrokerInfo, CreateTopicRequest, TopicInfo, storage::TierStatus};
+use http_api::{
+    AlterTopicRequest, BrokerInfo, CreateTopicRequest, ErrorCode, TopicInfo, storage::TierStatus,
+};
 use kafka_client::{Address, Cluster, ClusterOptions, OffsetSpec, TopicPartition};
 use metadata_client::{MetadataClient, api};
 use serde::Serialize;
@@ -130,6 +132,9 @@ pub(crate) struct CreateArgs {
     /// Replica assignment for each partition, preferred leader first: `101,102;102,103`
     #[arg(long, value_name = "IDS;IDS", value_parser = parse_assignment)]
     assignment: Option<Assignment>,
+    /// Succeed without a change if the topic exists, even with other partitions or settings
+    #[arg(long)]
+    if_not_exists: bool,
 }
 
 /// The replicas of each partition.
@@ -207,6 +212,12 @@ impl CreateArgs {
             request.replication_factor = Some(replication_factor);
         }
         let created = client.call(&api::create_topic(&request)).await;
+        if self.if_not_exists
+            && created.as_ref().is_err_and(|it| it.code() == Some(ErrorCode::TopicAlreadyExists))
+        {
+            say!("topic `{}` already exists", request.topic_name);
+            return connection.output.emit(&client.call(&api::topic(&request.topic_name)).await?);
+        }
         let topic = created.map_err(|error| explain_refusal(SettingFamily::Topic, error))?;
         say!("created topic `{}`", topic.topic_name);
         warn_about_min_insync_replicas(&topic);

@@ -36,6 +36,9 @@ pub(crate) struct DeleteArgs {
     /// Delete the records immediately, so that the topic cannot be restored
     #[arg(long)]
     purge: bool,
+    /// Succeed without a change if the topic does not exist
+    #[arg(long)]
+    if_exists: bool,
 }
 
 /// The topic to restore.
@@ -57,7 +60,9 @@ impl DeleteArgs {
         let client = &connection.client()?;
         let name = &self.name;
         if !self.purge {
-            client.call(&api::delete_topic(name)).await?;
+            if let Err(error) = client.call(&api::delete_topic(name)).await {
+                return self.accept_missing(error);
+            }
             wait_for_brokers(client).await;
             say!("deleted topic `{name}`");
             return Ok(());
@@ -76,7 +81,7 @@ impl DeleteArgs {
         };
         let id = match deleted {
             Err(error) if error.code() == Some(ErrorCode::UnknownTopic) => {
-                return if purge_deleted(client, name).await? { Ok(()) } else { Err(error.into()) };
+                return if purge_deleted(client, name).await? { Ok(()) } else { self.accept_missing(error) };
             }
             deleted => deleted?,
         };
@@ -87,6 +92,14 @@ impl DeleteArgs {
         }
         wait_for_brokers(client).await;
         say!("deleted topic `{name}` and its records");
+        Ok(())
+    }
+
+    fn accept_missing(&self, error: CallError) -> Result<(), Failure> {
+        if !self.if_exists || error.code() != Some(ErrorCode::UnknownTopic) {
+            return Err(error.into());
+        }
+        say!("topic `{}` does not exist", self.name);
         Ok(())
     }
 }

@@ -1,6 +1,7 @@
 //! Users of other tools type the commands that they know after `dmq`. Each of these guesses for a
 //! common task either works, or its error message contains the correct command.
 
+mod developers;
 mod jobs;
 mod machines;
 
@@ -14,7 +15,7 @@ use tokio::{
     time::timeout,
 };
 
-use self::jobs::{JOBS, Job, REMOVE_BROKER};
+use self::jobs::{FIND_DEAD_BROKER, JOBS, Job, REMOVE_BROKER};
 use crate::{
     dmq,
     everyday::write_orders,
@@ -55,22 +56,20 @@ async fn first_guesses_do_the_job_or_name_the_command() {
     let mut typist = Typist { shell: Shell::new(&mut cluster), guesses: 0 };
     typist.prepare().await;
     let _producer = begin_transaction(&cluster).await;
-    let mut failures = Vec::new();
-    for job in JOBS {
-        for guess in job.guesses {
-            if let Err(error) = typist.try_guess(job, guess).await {
-                failures.push(format!("{}: `dmq {guess}`: {error}", job.wish));
-            }
-        }
-    }
-    assert!(failures.is_empty(), "{} guesses failed:\n{}", failures.len(), failures.join("\n"));
+    typist.try_all(JOBS).await;
 
     let drained = typist.shell.run(&["broker", "drain", "104"]).await;
     assert_eq!(drained.exit, 0, "{}", drained.stderr);
     cluster.terminate("broker-104").await;
-    for guess in REMOVE_BROKER.guesses {
-        assert_eq!(typist.try_guess(&REMOVE_BROKER, guess).await, Ok(()), "{guess}");
-    }
+    typist.try_all(&[FIND_DEAD_BROKER, REMOVE_BROKER]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn first_guesses_of_developers_do_the_job_or_name_the_command() {
+    let mut cluster = Cluster::start(dmq(), Storage::Sqlite, |spec| spec.brokers = 1).await;
+    let mut typist = Typist { shell: Shell::new(&mut cluster), guesses: 0 };
+    typist.prepare().await;
+    typist.try_all(developers::JOBS).await;
 }
 
 /// Begins the transaction `copier` in the topic `copies`.
@@ -98,6 +97,18 @@ impl Typist {
             if status.exit == 0 { Ok(()) } else { Err(status.stdout) }
         })
         .await;
+    }
+
+    async fn try_all(&mut self, jobs: &[Job]) {
+        let mut failures = Vec::new();
+        for job in jobs {
+            for guess in job.guesses {
+                if let Err(error) = self.try_guess(job, guess).await {
+                    failures.push(format!("{}: `dmq {guess}`: {error}", job.wish));
+                }
+            }
+        }
+        assert!(failures.is_empty(), "{} guesses failed:\n{}", failures.len(), failures.join("\n"));
     }
 
     fn write_file(&self, name: &str, content: &str) {

@@ -20,11 +20,17 @@ use crate::{
 /// The version of the format.
 const VERSION: u32 = 1;
 
+/// The version of a file that does not state one.
+fn first_version() -> u32 {
+    1
+}
+
 /// The desired state of a cluster. Only the sections that the file contains are compared with the
 /// cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(super) struct ClusterDocument {
+    #[serde(default = "first_version")]
     version: u32,
     /// Cluster-wide broker settings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -85,6 +91,7 @@ impl ClusterDocument {
         /// The part that is common to all format versions.
         #[derive(Deserialize)]
         struct Header {
+            #[serde(default = "first_version")]
             version: u32,
         }
         let header: Header = serde_saphyr::from_str(text).map_err(|error| error.to_string())?;
@@ -209,7 +216,8 @@ mod tests {
         assert_eq!(error("{version: 2, links: []}"), "version is 2; this program supports version 1");
         assert!(error("{version: 1, topic: {}}").contains("topic"));
         assert!(error("{version: 1, topics: {a/b: {}}}").contains("a-z A-Z 0-9"));
-        assert!(error("topics: {}").contains("version"));
+        assert_eq!(ClusterDocument::parse("topics: {}").unwrap().version, 1);
+        assert!(error("topic: {}").contains("topic"));
         let secret = "{version: 1, users: {'User:alice': {password: pencil}}}";
         assert!(error(secret).contains("password"), "passwords are not part of the file");
     }

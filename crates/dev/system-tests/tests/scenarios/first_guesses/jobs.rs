@@ -16,12 +16,16 @@ pub(super) struct Job {
 }
 
 /// A task whose output contains `expected`.
-const fn show(wish: &'static str, expected: &'static str, guesses: &'static [&'static str]) -> Job {
+pub(super) const fn show(
+    wish: &'static str,
+    expected: &'static str,
+    guesses: &'static [&'static str],
+) -> Job {
     Job { wish, before: &[], guesses, check: "", expected }
 }
 
 /// A task that changes the cluster. Afterwards, the output of `check` contains `expected`.
-const fn change(
+pub(super) const fn change(
     wish: &'static str,
     check: (&'static str, &'static str),
     guesses: &'static [&'static str],
@@ -30,7 +34,7 @@ const fn change(
 }
 
 /// Like [`change`], with commands that prepare each guess.
-const fn change_after(
+pub(super) const fn change_after(
     before: &'static [&'static str],
     wish: &'static str,
     (check, expected): (&'static str, &'static str),
@@ -41,6 +45,10 @@ const fn change_after(
 
 /// Lifts the cordons that earlier guesses have left.
 const UNCORDON: &str = "broker uncordon 102 103 104";
+
+/// A task that needs a stopped broker.
+pub(super) const FIND_DEAD_BROKER: Job =
+    change("find a dead broker", ("broker list", "OFFLINE"), &["get nodes", "brokers"]);
 
 /// The last task, because it needs a broker that is drained and stopped.
 pub(super) const REMOVE_BROKER: Job =

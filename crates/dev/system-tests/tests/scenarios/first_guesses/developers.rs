@@ -1,0 +1,114 @@
+//! The tasks of an application developer. They need only one broker.
+
+use super::jobs::{Job, change, change_after, show};
+
+/// Creates the queue `NEW`, with one job.
+const ADD_JOB: &str = "job add NEW first --create";
+
+pub(super) const JOBS: &[Job] = &[
+    // The cluster
+    show("see the processes", "healthy:", &["ps", "status"]),
+    show("find the address for a client library", "KAFKA", &["bootstrap", "endpoints", "brokers"]),
+    show("read the logs", "broker-101 | ", &["logs", "logs 101 -n 5", "log broker-101", "broker logs 101"]),
+    show("export the metadata", "topics:", &["export", "export metadata", "metadata export"]),
+    // Topics
+    change_after(
+        &["topic create NEW -p 2"],
+        "create a topic in a script that runs again",
+        ("", "partitions 2"),
+        &["topic create NEW --if-not-exists"],
+    ),
+    show("delete a topic in a script that runs again", "does not exist", &["topic delete NEW --if-exists"]),
+    show("delete a topic without a question", "deleted topic", &["topic delete OLD -y", "topic rm OLD -f"]),
+    change_after(
+        &["topic create NEW", "produce NEW", "topic delete NEW"],
+        "undelete a topic",
+        ("consume NEW", "hello"),
+        &["topic undelete NEW", "undelete NEW", "restore NEW"],
+    ),
+    change("create a compacted topic", ("", "cleanup.policy=compact"), &["topic create NEW --compact"]),
+    change(
+        "require two replicas for each write",
+        ("", "min.insync.replicas=2"),
+        &["topic create NEW --min-isr 2", "topic alter OLD -c min.insync.replicas=2"],
+    ),
+    show("see whether a topic exists", "NEXT OFFSET", &["topic exists orders", "count orders"]),
+    show("see who reads a topic", "shop", &["topic consumers orders"]),
+    show("list the topics as JSON", "topicName", &["topic list --json"]),
+    change_after(
+        &["topic create NEW", "produce NEW"],
+        "give a topic another name",
+        ("consume NEW-2", "hello"),
+        &["topic rename NEW NEW-2"],
+    ),
+    show("back up a topic", "COMPLETE", &["topic backup orders", "backup ./backups --topic orders"]),
+    change_after(
+        &["backup create NEW-backup --topic orders"],
+        "restore a topic from a backup",
+        ("consume NEW", "19.90"),
+        &["restore NEW-backup --topic orders --as NEW"],
+    ),
+    // Records
+    show("replay the records since yesterday", "19.90", &["replay orders --from yesterday"]),
+    show("look at a few records", "19.90", &["peek orders", "head orders -n 2", "consume orders -e"]),
+    show("see the headers of records", "\"offset\":", &["consume orders --headers", "consume orders --json"]),
+    show("start a group", "19.90", &["group create NEW"]),
+    // Permissions
+    change(
+        "let an application write",
+        ("acl list --for NEW", "Write"),
+        &["acl allow NEW produce orders", "acl grant NEW write orders", "grant NEW write orders"],
+    ),
+    // Jobs
+    change("create a queue", ("job list", "NEW"), &["queue create NEW", "job create-queue NEW"]),
+    change(
+        "enqueue a job",
+        ("job list NEW", "second"),
+        &["enqueue NEW second --create", "job push NEW second --create", "queue add NEW second --create"],
+    ),
+    change_after(
+        &[ADD_JOB],
+        "run a job later",
+        ("job jobs NEW --state scheduled", "second"),
+        &["job add NEW second --in 1h"],
+    ),
+    change_after(
+        &[ADD_JOB],
+        "repeat a job",
+        ("job schedules NEW", "NAME"),
+        &["job add NEW second --every 1h", "schedule NEW NAME second --cron @daily"],
+    ),
+    change_after(
+        &[ADD_JOB],
+        "pause a queue",
+        ("job queue NEW -o json", "\"paused\": true"),
+        &["job pause NEW", "queue pause NEW"],
+    ),
+    change_after(&[ADD_JOB], "see the state of a queue", ("", "NEW"), &["job stats NEW", "queue info NEW"]),
+    change_after(
+        &[ADD_JOB],
+        "run several jobs at a time",
+        ("", "first"),
+        &["job work NEW --concurrency 4 --drain -- cat", "job work NEW --workers 4 --drain -- cat"],
+    ),
+    change_after(
+        &[ADD_JOB],
+        "run a job every day in a time zone",
+        ("job schedules NEW", "Europe/Berlin"),
+        &["job schedule NEW report x --cron @daily --tz Europe/Berlin"],
+    ),
+    // Keys
+    show("measure a counter", "20 additions in", &["kv add NEW --times 20"]),
+    show(
+        "run a command on only one machine at a time",
+        "ran",
+        &[
+            "lock NEW -- echo ran",
+            "lock NEW --no-wait -- echo ran",
+            "kv lock NEW echo ran",
+            "flock NEW -n echo ran",
+        ],
+    ),
+    change("count something", ("kv get NEW", "7"), &["incr NEW 7", "kv incr NEW 7"]),
+    change("store a setting", ("kv list NEW", "hello"), &["set NEW hello"]),
+];
