@@ -1,7 +1,7 @@
 // @ts-check
 /** Changes of the cluster, with the same command for a terminal. */
 import { html } from './view.js';
-import { call, path, randomKey } from './api.js';
+import { ApiError, call, path, randomKey } from './api.js';
 import { app, change } from './state.js';
 import { count, exact, moment, shell } from './format.js';
 
@@ -24,15 +24,23 @@ export function recordValue(text) {
   return { json: text };
 }
 
+/** Reads lines such as `source=shop` or `source: shop`. A line without a separator has no `value`. @param {string} text */
+const headersOf = (text = '') => text.split('\n').filter(line => line.trim()).map(line => {
+  const [, key = line, value] = /^(.+?)(?:=|: )(.*)$/s.exec(line) ?? [];
+  return { key: key.trim(), value };
+});
+
 /** The request of one record. The value keeps its exact text, such as `12.50`. @param {Values} values */
-export function recordBody({ key, value }) {
-  const sent = recordValue(value);
+export function recordBody({ key, value, headers: lines }) {
+  const sent = recordValue(value), headers = headersOf(lines);
   const text = typeof sent === 'string' ? JSON.stringify(sent) : sent.json;
-  return `{"records": [{${key ? `"key": ${JSON.stringify(key)}, ` : ''}"value": ${text}}]}`;
+  return `{"records": [{${key ? `"key": ${JSON.stringify(key)}, ` : ''}"value": ${text}${headers.length ? `, "headers": ${JSON.stringify(headers)}` : ''}}]}`;
 }
 
 /** Writes a record. Creates the topic if it does not exist. @param {Values} values */
 export async function produceRecord(values) {
+  const incomplete = headersOf(values.headers).find(header => header.value === undefined);
+  if (incomplete) throw new Error(`The header “${incomplete.key}” has no value. Write it as ${incomplete.key}=text.`);
   const send = async () => {
     const response = await fetch(path`/api/v1/topics/${values.topic}/records`, {
       method: 'POST', body: recordBody(values), headers: { 'content-type': 'application/json', 'x-dmq-console': '1', 'idempotency-key': key },
@@ -45,24 +53,33 @@ export async function produceRecord(values) {
     await call(TOPICS, { method: 'POST', body: topicBody({ name: values.topic, partitions: '3', replicas: replicas() }) });
     ({ ok, json } = await send());
   }
-  if (!ok) throw new Error(json.detail);
+  if (!ok) throw new ApiError(json.detail, json.code, json.status, json);
   const [{ partition, offset }] = json;
   return `Written to ${values.topic}, partition ${partition}, offset ${exact(offset)}.`;
 }
 
 /** @param {Values} values */
+function produceWithDmq({ topic, key, value, headers }) {
+  const command = `dmq produce ${shell(topic)}${headersOf(headers).map(it => ` -H ${shell(`${it.key}=${it.value ?? ''}`)}`).join('')}`;
+  // Each line is a record, the first colon ends the key, and `echo` of some shells interprets backslashes and options.
+  if (/[\n\\]/.test(key + value) || key.includes(':') || /^-/.test(key || value)) return `printf '%s\\n' ${shell(JSON.stringify({ key: key || undefined, value }))} | ${command} --json`;
+  return key ? `echo ${shell(`${key}:${value}`)} | ${command} --key-separator :` : `echo ${shell(value)} | ${command}`;
+}
+
+/** @param {Values} values */
 export const produceCommand = values => ({
   curl: `curl -s ${location.host}${path`/api/v1/topics/${values.topic}/records`} -H 'content-type: application/json' -d ${shell(recordBody(values))}`,
-  dmq: values.key ? `echo ${shell(`${values.key}:${values.value}`)} | dmq produce ${shell(values.topic)} --key-separator :` : `echo ${shell(values.value)} | dmq produce ${shell(values.topic)}`,
+  dmq: produceWithDmq(values),
 });
 
-/** @param {string} topic @param {string} [key] @param {string} [value] @returns {Action} */
-export const produce = (topic, key = '', value = '') => ({
+/** @param {string} topic @param {string} [key] @param {string} [value] @param {string} [headers] @returns {Action} */
+export const produce = (topic, key = '', value = '', headers = '') => ({
   title: 'Produce a record',
   fields: [
     { name: 'topic', label: 'Topic', value: topic },
     { name: 'key', label: 'Key', value: key, optional: true },
     { name: 'value', label: 'Value', value, type: 'area', hint: 'JSON or text' },
+    { name: 'headers', label: 'Headers', value: headers, type: 'area', rows: 2, optional: true, hint: 'One per line, such as source=shop' },
   ],
   button: 'Produce',
   command: produceCommand,

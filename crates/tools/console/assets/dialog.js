@@ -88,7 +88,7 @@ function input(field) {
       html`<option ?selected=${option === values[field.name]}>${option}</option>`)}</select>${hint}</label>`;
   }
   if (field.type === 'area') {
-    return html`<label class="whole"><span>${field.label}</span><textarea rows="6" spellcheck="false" .value=${values[field.name]} ?required=${!field.optional} @input=${set}></textarea>${hint}</label>`;
+    return html`<label class="whole"><span>${field.label}</span><textarea rows=${field.rows ?? 6} spellcheck="false" .value=${values[field.name]} ?required=${!field.optional} @input=${set}></textarea>${hint}</label>`;
   }
   return html`<label><span>${field.label}</span><input type=${field.type ?? 'text'} .value=${values[field.name]} ?required=${!field.optional} autocomplete="off" spellcheck="false" @input=${set}>${hint}</label>`;
 }

@@ -5,6 +5,7 @@ import { call, path, query } from './api.js';
 import { app, copy, read, resource } from './state.js';
 import { bytes, count, decode, duration, exact, exactTime, moment, shell, utc } from './format.js';
 import { mark } from './charts.js';
+import { histogram } from './histogram.js';
 import { produce, start } from './actions.js';
 import { readersOf } from './readers.js';
 import { filterOf, MATCHES_MAX, newestFirst, partitionOfKey, search as searchTopic } from './search.js';
@@ -38,6 +39,12 @@ function contentOf(row) {
   }
   return content;
 }
+
+/** The headers that the produce form can show: those with one line of text. @param {Row} row */
+const headerLines = row => (row.headers ?? []).flatMap(header => {
+  const value = decode(header.value);
+  return value && !value.isBinary && !/[\r\n]/.test(header.key + value.text) && !/=|: /.test(header.key) ? [`${header.key}=${value.text}`] : [];
+}).join('\n');
 
 /** JSON with line breaks. Numbers keep their text, such as `12.50`. @param {string} text */
 export function pretty(text) {
@@ -222,7 +229,7 @@ export function records(topic, search) {
       <h3>Value${value?.isBinary ? ', hexadecimal' : ''}</h3><pre tabindex="0">${text}</pre>${rest > 0 ? html`<p class="dim">and ${exact(rest)} more characters</p>` : nothing}
       ${row.headers?.length ? html`<h3>Headers</h3><table class="pairs"><tbody>${row.headers.map(it => html`<tr><th scope="row">${it.key}</th><td><code>${decode(it.value)?.text ?? 'null'}</code></td></tr>`)}</tbody></table>` : nothing}
       <h3>Written by</h3><p role="status">${origin(row)}</p>${trace.data ? journey(trace.data) : nothing}<h3>Read by</h3>${readerList()}
-      <div class="buttons">${value?.isBinary || key?.isBinary ? nothing : html`<button @click=${() => start(produce(topic, key?.text, value?.text))}>Produce again…</button>`}
+      <div class="buttons">${value?.isBinary || key?.isBinary ? nothing : html`<button @click=${() => start(produce(topic, key?.text, value?.text, headerLines(row)))}>Produce again…</button>`}
         <button @click=${() => copy(location.origin + link, 'link')}>Copy link</button></div></aside>`;
   };
 
@@ -238,13 +245,16 @@ export function records(topic, search) {
       const [selectedId, selectedOffset] = selected.split(':');
       if (selected) return read(path`/api/v1/topics/${topic}/partitions/${selectedId}/records` + query({ offset: selectedOffset, maxRecords: 1 }), `dmq consume ${shell(topic)} -p ${selectedId} --from ${selectedOffset} -n 1`);
       const id = partition || (rows[0]?.partition ?? 0), offset = from === 'newest' ? 'earliest' : position();
-      if (key || text) return read(path`/api/v1/topics/${topic}/partitions/${id}/records` + query({ offset, key, ...filterOf(text) }), `dmq consume ${shell(topic)}${key ? ` --key ${shell(key)}` : ''}`);
+      if (key || text) {
+        const filter = filterOf(text), options = Object.entries({ partition, key, grep: filter.contains, where: filter.where }).filter(([, value]) => value);
+        return read(path`/api/v1/topics/${topic}/partitions/${id}/records` + query({ offset, key, ...filter }), `dmq consume ${shell(topic)} ${options.map(([name, value]) => `--${name} ${shell(value)}`).join(' ')}`);
+      }
       const place = from === 'newest' ? '--tail 100' : `--from ${shell(offset.replace('timestamp:', ''))}`;
       return read(path`/api/v1/topics/${topic}/partitions/${id}/records` + query({ offset }), `dmq consume ${shell(topic)} ${place}${partition ? ` -p ${partition}` : ''}`);
     },
     view() {
       const current = rows.find(row => idOf(row) === selected), missing = found.data?.missing ?? [];
-      return html`${controls()}${status()}${found.error ? html`<p class="t-bad" role="alert">${found.error.message}</p>` : nothing}
+      return html`${controls()}${status()}${histogram(running?.progress)}${found.error ? html`<p class="t-bad" role="alert">${found.error.message}</p>` : nothing}
         ${missing.length ? html`<p class="t-warn" role="status">Partitions without a response: ${missing.join(', ')}</p>` : nothing}
         <div class=${current ? 'with-panel' : ''}><table class="records"><thead><tr><th>Time</th><th class="num wide">Partition</th><th class="num wide">Offset</th><th class="wide">Key</th><th>Value</th><th class="num">Size</th></tr></thead>
         <tbody>${repeat(rows, idOf, row => {

@@ -2,6 +2,7 @@
 /** Searches a topic backwards from its end. Each step reads a small part. Brokers limit the rate. */
 import { call, path, query } from './api.js';
 import { interleave } from './format.js';
+import { sample } from './histogram.js';
 
 /** Number of offsets in a step. A response has at most 1 MiB of batches, so a step can need several. */
 const STEP = 5000;
@@ -36,12 +37,16 @@ export function newestFirst(records) {
   return interleave(partitions, (a, b) => b.timestamp - a.timestamp);
 }
 
-/** @typedef {{scanned: number, total: number, matches: any[], partitions: number[], isComplete: boolean}} Progress */
+/**
+ * `searchedFrom` has the first searched offset of each partition.
+ * @typedef {{scanned: number, total: number, matches: any[], partitions: number[], spans: import('./histogram.js').Span[], searchedFrom: Map<number, number>}} Progress
+ */
 
 /**
  * Finds the newest records with a key, a text in their value, or a condition. Reports the progress
  * after each step.
  * @param {{topic: string, partitions: number[], key: string, text: string, signal: AbortSignal, report: (progress: Progress) => void}} request
+ * @returns {Promise<void>} Resolves when the search and its histogram are complete.
  */
 export async function search({ topic, partitions, key, text, signal, report }) {
   const get = (/** @type {number} */ id, /** @type {string} */ offset, /** @type {number} */ maxRecords, /** @type {Record<string, string>} */ filter = {}) =>
@@ -54,25 +59,32 @@ export async function search({ topic, partitions, key, text, signal, report }) {
   }));
   const total = left.reduce((sum, part) => sum + part.end - part.start, 0);
   /** @type {any[]} */ let matches = [];
-  const progress = (/** @type {boolean} */ isComplete) => {
+  /** @type {Progress['spans']} */ let spans = [];
+  const progress = () => {
     const rest = left.reduce((sum, part) => sum + part.end - part.start, 0);
-    report({ scanned: total - rest, total, matches, partitions, isComplete });
+    report({ scanned: total - rest, total, matches, partitions, spans, searchedFrom: new Map(left.map(it => [it.id, it.end])) });
   };
-  progress(false);
+  progress();
+  const readOne = async (/** @type {number} */ id, /** @type {number} */ offset) => {
+    const [record] = (await get(id, String(offset), 1)).records;
+    return record && { offset: record.offset, timestamp: record.timestamp };
+  };
+  // The search reports its own errors, and is useful without the histogram.
+  const sampled = sample(left.map(it => ({ ...it })), readOne, found => { spans = found; progress(); }).catch(() => {});
   while (matches.length < MATCHES_MAX) {
     // The partition with the largest part left comes next, so that all are searched at the same speed.
     const part = left.filter(it => it.end > it.start).sort((a, b) => (b.end - b.start) / b.size - (a.end - a.start) / a.size)[0];
-    if (!part) return progress(true);
+    if (!part) break;
     const begin = Math.max(part.start, part.end - STEP);
     for (let next = begin; next < part.end;) {
       const page = await get(part.id, String(next), STEP, { key, ...filterOf(text) });
-      matches.push(...page.records.filter((/** @type {any} */ record) => record.offset < part.end));
+      matches = newestFirst([...matches, ...page.records.filter((/** @type {any} */ record) => record.offset < part.end)]);
       // Without progress, the rest was deleted in the meantime.
       if (page.nextOffset <= next) break;
       next = page.nextOffset;
     }
     part.end = begin;
-    matches = newestFirst(matches);
-    progress(false);
+    progress();
   }
+  await sampled;
 }
