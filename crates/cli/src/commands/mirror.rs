@@ -14,7 +14,7 @@ use mirror::{
     Controllers, Mirror, MirrorError,
     definition::{MirrorDefinition, Phase},
     permissions::MissingPermissions,
-    plan::{MirrorPlan, PlannedTopic, create, set_source_config, set_stopped},
+    plan::{MirrorPlan, PlannedTopic, create, set_source_config},
     promote::{Check, PromotedTopics, Promotion},
     runner,
     status::{MirrorStatus, TopicStatus},
@@ -207,7 +207,11 @@ impl MirrorCommand {
                     say!("deleted mirror `{name}`; topics that are not promoted stay read-only");
                     return Ok(());
                 }
-                set_stopped(&mirror, true, mirror.definition.external).await.map_err(failure)?;
+                mirror
+                    .store
+                    .set_stopped(&mirror.name, true, mirror.definition.external)
+                    .await
+                    .map_err(failure)?;
                 let next = if mirror.definition.external { "run" } else { "start" };
                 say!("stopped mirror `{name}`; continue with `dmq mirror {next} {name}`");
                 Ok(())
@@ -228,7 +232,7 @@ impl StartArgs {
                 check_source(&mirror.source_access, &mirror.source.cluster).await?;
                 set_source_config(&mirror, file).await.map_err(failure)?;
             }
-            set_stopped(&mirror, false, self.external).await.map_err(failure)?;
+            mirror.store.set_stopped(&mirror.name, false, self.external).await.map_err(failure)?;
             copy_permissions(&mirror, false).await?;
             let process = if self.external { "`dmq mirror run`" } else { "a broker" };
             say!("{process} will resume mirror `{name}` within a few seconds");
@@ -395,7 +399,7 @@ async fn copy_permissions(mirror: &Mirror, is_dry_run: bool) -> Result<(), Failu
 async fn copy_here(name: &str, source: &SourceArgs, controllers: &Controllers) -> Result<(), Failure> {
     let mirror = source.open(name, controllers.clone()).await?;
     mirror.source_access.check().await.map_err(Failure::usage)?;
-    set_stopped(&mirror, false, true).await.map_err(failure)?;
+    mirror.store.set_stopped(&mirror.name, false, true).await.map_err(failure)?;
     let owner = format!("process {}", std::process::id());
     say!("copying mirror `{name}` until Ctrl-C");
     loop {

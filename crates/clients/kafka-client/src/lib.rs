@@ -48,7 +48,7 @@ pub use connection::{
 pub use consumer::{ConsumeError, Consumer, ConsumerOptions, FetchedRecords, IsolationLevel, StartAt};
 pub use disk_usage::DiskUsage;
 pub use fetch_session::FetchSession;
-pub use foreign::ForeignCluster;
+pub use foreign::{ForeignCluster, UserCredentials};
 pub use group::{
     AssignmentChange, ChangeKind, CommittedOffset, CommittedOffsets, GroupError, GroupMember, GroupMetadata,
     GroupOptions, GroupProtocol, GroupView,

@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use ::http::{HeaderMap, Method, Request, Response};
+use ::http::{HeaderMap, HeaderValue, Method, Request, Response};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use hyper::body::Incoming;
@@ -15,7 +15,10 @@ use transport::Tls;
 
 use crate::{
     connector::{ConnectionPool, Connector, RequestBody, in_memory},
-    http::{HttpError, HttpResponse, POOL_IDLE_TIMEOUT, classify, parse_url, read_body},
+    http::{
+        HttpClient, HttpError, HttpOptions, HttpResponse, POOL_IDLE_TIMEOUT, Sender, classify, parse_url,
+        read_body,
+    },
 };
 
 /// The body of a forwarded request. It can be too large to fit in memory.
@@ -63,6 +66,12 @@ impl ForwardClient {
             .pool_idle_timeout(POOL_IDLE_TIMEOUT)
             .build(connector);
         Self { inner }
+    }
+
+    /// Returns a client that shares these connections and sends a user's `authorization` header,
+    /// never the credentials of this process.
+    pub fn on_behalf_of(&self, authorization: Option<HeaderValue>) -> HttpClient {
+        HttpClient::with_pool(self.inner.clone(), HttpOptions::default(), Sender::User(authorization))
     }
 
     /// Sends `request` once and returns the response as soon as its head has arrived. Does not

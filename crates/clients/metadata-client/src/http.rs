@@ -209,6 +209,15 @@ pub struct HttpClient {
     metadata_position: Arc<RwLock<Option<String>>>,
     refused_position: Arc<RwLock<Option<MetadataPosition>>>,
     routes: Arc<Routes>,
+    sender: Sender,
+}
+
+/// The origin of the credentials in requests.
+#[derive(Debug, Clone)]
+pub(crate) enum Sender {
+    Process,
+    /// Another user, with this `authorization` header. `None` for an anonymous one.
+    User(Option<HeaderValue>),
 }
 
 impl HttpClient {
@@ -220,6 +229,10 @@ impl HttpClient {
             .pool_idle_timeout(POOL_IDLE_TIMEOUT)
             .http1_max_buf_size(BUFFER_BYTES_MAX)
             .build(connector);
+        Self::with_pool(inner, options, Sender::Process)
+    }
+
+    pub(crate) fn with_pool(inner: ConnectionPool, options: HttpOptions, sender: Sender) -> Self {
         Self {
             inner,
             options,
@@ -227,6 +240,7 @@ impl HttpClient {
             metadata_position: Arc::default(),
             refused_position: Arc::default(),
             routes: Arc::default(),
+            sender,
         }
     }
 
@@ -407,7 +421,11 @@ impl HttpClient {
         {
             prepared.headers_mut().insert(TRACEPARENT, value);
         }
-        if let Some(authorization) = authorization(prepared.uri())? {
+        let authorization = match &self.sender {
+            Sender::Process => authorization(prepared.uri())?,
+            Sender::User(header) => header.clone(),
+        };
+        if let Some(authorization) = authorization {
             prepared.headers_mut().insert(AUTHORIZATION, authorization);
         }
         if body.is_some() {

@@ -43,7 +43,7 @@ impl MirrorOffsets {
         target: &Cluster,
         known: &Metadata,
         names: &BTreeMap<String, String>,
-        exists: &dyn Fn(&TopicPartition) -> bool,
+        exists: &(dyn Fn(&TopicPartition) -> bool + Sync),
     ) -> Self {
         let mut here = Vec::new();
         let mut there = Vec::new();

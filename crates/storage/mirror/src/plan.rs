@@ -216,19 +216,6 @@ pub async fn set_source_config(mirror: &Mirror, file: PathBuf) -> Result<(), Mir
     mirror.store.put_definition(&mirror.name, &found.value, found.revision).await
 }
 
-/// Stops or resumes a mirror.
-///
-/// # Errors
-/// Returns an error if the mirror does not exist, or if the controller does not respond.
-pub async fn set_stopped(mirror: &Mirror, stopped: bool, external: bool) -> Result<(), MirrorError> {
-    let mut found = mirror.store.definition(&mirror.name).await?;
-    if (found.value.stopped, found.value.external) == (stopped, external) {
-        return Ok(());
-    }
-    (found.value.stopped, found.value.external) = (stopped, external);
-    mirror.store.put_definition(&mirror.name, &found.value, found.revision).await
-}
-
 fn queue_conflict(name: &str, target: &TopicName) -> String {
     format!(
         "queue `{name}` of this cluster would deliver the copied records to `{target}`; use --prefix, or run \

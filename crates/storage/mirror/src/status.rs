@@ -2,12 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use kafka_client::Cluster;
 use serde::Serialize;
 
 use crate::{
     Mirror, MirrorError,
-    definition::{MissingRecords, PartitionFailure, Phase},
+    definition::{MirrorDefinition, MissingRecords, PartitionFailure, Phase},
     offsets::MirrorOffsets,
+    store::MirrorStore,
 };
 
 /// The state of a mirror.
@@ -55,16 +57,33 @@ impl MirrorStatus {
     /// Returns an error if the controllers do not respond. An unreachable source is not an error.
     pub async fn read(mirror: &Mirror) -> Result<Self, MirrorError> {
         let Mirror { name, definition, source, target, store, .. } = mirror;
+        Self::read_with(name, definition, store, Some((&source.cluster, &target.cluster))).await
+    }
+
+    /// Like [`read`](Self::read), with clients for the source and the target. Without them, all
+    /// lags are unknown.
+    ///
+    /// # Errors
+    /// Returns an error if the controllers do not respond.
+    pub async fn read_with(
+        name: &str,
+        definition: &MirrorDefinition,
+        store: &MirrorStore,
+        clusters: Option<(&Cluster, &Cluster)>,
+    ) -> Result<Self, MirrorError> {
         let topics = store.topics(name).await?;
-        let (offsets, source_error) = match source.cluster.refresh_all().await {
-            Ok(known) => {
-                let same = topics.iter().filter(|(topic, state)| !state.value.is_replaced(topic, &known));
-                let names: BTreeMap<String, String> =
-                    same.map(|(topic, state)| (topic.clone(), state.value.name.clone())).collect();
-                (MirrorOffsets::read(&source.cluster, &target.cluster, &known, &names).await, None)
+        let (mut offsets, mut source_error) = (MirrorOffsets::default(), None);
+        if let Some((source, target)) = clusters {
+            match source.refresh_all().await {
+                Ok(known) => {
+                    let same = topics.iter().filter(|(topic, state)| !state.value.is_replaced(topic, &known));
+                    let names: BTreeMap<String, String> =
+                        same.map(|(topic, state)| (topic.clone(), state.value.name.clone())).collect();
+                    offsets = MirrorOffsets::read(source, target, &known, &names).await;
+                }
+                Err(error) => source_error = Some(error.to_string()),
             }
-            Err(error) => (MirrorOffsets::default(), Some(error.to_string())),
-        };
+        }
         let topics = topics.into_iter().map(|(topic, state)| {
             let state = state.value;
             let lag = offsets.topic_lag(&topic, &state.name).filter(|_| state.phase != Phase::Promoted);
@@ -79,7 +98,7 @@ impl MirrorStatus {
             }
         });
         Ok(Self {
-            mirror: name.clone(),
+            mirror: name.to_owned(),
             source: definition.source.clone(),
             stopped: definition.stopped,
             runner: store.runner(name).await?,

@@ -145,6 +145,19 @@ impl MirrorStore {
         }
     }
 
+    /// Stops or resumes a mirror.
+    ///
+    /// # Errors
+    /// Returns an error if the mirror does not exist, or if the controller does not respond.
+    pub async fn set_stopped(&self, name: &str, stopped: bool, external: bool) -> Result<(), MirrorError> {
+        let mut found = self.definition(name).await?;
+        if (found.value.stopped, found.value.external) == (stopped, external) {
+            return Ok(());
+        }
+        (found.value.stopped, found.value.external) = (stopped, external);
+        self.put_definition(name, &found.value, found.revision).await
+    }
+
     /// Writes a topic's state if it is still at `revision`. Revision 0 means that it must not
     /// exist. Returns the new revision.
     ///

@@ -5,10 +5,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use common::PartitionId;
 use explain::text::shell_word;
-use kafka_client::{
-    Cluster, ProducerOptions, TopicPartition, TransactionDescription, TransactionFilter, TransactionOptions,
-    TransactionalProducer,
-};
+use kafka_client::{Cluster, TopicPartition, TransactionDescription, TransactionFilter};
 use runtime::clock;
 
 use super::render::{HangingList, TransactionList, TransactionView};
@@ -24,9 +21,6 @@ use crate::{
 /// The states of a transactional id, as Kafka names them.
 const STATES: [&str; 6] =
     ["Empty", "Ongoing", "PrepareCommit", "PrepareAbort", "CompleteCommit", "CompleteAbort"];
-
-/// The only state in which a transaction can be aborted.
-const ONGOING: &str = "Ongoing";
 
 /// Commands for transactions.
 #[derive(Debug, Subcommand)]
@@ -152,16 +146,13 @@ impl AbortArgs {
     }
 }
 
-/// Aborts a transaction in the same way as a new producer with the same transactional id.
 async fn abort_id(cluster: Cluster, id: &str) -> Result<(), Failure> {
     let transaction = find_transaction(&cluster, id).await?;
-    if transaction.state != ONGOING {
+    if !transaction.is_ongoing() {
         let state = transaction.state;
         return Err(Failure::failed(format!("`{id}` has no transaction to abort; its state is {state}")));
     }
-    let options = TransactionOptions { timeout: transaction.timeout, ..TransactionOptions::new(id) };
-    let aborted = TransactionalProducer::init(cluster, ProducerOptions::default(), options).await;
-    aborted.map_err(|error| explain_denial(error.into(), id))?;
+    cluster.abort_transaction(&transaction).await.map_err(|error| explain_denial(error.into(), id))?;
     say!("aborted the transaction of `{id}`; its producer is fenced");
     Ok(())
 }

@@ -12,9 +12,13 @@ use std::{fmt, io, path::PathBuf, sync::Arc, time::Duration};
 
 use runtime::blocking;
 use tokio::{sync::Mutex, time::Instant};
-use transport::Stream;
+use transport::{PasswordLogin, Stream, Tls};
 
-use self::{settings::ClientSettings, token::TokenCache};
+use self::{
+    sasl::SaslLogin,
+    settings::{ClientSettings, Encryption},
+    token::{TokenCache, TokenSource},
+};
 use crate::{Address, Cluster, ClusterOptions, Connection, RequestError};
 
 /// The age at which the files are read again for a new connection.
@@ -23,10 +27,20 @@ const SETTINGS_TIME: Duration = Duration::from_secs(30);
 /// The minimum timeout for metadata, which also limits the TLS handshake with a distant cluster.
 const METADATA_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// The credentials of a user on whose behalf this process connects.
+pub enum UserCredentials {
+    /// A password or an API token.
+    Password(PasswordLogin),
+    /// An OIDC token.
+    Bearer(String),
+}
+
 /// A cluster to which this process does not belong, and the way to log in there.
 pub struct ForeignCluster {
     bootstrap: Vec<Address>,
     file: Option<PathBuf>,
+    /// The settings that apply without a file.
+    fixed: Arc<ClientSettings>,
     /// The settings, with the time when they were read.
     settings: Mutex<Option<(Instant, Arc<ClientSettings>)>>,
     token: TokenCache,
@@ -36,7 +50,28 @@ impl ForeignCluster {
     /// Without a file, connections have no TLS and no login. The file must list each address of
     /// `bootstrap` in `bootstrap.servers`, so that its secrets cannot be directed to other hosts.
     pub fn new(bootstrap: Vec<Address>, file: Option<PathBuf>) -> Arc<Self> {
-        Arc::new(Self { bootstrap, file, settings: Mutex::default(), token: TokenCache::default() })
+        Self::with_settings(bootstrap, file, ClientSettings::default())
+    }
+
+    /// Connects as another user, or anonymously. `tls` verifies the brokers, and must be
+    /// [anonymous](Tls::load_anonymous).
+    pub fn on_behalf_of(
+        bootstrap: Vec<Address>,
+        tls: Option<Arc<Tls>>,
+        credentials: Option<UserCredentials>,
+    ) -> Arc<Self> {
+        let login = credentials.map(|credentials| match credentials {
+            UserCredentials::Password(login) => SaslLogin::Plain(login),
+            UserCredentials::Bearer(token) => {
+                SaslLogin::Bearer { source: TokenSource::Given(token), extensions: Vec::new() }
+            }
+        });
+        Self::with_settings(bootstrap, None, ClientSettings { tls: tls.map(Encryption::Cluster), login })
+    }
+
+    fn with_settings(bootstrap: Vec<Address>, file: Option<PathBuf>, fixed: ClientSettings) -> Arc<Self> {
+        let fixed = Arc::new(fixed);
+        Arc::new(Self { bootstrap, file, fixed, settings: Mutex::default(), token: TokenCache::default() })
     }
 
     /// Returns a client, which connects on demand.
@@ -55,7 +90,7 @@ impl ForeignCluster {
     }
 
     async fn settings(&self) -> Result<Arc<ClientSettings>, String> {
-        let Some(file) = self.file.clone() else { return Ok(Arc::default()) };
+        let Some(file) = self.file.clone() else { return Ok(Arc::clone(&self.fixed)) };
         let mut cached = self.settings.lock().await;
         if let Some((_, settings)) = cached.as_ref().filter(|(read, _)| read.elapsed() < SETTINGS_TIME) {
             return Ok(Arc::clone(settings));
@@ -71,7 +106,8 @@ impl ForeignCluster {
     pub(crate) async fn connect(&self, address: &Address) -> io::Result<(Stream, Arc<ClientSettings>)> {
         let settings = self.settings().await.map_err(io::Error::other)?;
         let stream = match &settings.tls {
-            Some(tls) => Box::pin(tls.connect(&address.host, address.port)).await?,
+            Some(Encryption::Web(tls)) => Box::pin(tls.connect(&address.host, address.port)).await?,
+            Some(Encryption::Cluster(tls)) => Box::pin(tls.connect(&address.host, address.port)).await?,
             None => transport::connect_plain(&address.host, address.port).await?,
         };
         Ok((stream, settings))

@@ -1,10 +1,10 @@
 //! The security settings of a Kafka client, with the names of the Java client and of librdkafka.
 
-use std::path::Path;
+use std::{path::Path, sync::Arc};
 
 use access::scram::ScramMechanism;
 use tokio::sync::Mutex;
-use transport::{PasswordLogin, WebConnector};
+use transport::{PasswordLogin, Tls, WebConnector};
 
 use super::{
     properties::{self, Properties, read_file},
@@ -28,8 +28,16 @@ const IMPLIED: [&str; 8] = [
 /// How to connect and log in. It has no `Debug`, because it contains secrets.
 #[derive(Default)]
 pub(crate) struct ClientSettings {
-    pub(super) tls: Option<WebConnector>,
+    pub(super) tls: Option<Encryption>,
     pub(super) login: Option<SaslLogin>,
+}
+
+/// The certificates that verify the brokers.
+pub(super) enum Encryption {
+    /// Those that a file with settings names.
+    Web(WebConnector),
+    /// Those of a security directory.
+    Cluster(Arc<Tls>),
 }
 
 /// The settings that have not been used yet.
@@ -63,7 +71,7 @@ impl SettingsReader<'_> {
         if !["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"].contains(&protocol.as_str()) {
             return Err("set `security.protocol` to PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL".to_owned());
         }
-        let tls = protocol.ends_with("SSL").then(|| self.tls()).transpose()?;
+        let tls = protocol.ends_with("SSL").then(|| self.tls()).transpose()?.map(Encryption::Web);
         let login = protocol.starts_with("SASL").then(|| self.login()).transpose()?;
         let mut unused = self.unused.keys().filter(|name| !IMPLIED.contains(&name.as_str()));
         match unused.find(|name| name.starts_with("ssl.") || name.starts_with("sasl.")) {

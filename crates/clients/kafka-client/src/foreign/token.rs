@@ -23,6 +23,8 @@ const REUSE_MAX: Duration = Duration::from_secs(3_600);
 
 /// The origin of access tokens.
 pub(super) enum TokenSource {
+    /// A token that a user has sent.
+    Given(String),
     /// A file that another program keeps up to date.
     File(PathBuf),
     /// The client credentials grant (RFC 6749, section 4.4).
@@ -37,6 +39,7 @@ impl TokenCache {
     /// Returns a token. Concurrent callers share one request.
     pub(super) async fn get(&self, source: &TokenSource) -> Result<String, String> {
         match source {
+            TokenSource::Given(token) => Ok(token.clone()),
             TokenSource::File(path) => {
                 let path = path.clone();
                 let content = blocking::run(move || read_file(&path)).await?;

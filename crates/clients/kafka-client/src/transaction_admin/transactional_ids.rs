@@ -1,6 +1,9 @@
 //! ListTransactions and DescribeTransactions: the state of the transaction coordinators.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use common::{BrokerId, PartitionId};
 use futures_util::future::try_join_all;
@@ -16,6 +19,7 @@ use crate::{
     cluster::{Cluster, ClusterError},
     coordinator_link::{CoordinatorKey, CoordinatorLink},
     offsets::TopicPartition,
+    producer::{ProducerOptions, TransactionError, TransactionOptions, TransactionalProducer},
 };
 
 /// Selects transactional ids. An empty list or `None` matches all.
@@ -53,6 +57,13 @@ pub struct TransactionDescription {
     pub started_ms: Option<i64>,
     /// The partitions in which the transaction has not yet completed.
     pub partitions: BTreeSet<TopicPartition>,
+}
+
+impl TransactionDescription {
+    /// Whether the transaction can be aborted. In all other states, its outcome is decided.
+    pub fn is_ongoing(&self) -> bool {
+        self.state == "Ongoing"
+    }
 }
 
 impl Cluster {
@@ -128,6 +139,43 @@ impl Cluster {
             Err(ClusterError::Refused { code: ErrorCode::TRANSACTIONAL_ID_NOT_FOUND, .. }) => Ok(None),
             Err(error) => Err(error),
         }
+    }
+
+    /// Describes listed ids with one request to each coordinator. Omits those that have expired or
+    /// moved to another coordinator since they were listed.
+    ///
+    /// # Errors
+    /// Returns an error if a coordinator does not respond.
+    pub async fn describe_listed(
+        &self,
+        listed: &[ListedTransaction],
+    ) -> Result<Vec<TransactionDescription>, ClusterError> {
+        let mut by_coordinator: BTreeMap<BrokerId, Vec<String>> = BTreeMap::new();
+        for transaction in listed {
+            let ids = by_coordinator.entry(transaction.coordinator).or_default();
+            ids.push(transaction.transactional_id.clone());
+        }
+        let mut described = Vec::new();
+        for (broker, transactional_ids) in by_coordinator {
+            let request = DescribeTransactionsRequest { transactional_ids };
+            let states = self.connection(broker).await?.call(&request).await?.transaction_states;
+            described.extend(states.into_iter().filter(|state| state.error_code.is_none()).map(description));
+        }
+        Ok(described)
+    }
+
+    /// Aborts a transaction in the same way as a new producer with its transactional id. This
+    /// fences its producer.
+    ///
+    /// # Errors
+    /// Returns an error if the coordinator refuses or does not respond.
+    pub async fn abort_transaction(
+        &self,
+        transaction: &TransactionDescription,
+    ) -> Result<(), TransactionError> {
+        let id = transaction.transactional_id.as_str();
+        let options = TransactionOptions { timeout: transaction.timeout, ..TransactionOptions::new(id) };
+        TransactionalProducer::init(self.clone(), ProducerOptions::default(), options).await.map(drop)
     }
 }
 
