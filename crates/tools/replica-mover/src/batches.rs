@@ -2,26 +2,20 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
+use explain::text::count;
 use http_api::{
     ErrorCode,
     elections::ElectLeadersRequest,
     reassignments::{ReassignRequest, ReassignmentInfo, ReassignmentRequest},
 };
-use kafka_client::{TopicPartition, disk_usage::partition_sizes};
-use metadata_client::{MetadataClient, api};
+use metadata_client::{CallError, api};
 use metadata_core::balance::PlannedMove;
-use runtime::Shutdown;
 
-use super::{
-    LINEARIZABLE,
-    disks::DiskReader,
-    plan::{MovePlan, PartitionKey, total_bytes},
+use crate::{
+    CopyProgress, LINEARIZABLE, MoveError, MoveOptions, MovePlan, MoveReport, ReplicaMover,
+    plan::{PartitionKey, total_bytes},
     progress::Progress,
     throttle::Throttle,
-};
-use crate::{
-    exit::Failure,
-    output::{count, say},
 };
 
 /// The number of partitions that move at the same time. An interruption affects only these moves.
@@ -30,27 +24,29 @@ const CONCURRENT_MOVES: usize = 50;
 /// Interval at which the moves in progress are polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Carries out plans.
-pub(super) struct Mover<'a> {
-    pub(super) client: &'a MetadataClient,
-    pub(super) disks: &'a DiskReader,
-    /// Checked only between requests, so that the command never exits with a change in flight.
-    pub(super) shutdown: &'a Shutdown,
+/// Carries out one plan.
+pub(crate) struct Batches<'a> {
+    pub(crate) mover: &'a ReplicaMover<'a>,
+    pub(crate) plan: &'a MovePlan,
+    pub(crate) options: &'a MoveOptions,
 }
 
-impl Mover<'_> {
-    /// Waits for earlier moves, then carries out the plan. After a shutdown request, the moves in
+impl Batches<'_> {
+    /// Waits for earlier moves, then carries out the plan. After a request to stop, the moves in
     /// progress continue.
-    pub(super) async fn run(&self, plan: &MovePlan, throttle: &mut Throttle<'_>) -> Result<(), Failure> {
+    pub(crate) async fn run(&self, throttle: &mut Throttle<'_>) -> Result<(), MoveError> {
+        let plan = self.plan;
         throttle.start().await?;
-        let mut progress = Progress::start(plan.moves.len() + plan.in_progress.len(), plan.bytes);
+        let partitions = plan.initial_progress().partitions;
+        let mut progress = Progress::start(partitions, plan.bytes, self.options.report_interval);
         if !plan.in_progress.is_empty() {
-            say!("waiting for {} in progress", count(plan.in_progress.len(), "earlier move"));
+            self.mover
+                .note(format!("waiting for {} in progress", count(plan.in_progress.len(), "earlier move")));
             let moving = self.moves_in_progress(&plan.in_progress).await?;
             let copies = moving.iter().flat_map(|it| {
                 it.reassignment.adding.iter().map(move |id| (it.topic_name.clone(), it.partition, *id))
             });
-            throttle.add(copies).await?;
+            throttle.add(copies.collect()).await?;
             self.wait_until_moved(&plan.in_progress, &mut progress, plan.bytes).await?;
             progress.add_moved(plan.in_progress.len());
         }
@@ -61,37 +57,31 @@ impl Mover<'_> {
                 let added = planned.replicas.iter().filter(move |id| !planned.from.contains(id));
                 added.map(move |id| (planned.topic_name.clone(), planned.partition, *id))
             });
-            throttle.add(copies).await?;
-            self.check_shutdown()?;
+            throttle.add(copies.collect()).await?;
+            self.check_stop()?;
             let started = self.start(batch).await?;
             self.wait_until_moved(&started, &mut progress, later).await?;
             progress.add_moved(batch.len());
         }
         // Transfer leadership to the new replicas that are preferred leaders.
-        self.client.call(&api::elect_leaders(&ElectLeadersRequest::default())).await?;
-        say!("{}", progress.describe_end());
+        self.mover.client.call(&api::elect_leaders(&ElectLeadersRequest::default())).await?;
+        self.mover.note(progress.describe_end());
         Ok(())
     }
 
-    fn check_shutdown(&self) -> Result<(), Failure> {
-        if !self.shutdown.is_requested() {
-            return Ok(());
-        }
-        Err(Failure::failed(
-            "interrupted; the moves in progress continue in the cluster, without the limit of --throttle. \
-             Run the same command again to move the remaining replicas",
-        ))
+    fn check_stop(&self) -> Result<(), MoveError> {
+        if self.options.stop.is_requested() { Err(MoveError::Interrupted) } else { Ok(()) }
     }
 
     /// Starts a batch of moves. Skips partitions that were deleted in the meantime.
-    async fn start(&self, batch: &[PlannedMove]) -> Result<BTreeSet<PartitionKey>, Failure> {
+    async fn start(&self, batch: &[PlannedMove]) -> Result<BTreeSet<PartitionKey>, MoveError> {
         let reassignments = batch.iter().map(|planned| ReassignmentRequest {
             topic_name: planned.topic_name.clone(),
             partition: planned.partition,
             replicas: Some(planned.replicas.clone()),
         });
         let request = ReassignRequest { reassignments: reassignments.collect(), dry_run: false };
-        let response = self.client.call(&api::reassign_partitions(&request)).await?;
+        let response = self.mover.client.call(&api::reassign_partitions(&request)).await?;
         let mut started = BTreeSet::new();
         for result in response.results {
             match result.problem {
@@ -100,7 +90,7 @@ impl Mover<'_> {
                 }
                 Some(problem)
                     if matches!(problem.code, ErrorCode::UnknownTopic | ErrorCode::UnknownPartition) => {}
-                Some(problem) => return Err(Failure::failed(problem)),
+                Some(problem) => return Err(CallError::Problem(Box::new(problem)).into()),
             }
         }
         Ok(started)
@@ -110,8 +100,8 @@ impl Mover<'_> {
     async fn moves_in_progress(
         &self,
         partitions: &BTreeSet<PartitionKey>,
-    ) -> Result<Vec<ReassignmentInfo>, Failure> {
-        let mut moving = self.client.call(&api::reassignments().query(&LINEARIZABLE)).await?;
+    ) -> Result<Vec<ReassignmentInfo>, MoveError> {
+        let mut moving = self.mover.client.call(&api::reassignments().query(&LINEARIZABLE)).await?;
         moving.retain(|it| partitions.contains(&(it.topic_name.clone(), it.partition)));
         Ok(moving)
     }
@@ -123,38 +113,33 @@ impl Mover<'_> {
         partitions: &BTreeSet<PartitionKey>,
         progress: &mut Progress,
         later: u64,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), MoveError> {
         loop {
             let moving = self.moves_in_progress(partitions).await?;
             if moving.is_empty() {
                 return Ok(());
             }
             if progress.is_due()
-                && let Ok(missing) = self.missing_bytes(&moving).await
+                && let Some(copies) = self.read_copies(&moving).await
             {
                 let finished = partitions.len().saturating_sub(moving.len());
-                say!("{}", progress.report(finished, missing.saturating_add(later)));
+                let missing = copies.iter().fold(later, |sum, copy| sum.saturating_add(copy.missing_bytes));
+                (self.mover.report)(MoveReport::Progress(progress.report(finished, missing)));
             }
             tokio::select! {
                 () = tokio::time::sleep(POLL_INTERVAL) => {}
-                _ = self.shutdown.requested() => {}
+                _ = self.options.stop.requested() => {}
             }
-            self.check_shutdown()?;
+            self.check_stop()?;
         }
     }
 
-    /// The number of bytes that the new replicas of these partitions still have to copy.
-    async fn missing_bytes(&self, moving: &[ReassignmentInfo]) -> Result<u64, Failure> {
-        let usage = self.disks.read().await?;
-        let sizes = partition_sizes(&usage);
-        let missing = moving.iter().flat_map(|it| {
-            let partition = TopicPartition::new(it.topic_name.as_str(), it.partition);
-            let size = sizes.get(&partition).copied().unwrap_or_default();
-            let copied =
-                it.reassignment.adding.iter().map(|id| usage.get(id)?.replicas.get(&partition).copied());
-            let missing = copied.map(|copied| size.saturating_sub(copied.unwrap_or_default()));
-            missing.collect::<Vec<u64>>()
-        });
-        Ok(missing.fold(0, u64::saturating_add))
+    /// Gives up after a request to stop, so that a broker that hangs cannot delay the removal of
+    /// the throttle.
+    async fn read_copies(&self, moving: &[ReassignmentInfo]) -> Option<Vec<CopyProgress>> {
+        tokio::select! {
+            copies = self.plan.disks.copies(moving) => copies.ok(),
+            _ = self.options.stop.requested() => None,
+        }
     }
 }

@@ -6,7 +6,7 @@ use metadata_core::balance::{BrokerCapacity, PartitionSize};
 
 /// Explains the imbalance caused by racks that have different numbers of live brokers. Returns
 /// `None` if all brokers can have the same number of replicas.
-pub(super) fn explain_racks(brokers: &[BrokerCapacity], partitions: &[PartitionSize]) -> Option<String> {
+pub(crate) fn explain_racks(brokers: &[BrokerCapacity], partitions: &[PartitionSize]) -> Option<String> {
     let mut racks: BTreeMap<&str, usize> = BTreeMap::new();
     for broker in brokers.iter().filter(|broker| broker.is_live) {
         *racks.entry(broker.rack.as_deref()?).or_default() += 1;

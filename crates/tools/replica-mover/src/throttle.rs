@@ -6,17 +6,22 @@ use common::{BrokerId, PartitionId, TopicName};
 use http_api::{AlterTopicRequest, ErrorCode, broker_configs::AlterBrokerConfigsRequest};
 use metadata_client::{CallError, MetadataClient, api};
 
-use super::LINEARIZABLE;
-use crate::exit::Failure;
+use crate::{LINEARIZABLE, MoveError};
+
+/// The limit that applies unless the user chooses another one.
+pub const DEFAULT_THROTTLE: &str = "50MiB/s";
+
+/// The highest limit, in bytes per second.
+pub const THROTTLE_MAX: u64 = 1_000_000 << 20;
 
 /// The broker setting that limits the replication rate of throttled replicas.
-const RATE: &str = "follower.replication.throttled.rate";
+pub(crate) const THROTTLED_RATE: &str = "follower.replication.throttled.rate";
 
 /// The topic setting that lists the throttled replicas.
-const REPLICAS: &str = "follower.replication.throttled.replicas";
+pub(crate) const THROTTLED_REPLICAS: &str = "follower.replication.throttled.replicas";
 
 /// The rate limit that applies during the moves, until [`Throttle::restore`] is called.
-pub(super) struct Throttle<'a> {
+pub(crate) struct Throttle<'a> {
     client: &'a MetadataClient,
     /// Bytes per second for each broker that copies replicas; `None` for no limit.
     rate: Option<String>,
@@ -27,37 +32,38 @@ pub(super) struct Throttle<'a> {
 }
 
 impl<'a> Throttle<'a> {
-    /// Reads the current settings. `limit` is in MiB per second; 0 disables it.
-    pub(super) async fn prepare(client: &'a MetadataClient, limit: u32) -> Result<Self, Failure> {
+    /// Reads the current settings. `limit` is in bytes per second; 0 disables it.
+    pub(crate) async fn prepare(client: &'a MetadataClient, limit: u64) -> Result<Self, CallError> {
         let stored = client.call(&api::broker_configs(None).query(&LINEARIZABLE)).await?;
         let topics = client.call(&api::topics().query(&LINEARIZABLE)).await?;
-        let replicas =
-            topics.into_iter().filter_map(|mut it| Some((it.topic_name, it.configs.remove(REPLICAS)?)));
+        let replicas = topics
+            .into_iter()
+            .filter_map(|mut it| Some((it.topic_name, it.configs.remove(THROTTLED_REPLICAS)?)));
         Ok(Self {
             client,
-            rate: (limit > 0).then(|| (u64::from(limit) << 20).to_string()),
-            previous_rate: stored.configs.get(RATE).cloned(),
+            rate: (limit > 0).then(|| limit.to_string()),
+            previous_rate: stored.configs.get(THROTTLED_RATE).cloned(),
             previous_replicas: replicas.collect(),
             changed_topics: BTreeSet::new(),
         })
     }
 
     /// Sets the limit on all brokers. It applies only to throttled replicas.
-    pub(super) async fn start(&self) -> Result<(), Failure> {
+    pub(crate) async fn start(&self) -> Result<(), CallError> {
         self.change_rate(&self.previous_rate, &self.rate).await
     }
 
     /// Throttles these new replicas, in addition to those that were throttled before. Settings of
     /// internal topics cannot be changed, but these topics are small.
-    pub(super) async fn add(
+    pub(crate) async fn add(
         &mut self,
-        replicas: impl Iterator<Item = (TopicName, PartitionId, BrokerId)>,
-    ) -> Result<(), Failure> {
+        replicas: Vec<(TopicName, PartitionId, BrokerId)>,
+    ) -> Result<(), CallError> {
         if self.rate.is_none() {
             return Ok(());
         }
         let mut throttled: BTreeMap<TopicName, Vec<String>> = BTreeMap::new();
-        for (topic, partition, broker) in replicas.filter(|(topic, ..)| !topic.is_internal()) {
+        for (topic, partition, broker) in replicas.into_iter().filter(|(topic, ..)| !topic.is_internal()) {
             throttled.entry(topic).or_default().push(format!("{partition}:{broker}"));
         }
         for (topic, mut replicas) in throttled {
@@ -77,38 +83,33 @@ impl<'a> Throttle<'a> {
     ///
     /// # Errors
     /// Returns an error if the settings cannot be restored. The message names them.
-    pub(super) async fn restore(self) -> Result<(), Failure> {
-        self.restore_all().await.map_err(|Failure { exit, message, .. }| {
-            Failure::new(
-                exit,
-                format!("the previous values of `{RATE}` and `{REPLICAS}` were not restored: {message}"),
-            )
-        })
+    pub(crate) async fn restore(self) -> Result<(), MoveError> {
+        self.restore_all().await.map_err(MoveError::NotRestored)
     }
 
-    async fn restore_all(&self) -> Result<(), Failure> {
+    async fn restore_all(&self) -> Result<(), CallError> {
         for topic in &self.changed_topics {
             self.set_replicas(topic, self.previous_replicas.get(topic).cloned()).await?;
         }
         self.change_rate(&self.rate, &self.previous_rate).await
     }
 
-    async fn change_rate(&self, from: &Option<String>, to: &Option<String>) -> Result<(), Failure> {
+    async fn change_rate(&self, from: &Option<String>, to: &Option<String>) -> Result<(), CallError> {
         if from != to {
-            let configs = BTreeMap::from([(RATE.to_owned(), to.clone())]);
+            let configs = BTreeMap::from([(THROTTLED_RATE.to_owned(), to.clone())]);
             let request = AlterBrokerConfigsRequest { configs };
             self.client.call(&api::alter_broker_configs(None, &request)).await?;
         }
         Ok(())
     }
 
-    async fn set_replicas(&self, topic: &TopicName, replicas: Option<String>) -> Result<(), Failure> {
-        let configs = BTreeMap::from([(REPLICAS.to_owned(), replicas)]);
+    async fn set_replicas(&self, topic: &TopicName, replicas: Option<String>) -> Result<(), CallError> {
+        let configs = BTreeMap::from([(THROTTLED_REPLICAS.to_owned(), replicas)]);
         let request = AlterTopicRequest { configs, ..AlterTopicRequest::default() };
         match self.client.call(&api::alter_topic(topic.as_str(), &request)).await {
             // The topic was deleted in the meantime.
             Err(CallError::Problem(problem)) if problem.code == ErrorCode::UnknownTopic => Ok(()),
-            altered => Ok(altered.map(drop)?),
+            altered => altered.map(drop),
         }
     }
 }
