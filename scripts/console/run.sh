@@ -11,7 +11,7 @@ here=$PWD/scripts/console
 build=$PWD/target/console
 mkdir -p "$build"
 
-for program in node npm chromium; do
+for program in node npm chromium kcat; do
     command -v "$program" >/dev/null || { echo "$program is not installed" >&2; exit 1; }
 done
 # npm writes the second file at the end of an installation.
@@ -31,6 +31,8 @@ finish() {
 }
 # Members of consumer groups notice a rebalance sooner.
 export DMQ_SET=group.consumer.heartbeat.interval.ms=200
+# Topics can be tiered, and their records are copied soon.
+[ -z "${SECURE:-}" ] || DMQ_SET+=,remote.storage.url=$dir/tier,log.retention.check.interval.ms=1000
 scripts/bench/our-cluster.sh start "$dir" >/dev/null
 trap finish EXIT
 timeout 60 bash -c 'until grep --quiet "^console " "$0"; do sleep 0.05; done' "$dir/up.log"

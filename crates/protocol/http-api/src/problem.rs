@@ -174,6 +174,8 @@ error_codes! {
     NoReassignmentInProgress = 404, "No reassignment in progress", Never;
     /// The console is already running another drill.
     DrillRunning = 409, "A drill is running", Later;
+    /// The console is already draining brokers or rebalancing the cluster.
+    MovesRunning = 409, "A drain or a rebalance is running", Later;
     /// Another quorum membership change is in progress.
     MembershipChangeInProgress = 409, "Membership change in progress", Later;
     /// The group has members. Its offsets can be changed only when all of them have left.

@@ -5,6 +5,7 @@ import { path } from './api.js';
 import { app, openForm, read, resource } from './state.js';
 import { address, bytes, capital, count, exact, latency, moment, short } from './format.js';
 import { mark, spark, timeline } from './charts.js';
+import { brokerButtons, drain, rebalance } from './moves.js';
 import { replicaMap } from './overview.js';
 import { problemList, stopCell, stopOf } from './problems.js';
 import { choose, trend, trends } from './throughput.js';
@@ -63,8 +64,8 @@ export function brokerPage(id) {
         ['Records/s', short(broker.recordsIn)], ['Produce p99', latency(broker.produceP99Ms)],
         ...(broker.lastHeartbeat ? [['Last heartbeat', moment(broker.lastHeartbeat)]] : []),
       ];
-      const own = Object.entries(configs.data?.configs ?? {});
-      return html`<section class="answer"><h1>${headline(broker, stop)}</h1>${stop && broker.status !== 'OFFLINE' ? html`<p>${capital(stop.reason)}.</p>` : nothing}${problemList(problemsOf(stop?.canStop === false ? undefined : id))}</section>
+      return html`<section class="answer"><div class="acts">${brokerButtons({ brokerId: broker.brokerId, cordoned: Boolean(settings.list.data?.settings.some(it => it.name === 'cordoned.log.dirs' && it.value === '*')) })}</div>
+          <h1>${headline(broker, stop)}</h1>${stop && broker.status !== 'OFFLINE' ? html`<p>${capital(stop.reason)}.</p>` : nothing}${problemList(problemsOf(stop?.canStop === false ? undefined : id))}</section>
         <div class="cols two"><section><h2>State</h2><table class="pairs"><tbody>${facts.map(([name, value]) => html`<tr><th scope="row">${name}</th><td>${value}</td></tr>`)}</tbody></table></section>
         <section>${load.data && load.data.values.length > 1 ? html`<div class="head"><h2>Records written per second</h2></div>${
           timeline({ ...load.data, first: load.data.values, label: 'Records per second', format: short, markers: [], choose })}` : nothing}<h2>Own settings</h2>${configs.error ? html`<p class="t-warn">${configs.error.message}</p>` : own.length

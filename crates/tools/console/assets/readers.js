@@ -11,8 +11,8 @@ const GROUPS_MAX = 50;
 /** The list names at most this many topics of a group. */
 const TOPICS_MAX = 100;
 
-/** Those with the largest lag come first. @param {string} topic */
-export async function readersOf(topic) {
+/** Those with the largest lag come first. @param {...string} wanted One or more topics. */
+export async function readersOf(...wanted) {
   const { rows, total } = await call(`/api/v1/lists/groups${query({ sort: 'lag', descending: true, limit: GROUPS_MAX })}`);
   const mayRead = (/** @type {any} */ { topics = [] }) => !topics.length || topics.length >= TOPICS_MAX || topics.some((/** @type {any} */ it) => wanted.includes(it.topic));
   const candidates = rows.filter(mayRead);

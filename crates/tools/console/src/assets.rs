@@ -43,8 +43,11 @@ const FILES: &[(&str, &str)] = embed![
     "clients.js" "connections.js" "dialog.js" "drills.js" "earlier.js" "elections.js" "events.js" "failover.js"
     "format.js" "frame.js" "group.js" "groups.js" "jobs.js" "keys.js" "lists.js" "live.js" "login.js"
     "logs.js" "overview.js" "palette.js" "past.js" "problems.js" "quorum.js" "readers.js" "records.js"
-    "report.js" "search.js" "start.js" "state.js" "throughput.js" "timeline.js" "topic.js" "topics.js"
-    "view.js" "refusal.js" "sections.js"
+    "report.js" "search.js" "histogram.js" "start.js" "state.js" "throughput.js" "timeline.js" "topic.js" "topics.js"
+    "settings.js" "deleted.js"
+    "view.js" "enqueue.js"
+    "mirrors.js" "moves.js" "tiers.js" "transactions.js" "refusal.js" "sections.js"
+    "audit.js" "grants.js" "names.js" "permissions.js" "quotas.js" "users.js"
 ];
 
 /// The files that browsers load.

@@ -19,10 +19,12 @@ use crate::{
     forward,
     login::Login,
     login_attempts::LoginAttempts,
+    moves::MoveRuns,
     observer::Observers,
     server,
     sessions::Sessions,
-    upstream::Upstream,
+    upstream::{Upstream, UpstreamError},
+    user_clients::KafkaClients,
 };
 
 /// Options for starting a console.
@@ -59,6 +61,8 @@ pub(crate) struct Console {
     pub(crate) observers: Observers,
     pub(crate) sessions: Sessions,
     pub(crate) login_attempts: Arc<LoginAttempts>,
+    pub(crate) kafka_clients: KafkaClients,
+    pub(crate) moves: MoveRuns,
     pub(crate) drills: Drills,
     pub(crate) logs: Option<PathBuf>,
     pub(crate) assets: Assets,
@@ -71,13 +75,15 @@ pub(crate) struct Console {
 
 /// Serves the console in tasks spawned on `tasks`.
 pub fn start(options: ConsoleOptions, tasks: &Tasks) {
-    let upstream = Upstream::new(options.nodes, options.tls);
+    let upstream = Upstream::new(options.nodes, options.tls.clone());
     let login_attempts = Arc::<LoginAttempts>::default();
     let console = Console {
         observers: Observers::new(upstream.clone(), Arc::clone(&login_attempts), tasks.clone()),
         upstream,
         sessions: Sessions::default(),
         login_attempts,
+        kafka_clients: KafkaClients::new(options.tls),
+        moves: MoveRuns::new(tasks.clone()),
         drills: Drills::new(options.drills, tasks.clone()),
         logs: options.logs,
         assets: Assets::new(options.assets),

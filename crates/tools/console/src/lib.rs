@@ -14,6 +14,8 @@
 //! | `live`, `overview_api`, `lists` | return it to the pages |
 //! | `elections` | combines the elections that all metadata nodes have observed |
 //! | `drills`, `logs` | run drills on the cluster of `dmq up`, and show the logs of all processes |
+//! | `moves`, `transactions`, `mirrors`, `tiers` | administration that takes more than one REST request |
+//! | `user_clients` | the clients for it, which act with the user's login |
 //! | `assets`, `bundle` | scripts and styles, which are part of the program |
 //! | [`ClusterWatch`] | the same state for programs without a browser |
 
@@ -29,6 +31,8 @@ mod live;
 mod login;
 mod login_attempts;
 mod logs;
+mod mirrors;
+mod moves;
 mod observer;
 mod overview_api;
 mod server;
@@ -40,6 +44,7 @@ mod settings_api;
 mod timeline;
 mod topic_details;
 mod upstream;
+mod user_clients;
 mod watch;
 
 use console::Console;

@@ -3,6 +3,8 @@
 use axum::http::{HeaderMap, HeaderValue, header};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use common::{PrincipalName, pool::Owner};
+use kafka_client::UserCredentials;
+use transport::PasswordLogin;
 
 /// Returns the owner for a user name. Invalid names, which only a cluster without users accepts,
 /// share one owner.
@@ -52,12 +54,29 @@ impl Login {
 
     /// Returns the user that this login claims to be. Bearer tokens name none, and share one owner.
     pub(crate) fn owner(&self) -> Owner {
-        let user = || {
-            let (_, encoded) = self.0.as_ref()?.to_str().ok()?.split_once(' ')?;
-            let text = String::from_utf8(STANDARD.decode(encoded.trim()).ok()?).ok()?;
-            Some(owner_named(text.split_once(':')?.0))
-        };
-        user().unwrap_or_else(|| Owner::User(PrincipalName::anonymous()))
+        match self.credentials() {
+            Some(UserCredentials::Password(login)) => owner_named(&login.user),
+            Some(UserCredentials::Bearer(_)) | None => Owner::User(PrincipalName::anonymous()),
+        }
+    }
+
+    /// Returns the contents of the header, if it is valid.
+    pub(crate) fn credentials(&self) -> Option<UserCredentials> {
+        let (scheme, value) = self.0.as_ref()?.to_str().ok()?.split_once(' ')?;
+        if scheme.eq_ignore_ascii_case("bearer") {
+            return Some(UserCredentials::Bearer(value.trim().to_owned()));
+        }
+        let text = String::from_utf8(STANDARD.decode(value.trim()).ok()?).ok()?;
+        let (user, password) = text.split_once(':')?;
+        Some(UserCredentials::Password(PasswordLogin {
+            user: user.to_owned(),
+            password: password.to_owned(),
+        }))
+    }
+
+    /// Returns the value of the header.
+    pub(crate) fn header(&self) -> Option<HeaderValue> {
+        self.0.clone()
     }
 
     /// Adds the header to a forwarded request.
@@ -79,6 +98,8 @@ mod tests {
         login.add_to(&mut headers);
         assert_eq!(headers[header::AUTHORIZATION], "Basic YWxpY2U6cGU6bg==");
         assert_eq!(Login::of(&headers), Some(login.clone()));
+        let Some(UserCredentials::Password(decoded)) = login.credentials() else { panic!("no password") };
+        assert_eq!((decoded.user.as_str(), decoded.password.as_str()), ("alice", "pe:n"));
         assert!(!format!("{login:?}").contains("YWxp"));
         assert_eq!(Login::basic("a:b", "c"), None);
         assert!(Login::default().is_anonymous() && !login.is_anonymous());

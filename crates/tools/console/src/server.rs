@@ -9,7 +9,7 @@ use axum::{
     http::{HeaderName, HeaderValue, Method, StatusCode, header},
     middleware::{self, Next},
     response::{IntoResponse as _, Response},
-    routing::{delete, get},
+    routing::{delete, get, patch, post},
 };
 use http_api::{ErrorCode, paths};
 use http_server::{JsonBytesMax, ProblemResponse, method_not_allowed, path_not_found};
@@ -24,12 +24,32 @@ use crate::{
     explanations::{self, Subject},
     forward, lists, live,
     login::Login,
-    logs, overview_api, session_api,
+    logs, mirrors, moves, overview_api, permissions, session_api, settings_api, tiers, timeline,
+    transactions,
 };
 
 /// The first segments of the paths that show a page.
-const PAGES: [&str; 12] = [
-    "", "topics", "groups", "clients", "brokers", "quorum", "jobs", "keys", "timeline", "report", "drills",
+const PAGES: &[&str] = &[
+    "",
+    "topics",
+    "groups",
+    "clients",
+    "jobs",
+    "keys",
+    "transactions",
+    "brokers",
+    "quorum",
+    "settings",
+    "moves",
+    "mirrors",
+    "tiers",
+    "users",
+    "permissions",
+    "quotas",
+    "audit",
+    "timeline",
+    "deleted-topics",
+    "report",
     "logs",
 ];
 
@@ -82,6 +102,12 @@ pub(crate) fn router(console: Arc<Console>, pools: Metrics) -> Router {
         .route("/api/v1/find", get(lists::find))
         .route("/api/v1/drills", get(drills::list).post(drills::start))
         .route("/api/v1/drills/{id}", delete(drills::stop))
+        .route("/api/v1/moves", get(moves::list).post(moves::start).delete(moves::cancel))
+        .route("/api/v1/transactional-ids", get(transactions::list))
+        .route("/api/v1/transactional-ids/{id}/abort", post(transactions::abort))
+        .route("/api/v1/mirrors", get(mirrors::list))
+        .route("/api/v1/mirrors/{name}", patch(mirrors::change).delete(mirrors::delete))
+        .route("/api/v1/tiers", get(tiers::list))
         .route("/api/v1/logs", get(logs::list))
         .route("/assets/{hash}/{name}", get(assets::get))
         .fallback(serve_other)

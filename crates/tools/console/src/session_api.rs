@@ -82,6 +82,7 @@ pub(crate) async fn log_in(
 pub(crate) async fn log_out(State(console): State<Arc<Console>>, headers: HeaderMap) -> Response {
     if let Some(session) = console.sessions.find(&headers) {
         console.observers.end(&session.login);
+        console.kafka_clients.end(&session.login);
     }
     let cookie = console.sessions.end(&headers);
     (StatusCode::NO_CONTENT, [(header::SET_COOKIE, cookie)]).into_response()

@@ -227,10 +227,16 @@ async fn a_read_only_console_refuses_all_changes() {
         (Method::POST, "/api/v1/topics/orders/records"),
         (Method::DELETE, "/api/v1/metadata/topics/orders"),
         (Method::POST, "/api/v1/groups/billing/poll"),
+        (Method::POST, "/api/v1/moves"),
+        (Method::DELETE, "/api/v1/moves"),
+        (Method::POST, "/api/v1/transactional-ids/checkout/abort"),
+        (Method::DELETE, "/api/v1/mirrors/old"),
     ] {
         let response = console.send(method, path, &[], json!({})).await;
         assert_eq!(code(&response), ErrorCode::ReadOnly, "{path}");
     }
+    let stop = console.send(Method::PATCH, "/api/v1/mirrors/old", &[], json!({"stopped": true})).await;
+    assert_eq!(code(&stop), ErrorCode::ReadOnly);
     assert!(console.cluster.changes.lock().unwrap().is_empty());
     assert_eq!(console.get(paths::CONTROLLER).await.status, StatusCode::OK);
     assert_eq!(console.get("/api/v1/session").await.json::<Value>().unwrap()["readOnly"], true);

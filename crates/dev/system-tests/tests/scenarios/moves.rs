@@ -1,9 +1,15 @@
-//! `dmq broker cordon`, `drain`, `check-empty` and `remove`, and `dmq cluster rebalance`.
+//! `dmq broker cordon`, `drain`, `check-empty` and `remove`, `dmq cluster rebalance`, and the same
+//! in the console.
 
-use std::process::{Command, Stdio};
+use std::{
+    fs::{self, File},
+    path::Path,
+    process::{Command, Stdio},
+};
 
 use http_api::query::{Consistency, ReadQuery};
 use metadata_client::api;
+use serde_json::{Value, json};
 use testkit::{Cluster, Storage, cluster::DEADLINE, eventually};
 
 use crate::{commands::run, dmq, producing};
@@ -200,4 +206,79 @@ async fn an_interrupted_drain_continues() {
     let ids: Vec<i32> = topic.partitions[0].replicas.iter().map(|id| id.0).collect();
     assert_eq!(ids, [103, 102]);
     assert_eq!(throttle(&cluster).await, previous);
+}
+
+/// A process of `dmq console`, which is killed when it is dropped.
+struct ConsoleProcess {
+    child: tokio::process::Child,
+    moves_url: String,
+    http: reqwest::Client,
+}
+
+impl ConsoleProcess {
+    async fn start(metadata: &str, log: &Path) -> Self {
+        let mut command = tokio::process::Command::new(dmq());
+        command.args(["console", "--host", "127.0.0.1", "--port", "0"]).env("DMQ_METADATA", metadata);
+        let file = File::create(log).unwrap();
+        command.stdout(file.try_clone().unwrap()).stderr(file).env("DMQ_LOG", "info");
+        let child = command.kill_on_drop(true).spawn().unwrap();
+        let port = eventually("the console logs its port", DEADLINE, async || {
+            let text = fs::read_to_string(log).unwrap();
+            let line =
+                text.split_inclusive('\n').find(|it| it.contains("console.started") && it.ends_with('\n'));
+            let port = line.and_then(|line| line.split_once("127.0.0.1:")).map(|(_, rest)| rest);
+            let port = port.map(|rest| rest.chars().take_while(char::is_ascii_digit).collect::<String>());
+            port.ok_or_else(|| text.clone())
+        })
+        .await;
+        let http = reqwest::Client::builder().no_proxy().timeout(DEADLINE).build().unwrap();
+        Self { child, moves_url: format!("http://127.0.0.1:{port}/api/v1/moves"), http }
+    }
+
+    async fn post(&self, body: Value) -> (u16, Value) {
+        let response = self.http.post(&self.moves_url).json(&body).send().await.unwrap();
+        (response.status().as_u16(), response.json().await.unwrap())
+    }
+
+    async fn wait_for(&self, what: &str, condition: impl Fn(&Value) -> bool) -> Value {
+        eventually(what, DEADLINE, async || {
+            let state: Value = self.http.get(&self.moves_url).send().await.unwrap().json().await.unwrap();
+            if condition(&state) { Ok(state) } else { Err(state.to_string()) }
+        })
+        .await
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_console_that_stops_during_a_drain_removes_its_throttle() {
+    let cluster = Cluster::start(dmq(), Storage::Sqlite, |_| {}).await;
+    let metadata = cluster.observer().urls().join(",");
+    let created = run(&metadata, &["topic", "create", "big", "--assignment", "101,102"]).await;
+    assert_eq!(created.exit, 0, "{}", created.stderr);
+    producing::write(&producing::producer(&cluster), "big", 160, 64 << 10).await;
+    let logs = tempfile::tempdir().unwrap();
+    let mut console = ConsoleProcess::start(&metadata, &logs.path().join("first")).await;
+
+    let (status, plan) = console.post(json!({"drain": [101], "dryRun": true})).await;
+    assert_eq!((status, &plan["moves"][0]["replicas"]), (200, &json!([103, 102])), "{plan}");
+    assert_eq!(console.post(json!({"drain": [199]})).await.1["code"], "UNKNOWN_BROKER");
+    assert_eq!(console.post(json!({"drain": [101], "throttle": "fast"})).await.1["field"], "throttle");
+    assert_eq!(cordoned(&metadata).await, [0; 0]);
+
+    assert_eq!(console.post(json!({"drain": [101], "throttle": "100KB/s"})).await.0, 202);
+    console.wait_for("the replica moves", |it| it["moves"][0]["missingBytes"].as_u64() > Some(0)).await;
+    assert_eq!(throttle(&cluster).await, ["0:103", "100000"].map(|value| Some(value.to_owned())));
+    assert_eq!(console.post(json!({})).await.1["code"], "MOVES_RUNNING");
+    let stopped = Command::new("kill").arg(console.child.id().unwrap().to_string()).status();
+    assert!(stopped.unwrap().success());
+    console.child.wait().await.unwrap();
+    assert_eq!(throttle(&cluster).await, [None, None]);
+
+    let console = ConsoleProcess::start(&metadata, &logs.path().join("second")).await;
+    assert_eq!(console.post(json!({"drain": [101]})).await.0, 202);
+    let state = console.wait_for("the drain ends", |it| it["run"]["endedAt"].is_u64()).await;
+    assert!(state["run"]["problem"].is_null() && state["run"]["stopped"].is_null(), "{state}");
+    let topic = cluster.client().call(&api::topic("big").query(&LINEARIZABLE)).await.unwrap();
+    assert_eq!(topic.partitions[0].replicas.iter().map(|id| id.0).collect::<Vec<_>>(), [103, 102]);
+    assert_eq!(throttle(&cluster).await, [None, None]);
 }

@@ -180,7 +180,14 @@ const REQUIREMENTS: &[Requirement] = &[
         name: "Chromium",
         tier: Tier::Full,
         tests: "package(=system-tests) & test(/^browser::/)",
-        packages: &[("nodejs", Program("node")), ("npm", Program("npm")), ("chromium", Program("chromium"))],
+        packages: &[
+            ("nodejs", Program("node")),
+            ("npm", Program("npm")),
+            ("chromium", Program("chromium")),
+            ("curl", Program("curl")),
+            ("jq", Program("jq")),
+            ("kcat", Program("kcat")),
+        ],
         prepare: || run_script("scripts/console/run.sh --install"),
     },
     Requirement {

@@ -20,6 +20,10 @@ const { eventsNear, lastEvent } = await import('../../assets/past.js');
 const { paths } = await import('../../assets/failover.js');
 const { subjectOf } = await import('../../assets/palette.js');
 const { keyPath, valueJson } = await import('../../assets/keys.js');
+const { timeLeft } = await import('../../assets/moves.js');
+const { heldGroups } = await import('../../assets/transactions.js');
+const { stateOf } = await import('../../assets/mirrors.js');
+const { localRetention } = await import('../../assets/tiers.js');
 const { path, query } = await import('../../assets/api.js');
 
 test('rows keep their elements when the order changes', () => {
@@ -278,4 +282,31 @@ test('names in paths and queries are encoded', () => {
   assert.equal(path`/api/v1/groups/${'a/b ü'}`, '/api/v1/groups/a%2Fb%20%C3%BC');
   assert.equal(query({ filter: 'a&b', offset: 0, sort: '', limit: undefined }), '?filter=a%26b&offset=0');
   assert.equal(query({}), '');
+});
+
+test('the remaining time of moves follows from their rate', () => {
+  assert.equal(timeLeft([{ time: 0, missingBytes: 400 }, { time: 1000, missingBytes: 300 }]), 3000);
+  assert.equal(timeLeft([{ time: 0, missingBytes: 400 }, { time: 1000, missingBytes: 400 }]), null);
+  assert.equal(timeLeft([]), null);
+});
+
+test('a transaction holds back only groups that have not passed its first record', () => {
+  const group = (groupId, partition, offset) => ({ groupId, offsets: [{ topic: 'orders', partition, offset }] });
+  const groups = [group('waits', 0, 7), group('uncommitted', 0, 8), group('elsewhere', 1, 0)];
+  assert.deepEqual(heldGroups({ partitions: [{ topic: 'orders', partition: 0, startOffset: 7 }] }, groups), ['waits']);
+});
+
+test('a mirror has caught up only if all lags are known', () => {
+  const topic = (lag, more) => ({ topic: 'orders', phase: 'copying', failures: [], lag, ...more });
+  const text = (topics, more) => stateOf({ runner: 'broker 101', topics, ...more })[1];
+  assert.equal(text([topic(0), topic(null, { phase: 'promoted' })]), 'has caught up');
+  assert.equal(text([topic(0), topic(null)]), 'is copying');
+  assert.equal(text([topic(3), topic(4)]), 'is 7 records behind');
+  assert.equal(text([topic(0, { failures: [{}] })]), 'cannot copy orders');
+  assert.equal(text([topic(0)], { runner: null }), 'has no process that copies it');
+});
+
+test('a negative local retention is the default', () => {
+  assert.equal(localRetention({ 'local.retention.ms': '-2' }), 'default');
+  assert.equal(localRetention({ 'local.retention.ms': '21600000', 'local.retention.bytes': '1000000000' }), '6 h or 1 GB');
 });
