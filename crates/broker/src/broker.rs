@@ -21,6 +21,7 @@ use common::{BackOff, BrokerId, BrokerPublicKey, DirectoryStamp, Endpoint, Incar
 use futures_util::future::BoxFuture;
 use http_api::{Livez, ProcessRole};
 use http_server::{HttpLimits, HttpServer};
+use kafka_server::Services;
 use metadata_client::{ControllerDiscovery, HttpClient, HttpOptions};
 use metadata_core::command::FEATURE_LEVEL_MAX;
 use replica_manager::{
@@ -120,6 +121,14 @@ impl Broker {
     /// Starts all components. When this returns, the REST API is serving and the broker is
     /// searching for the controller.
     pub async fn start(settings: Settings, tasks: &Tasks) -> Result<Self, StartError> {
+        Self::start_with_services(settings, tasks).await.map(|(broker, _)| broker)
+    }
+
+    /// Like [`Self::start`], and also returns the services that handle requests.
+    pub(crate) async fn start_with_services(
+        settings: Settings,
+        tasks: &Tasks,
+    ) -> Result<(Self, Services), StartError> {
         let data_dirs = open_data_dirs(&settings, tasks).await?;
         let data_dir = data_dirs.first();
         let available: Arc<[PathBuf]> = data_dirs.available().into();
@@ -162,7 +171,7 @@ impl Broker {
         let ended = start_link(task, tasks);
         let url = Endpoint::new(&settings.advertised_host, port).url();
         log_start(&url, incarnation_id, data_dir);
-        Ok(Self {
+        let broker = Self {
             link,
             url,
             kafka_ports,
@@ -171,7 +180,8 @@ impl Broker {
             records_shutdown: data_plane.records.shutdown.clone(),
             ended,
             _data_dirs: data_dirs,
-        })
+        };
+        Ok((broker, data_plane.services))
     }
 
     /// The base URL of the REST API.
@@ -341,7 +351,7 @@ fn http_server(settings: &Settings, image: &SharedImage) -> HttpServer {
 }
 
 /// The HTTP client for metadata nodes and other brokers.
-fn http_client(settings: &Settings) -> HttpClient {
+pub(crate) fn http_client(settings: &Settings) -> HttpClient {
     HttpClient::new(HttpOptions {
         connect_timeout: settings.request_timeout,
         cluster_id: Some(settings.cluster_id.clone()),

@@ -11,6 +11,7 @@
 //!   records; `audit`: the audit log.
 //! - [`options`] and [`settings`]: the command line, and the settings derived from it.
 //! - [`listeners`]: the Kafka listeners, from `services.json` and the command line.
+//! - `embedded`: the broker of `dmq dev`, which shares its process.
 //! - [`metrics`]: broker-wide metrics.
 //! - `mirrors`: copies other clusters; `balancer`: balances the brokers automatically.
 
@@ -19,6 +20,7 @@ mod balancer;
 pub mod broker;
 mod client_rules;
 mod data_plane;
+mod embedded;
 pub mod listeners;
 pub mod metrics;
 mod mirrors;
@@ -28,5 +30,6 @@ pub mod settings;
 
 pub use broker::{Broker, run};
 pub use cluster_link::quorum_file;
+pub use embedded::EmbeddedBroker;
 pub use options::Options;
 pub use settings::Settings;

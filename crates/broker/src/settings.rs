@@ -107,6 +107,8 @@ pub struct Settings {
     pub file_shares: FileShares,
     /// Encryption of all connections.
     pub security: SecurityConfig,
+    /// See [`KafkaSettings::shortens_fetches`].
+    pub shortens_fetches: bool,
 }
 
 /// The reason why the settings are invalid.
@@ -152,7 +154,7 @@ impl Settings {
         Self::new(&config, options)
     }
 
-    fn new(config: &ClusterConfig, options: &Options) -> Result<Self, InvalidSettings> {
+    pub(crate) fn new(config: &ClusterConfig, options: &Options) -> Result<Self, InvalidSettings> {
         let broker = &entry(config, options)?;
         let listen_host = options.host.clone().unwrap_or_else(|| broker.host.clone());
         let listen_port = options.port.unwrap_or(broker.port);
@@ -205,6 +207,7 @@ impl Settings {
             config: BrokerConfig::parse(options.set.iter().map(String::as_str))?,
             file_shares: FileShares::of(open_files::limit()),
             security: config.security.clone(),
+            shortens_fetches: false,
         })
     }
 
@@ -301,6 +304,7 @@ impl Settings {
             open_connections_max: self.file_shares.kafka_connections,
             security: self.security.clone(),
             listeners: self.listeners.clone(),
+            shortens_fetches: self.shortens_fetches,
         }
     }
 

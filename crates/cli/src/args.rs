@@ -19,6 +19,7 @@ use crate::{
         console::ConsoleCommand,
         consume::ConsumeCommand,
         context::ContextCommand,
+        dev::DevCommand,
         doctor,
         drill::DrillCommand,
         group::GroupCommand,
@@ -246,6 +247,7 @@ impl CommandLine {
     pub(crate) fn run(self) -> ExitCode {
         match self.command {
             Command::MetadataNode(node) => node.run(&self.connection),
+            Command::Dev(dev) => dev.run(&self.connection),
             Command::Console(console) => console.run(&self.connection),
             Command::Broker(BrokerArgs { process: BrokerProcess(Some(options)), log, command: None }) => {
                 crate::commands::broker::server::run(options, &log, &self.connection)
@@ -320,11 +322,14 @@ impl Command {
             Self::Completion(command) => command.run(),
             Self::Man(command) => command.run(),
             Self::Version => version::run(connection),
-            Self::Broker(_) | Self::MetadataNode(_) | Self::Console(_) | Self::Log(_) | Self::Cert(_) => {
-                Err(Failure::usage(
-                    "run a broker with `dmq broker --id <id>`, or list all with `dmq broker list`",
-                ))
-            }
+            Self::Broker(_)
+            | Self::Dev(_)
+            | Self::MetadataNode(_)
+            | Self::Console(_)
+            | Self::Log(_)
+            | Self::Cert(_) => Err(Failure::usage(
+                "run a broker with `dmq broker --id <id>`, or list all with `dmq broker list`",
+            )),
         }
     }
 }

@@ -1,7 +1,7 @@
 //! A metadata node: a voter of the Raft quorum that keeps the metadata of the cluster, with the
 //! REST API for users, brokers and other nodes. Start with `OVERVIEW.md` in this crate.
 //!
-//! - `node`: start, wiring and shutdown; `options`: command-line options.
+//! - `node`: start, wiring and shutdown, also for `dmq dev`; `options`: command-line options.
 //! - `raft`: the quorum, behind the facade `Consensus`.
 //! - [`store`]: the log, the vote, snapshots and the SQL projection, on SQLite or Postgres.
 //! - `http`: the REST API and the RPCs between nodes.
@@ -24,6 +24,6 @@ pub mod store;
 
 #[cfg(any(test, feature = "simulation"))]
 pub use node::simulation;
-pub use node::{create_quorum, read_database, read_quorum_id, reset_term, run};
+pub use node::{EmbeddedNode, create_quorum, read_database, read_quorum_id, reset_term, run};
 pub use options::Options;
 pub use raft::{recovery::StoredMetadata, term_reset::TermChange};

@@ -1,5 +1,6 @@
 //! Start, wiring and shutdown of a metadata node.
 
+mod embedded;
 #[cfg(any(test, feature = "simulation"))]
 pub mod simulation;
 
@@ -17,10 +18,12 @@ use http_api::{Livez, ProcessRole};
 use http_server::{HttpLimits, HttpServer, KnownHosts};
 use metadata_core::{State, command::FEATURE_LEVEL_MAX, kv::KeyValueStore};
 use runtime::{ShutdownReason, StartError, TaskKind, Tasks, budget::PoolCollector, clock, open_files};
-use settings::services_json::{BrokerEntry, ClusterConfig, DatabaseUrl, SecurityConfig};
+use settings::services_json::{BrokerEntry, ClusterConfig, DatabaseUrl, MetadataNodeEntry, SecurityConfig};
 use tokio::time::Instant;
+use transport::Listener;
 use uuid::Uuid;
 
+pub use self::embedded::EmbeddedNode;
 use crate::{
     Options, audit,
     http::{self, Api},
@@ -120,9 +123,31 @@ struct NodeConfig {
     brokers: Vec<BrokerEntry>,
     /// Encryption of all connections.
     security: SecurityConfig,
+    /// New topics that ask for more replicas get this many.
+    replication_factor_cap: Option<i16>,
 }
 
 impl NodeConfig {
+    /// Returns the configuration of a node that has no options.
+    fn new(config: &ClusterConfig, node: &MetadataNodeEntry) -> Self {
+        Self {
+            node_id: node.id,
+            cluster_id: config.cluster_id.clone(),
+            host: node.host.clone(),
+            port: node.port,
+            known_hosts: KnownHosts::of(config, None, &[]),
+            database: node.database.clone(),
+            founders: founders(config),
+            timings: timings(config),
+            session_timeout: config.broker.session_timeout,
+            leader_rebalance: config.broker.leader_rebalance,
+            leader_return_delay: config.broker.leader_return_delay,
+            brokers: config.brokers.clone(),
+            security: config.security.clone(),
+            replication_factor_cap: None,
+        }
+    }
+
     /// Loads the configuration from the options and `services.json`.
     fn load(options: &Options) -> Result<Self, StartError> {
         let invalid = |text: String| StartError::Configuration(text);
@@ -146,19 +171,11 @@ impl NodeConfig {
         })?;
         store::check_encryption(database.expose(), config.security.mode)?;
         Ok(Self {
-            node_id: id,
-            cluster_id: config.cluster_id.clone(),
             host: options.host.clone().unwrap_or_else(|| node.host.clone()),
             port: options.port.unwrap_or(node.port),
             known_hosts: KnownHosts::of(&config, options.host.as_deref(), &options.allowed_hosts),
             database: with_data_dir(database, options.data_dir.as_deref()),
-            founders: founders(&config),
-            timings: timings(&config),
-            session_timeout: config.broker.session_timeout,
-            leader_rebalance: config.broker.leader_rebalance,
-            leader_return_delay: config.broker.leader_return_delay,
-            brokers: config.brokers.clone(),
-            security: config.security.clone(),
+            ..Self::new(&config, node)
         })
     }
 }
@@ -341,8 +358,21 @@ impl Node {
     where
         F: Future<Output = Result<(Store, StoreWriter, OpenedDatabase), OpenError>>,
     {
-        let started = Instant::now();
         let listener = runtime::listen::bind(&config.host, config.port).await?;
+        Self::start_on(listener, config, open_store, tasks).await
+    }
+
+    /// Like [`Self::start`], with a port that is already open.
+    async fn start_on<F>(
+        listener: Listener,
+        config: NodeConfig,
+        open_store: impl FnOnce(StoreConfig, Arc<dyn StoreObserver>) -> F,
+        tasks: &Tasks,
+    ) -> Result<Self, StartError>
+    where
+        F: Future<Output = Result<(Store, StoreWriter, OpenedDatabase), OpenError>>,
+    {
+        let started = Instant::now();
         let metrics = Arc::new(Metrics::default());
         let database = config.database.expose();
         let store_config = StoreConfig::new(database, config.cluster_id.clone(), config.node_id);
@@ -361,6 +391,7 @@ impl Node {
             leader_rebalance: config.leader_rebalance,
             leader_return_delay: config.leader_return_delay,
             configured_brokers: config.brokers.clone(),
+            replication_factor_cap: config.replication_factor_cap,
         };
         let controller = Controller::start(consensus.clone(), Arc::clone(&metrics), controller_config, tasks);
         let livez = Livez {

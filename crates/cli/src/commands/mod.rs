@@ -11,6 +11,7 @@ pub(crate) mod completion;
 pub(crate) mod console;
 pub(crate) mod consume;
 pub(crate) mod context;
+pub(crate) mod dev;
 pub(crate) mod doctor;
 pub(crate) mod drill;
 pub(crate) mod group;

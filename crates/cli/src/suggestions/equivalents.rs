@@ -207,6 +207,7 @@ pub(super) const COMMANDS: &[(&str, &str)] = &[
     ("snapshot|export", "dmq cluster export"),
     ("del", "dmq kv delete KEY"),
     // Single words and plurals
+    ("test|mock|embedded|sandbox", "dmq dev -- COMMAND"),
     ("topics create", "dmq topic create TOPIC"),
     ("topics describe", "dmq topic describe TOPIC"),
     ("topics delete", "dmq topic delete TOPIC"),

@@ -49,6 +49,8 @@ pub struct KafkaSettings {
     /// Permissions, and the mapping from certificates to user names.
     pub security: SecurityConfig,
     pub listeners: Vec<ListenerEntry>,
+    /// Whether short long polls end early, for the tests of applications.
+    pub shortens_fetches: bool,
 }
 
 /// The services of a broker that the API handlers call. The REST API uses the same ones.

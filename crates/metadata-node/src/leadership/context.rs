@@ -33,6 +33,8 @@ pub(crate) struct ControllerConfig {
     pub(crate) leader_return_delay: Option<Duration>,
     /// The brokers in `services.json`. A new cluster contains them even before they register.
     pub(crate) configured_brokers: Vec<BrokerEntry>,
+    /// New topics that ask for more replicas get this many. Only `dmq dev` sets it.
+    pub(crate) replication_factor_cap: Option<i16>,
 }
 
 /// The state that the REST handlers and the tasks of the controller share.

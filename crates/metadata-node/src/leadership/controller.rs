@@ -55,6 +55,11 @@ impl Controller {
         Self { context, requests, recent_checks: Arc::default() }
     }
 
+    /// Returns the replication factor of a new topic that asks for `requested`.
+    pub(crate) fn cap_replication_factor(&self, requested: i16) -> i16 {
+        self.context.config.replication_factor_cap.map_or(requested, |cap| requested.min(cap))
+    }
+
     /// Records a heartbeat of a broker's current registration in `term`. `metadata_version` is the
     /// version that the broker reported, if any, and `newest` is the controller's current version.
     pub(crate) fn record_heartbeat(

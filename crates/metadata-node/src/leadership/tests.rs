@@ -417,6 +417,7 @@ fn next_controller_does_not_add_removed_brokers() {
                 leader_rebalance: Duration::ZERO,
                 leader_return_delay: None,
                 configured_brokers: ClusterConfig::local(1, brokers).brokers,
+                replication_factor_cap: None,
             };
             Controller::start(node.consensus.clone(), Arc::default(), config, &node.tasks)
         };

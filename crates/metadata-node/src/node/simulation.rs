@@ -2,11 +2,10 @@
 
 use common::{BrokerId, BrokerStatus, NodeId};
 use futures_util::future::BoxFuture;
-use http_server::KnownHosts;
 use runtime::{StartError, Tasks};
 use settings::services_json::ClusterConfig;
 
-use super::{Node, NodeConfig, founders, timings};
+use super::{Node, NodeConfig, timings};
 use crate::raft::Consensus;
 
 pub use crate::store::memory::{MemoryDatabase, MemoryFault};
@@ -82,20 +81,6 @@ impl SimulatedNode {
         let mut timings = timings(&self.cluster);
         timings.snapshot_entries = self.snapshot_entries;
         timings.kept_entries = self.snapshot_entries / 4;
-        Ok(NodeConfig {
-            node_id: self.id,
-            cluster_id: self.cluster.cluster_id.clone(),
-            host: entry.host.clone(),
-            port: entry.port,
-            known_hosts: KnownHosts::of(&self.cluster, None, &[]),
-            database: entry.database.clone(),
-            founders: founders(&self.cluster),
-            timings,
-            session_timeout: self.cluster.broker.session_timeout,
-            leader_rebalance: self.cluster.broker.leader_rebalance,
-            leader_return_delay: self.cluster.broker.leader_return_delay,
-            brokers: self.cluster.brokers.clone(),
-            security: self.cluster.security.clone(),
-        })
+        Ok(NodeConfig { timings, ..NodeConfig::new(&self.cluster, entry) })
     }
 }

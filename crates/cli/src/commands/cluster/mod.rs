@@ -8,3 +8,4 @@ pub(crate) mod status;
 mod upgrade;
 
 pub(crate) use command::ClusterCommand;
+pub(crate) use file::InitialState;

@@ -87,6 +87,22 @@ const NO_REPLICA: i32 = -1;
 /// Maximum duration of a long poll.
 const WAIT_MAX: Duration = Duration::from_secs(600);
 
+/// The default wait of librdkafka and of the Java client.
+const DEFAULT_WAIT: Duration = Duration::from_millis(500);
+
+const SHORTENED_WAIT: Duration = Duration::from_millis(25);
+
+/// Returns the time for which a request waits for records.
+///
+/// A new librdkafka consumer starts to fetch when it has the offset of one partition. If that one
+/// is empty, the others wait for the end of the request, which `is_shortened` brings forward.
+/// Longer waits stay as they are, because some clients use them as the timeout of a single read.
+fn wait_of(request: &FetchRequest, is_shortened: bool) -> Duration {
+    let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
+    let is_default = wait <= DEFAULT_WAIT && request.min_bytes <= 1;
+    wait.min(if is_shortened && is_default { SHORTENED_WAIT } else { WAIT_MAX })
+}
+
 pub(super) async fn handle(context: RequestContext, mut request: FetchRequest) -> RequestOutcome {
     let server = Arc::clone(&context.server);
     match server.followers.identify(&request, context.client.name.as_deref()).await {
@@ -264,7 +280,7 @@ impl Fetch {
     /// Reads the partitions until there are enough bytes or the timeout expires. The result has the
     /// partitions of `request`, to which idle partitions are added when they change.
     async fn read_until_enough(&self, request: &mut FetchRequest, session: &FetchContext) -> FetchResult {
-        let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0)).min(WAIT_MAX);
+        let wait = wait_of(request, self.context.server.settings.shortens_fetches);
         let deadline = self.context.arrived + wait;
         let bytes_min = usize::try_from(request.min_bytes).unwrap_or(0);
         let result = self.read_partitions(request).await;
@@ -616,5 +632,15 @@ mod tests {
         let ids = |listener: &Listener| Vec::from_iter(brokers_in_rack(&state, "a", &listener.name));
         assert_eq!(ids(&internal), [BrokerId(1), BrokerId(2)]);
         assert_eq!(ids(&external), [BrokerId(1)]);
+    }
+
+    #[test]
+    fn only_short_waits_for_any_record_are_shortened() {
+        let wait_ms = |max_wait_ms, min_bytes, is_shortened| {
+            let request = FetchRequest { max_wait_ms, min_bytes, ..FetchRequest::default() };
+            wait_of(&request, is_shortened).as_millis()
+        };
+        assert_eq!([wait_ms(500, 1, true), wait_ms(10, 1, true), wait_ms(-1, 1, true)], [25, 10, 0]);
+        assert_eq!([wait_ms(500, 1, false), wait_ms(500, 2, true), wait_ms(501, 1, true)], [500, 500, 501]);
     }
 }

@@ -49,6 +49,7 @@
 //! | `records` | records and streams over REST, through any broker |
 //! | `keys` | counters, locks and elections with `dmq kv` |
 //! | `up` | `dmq up`: output, exit codes, restarted processes and secure clusters |
+//! | `dev` | the temporary cluster for the tests of an application |
 //! | `standalone` | the single broker that `KAFKA_*` variables configure |
 //! | `log` | `dmq log` with intact and damaged directories |
 //! | `local_commands` | commands that do not need a cluster |
@@ -70,6 +71,7 @@ mod clients;
 mod cluster_file;
 mod commands;
 mod dashboards;
+mod dev;
 mod discovery;
 mod drills;
 mod durability;

@@ -141,6 +141,7 @@ impl TestNode {
             leader_rebalance: Duration::from_millis(50),
             leader_return_delay: None,
             configured_brokers: Vec::new(),
+            replication_factor_cap: None,
         };
         let controller = Controller::start(consensus.clone(), Arc::clone(&metrics), config, &tasks);
         let authorizer = authorizer(&SecurityConfig::default(), &consensus).unwrap();

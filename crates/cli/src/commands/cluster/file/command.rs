@@ -118,7 +118,7 @@ fn read(file: &Path) -> io::Result<String> {
     Ok(text)
 }
 
-async fn make(change: &Change, client: &MetadataClient) -> Result<(), CallError> {
+pub(super) async fn make(change: &Change, client: &MetadataClient) -> Result<(), CallError> {
     let settings = change.settings.iter();
     let configs: BTreeMap<String, Option<String>> =
         settings.map(|(name, difference)| (name.clone(), difference.to.clone())).collect();

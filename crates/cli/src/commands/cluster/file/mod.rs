@@ -6,13 +6,16 @@
 //! |---|---|
 //! | [`command`] | the arguments, and the execution of a plan |
 //! | [`document`] | the contents of the file |
+//! | [`initial`] | the file of `dmq dev` |
 //! | [`order`] | the order of changes in which no step deletes records |
 //! | [`plan`] | the changes that make a cluster match a file |
 
 mod command;
 mod document;
+mod initial;
 mod order;
 mod plan;
 mod validation;
 
 pub(crate) use command::{ApplyArgs, export};
+pub(crate) use initial::InitialState;

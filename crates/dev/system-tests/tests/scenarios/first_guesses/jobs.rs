@@ -62,6 +62,11 @@ pub(super) const JOBS: &[Job] = &[
         &["cluster status", "cluster health", "server report", "endpoint health", "health", "status"],
     ),
     show("keep an eye on the cluster", "healthy:", &["cluster status --watch", "cluster status -w"]),
+    show(
+        "run tests against a temporary cluster",
+        "127.0.0.1:",
+        &["dev -- printenv DMQ_BOOTSTRAP", "dev printenv KAFKA_BOOTSTRAP_SERVERS"],
+    ),
     show("keep an eye on the load", "All replicas are in sync", &["top"]),
     show(
         "find partitions without enough replicas",
