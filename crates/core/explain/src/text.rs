@@ -19,7 +19,7 @@ pub fn count(number: impl Display, noun: &str) -> String {
 }
 
 /// Inserts thousands separators.
-fn with_commas(digits: &str) -> String {
+pub(crate) fn with_commas(digits: &str) -> String {
     let groups: Vec<_> = digits.as_bytes().rchunks(3).rev().map(String::from_utf8_lossy).collect();
     groups.join(",")
 }
@@ -39,13 +39,6 @@ pub fn duration(ms: u64) -> String {
         7_200..172_800 => format!("{} h", seconds / 3_600),
         _ => format!("{} days", seconds / 86_400),
     }
-}
-
-/// Returns a rounded rate and its unit: per second, or per minute if that would be imprecise.
-pub(crate) fn rate(events: u64, period_ms: u64) -> (u64, &'static str) {
-    let period_ms = period_ms.max(1);
-    let per = |unit_ms: u64| events.saturating_mul(unit_ms).saturating_add(period_ms / 2) / period_ms;
-    if per(1_000) >= 5 { (per(1_000), "s") } else { (per(60_000), "min") }
 }
 
 /// Formats a size in its largest suitable unit, with one decimal place for values below 10.

@@ -1,6 +1,6 @@
 //! Compares the rate of workers with that of producers, for share groups and job queues.
 
-use crate::text::{count, duration, rate};
+use crate::text::{count, duration, with_commas};
 
 /// The work that was done in a recent period, on something that is behind.
 pub(crate) struct Workload {
@@ -22,10 +22,16 @@ impl Workload {
     pub(crate) fn describe(&self) -> String {
         let Self { worker, item, workers, period_ms, finished, written, backlog } = *self;
         let verb = if workers == 1 { "finishes" } else { "finish" };
-        let (number, unit) = rate(finished, period_ms);
-        let work = format!("{} {verb} {}/{unit}", count(workers, worker), count(number, item));
+        let rate = |events: u64, unit_ms: u64| {
+            events.saturating_mul(unit_ms).saturating_add(period_ms / 2) / period_ms.max(1)
+        };
+        // Both rates have the same unit, in which the lower one is still precise.
+        let lower = written.filter(|written| *written > 0).map_or(finished, |written| written.min(finished));
+        let (unit_ms, unit) = if rate(lower, 1_000) >= 5 { (1_000, "s") } else { (60_000, "min") };
+        let number = count(rate(finished, unit_ms), item);
+        let work = format!("{} {verb} {number}/{unit}", count(workers, worker));
         let Some(written) = written else { return work };
-        let (number, unit) = rate(written, period_ms);
+        let number = with_commas(&rate(written, unit_ms).to_string());
         let producers = if written == 0 { "nothing".to_owned() } else { format!("{number}/{unit}") };
         let outlook = match backlog.saturating_mul(period_ms).checked_div(finished.saturating_sub(written)) {
             Some(ms) => format!("It catches up in about {}", duration(ms)),

@@ -46,6 +46,10 @@ fn rest_workers_are_compared_with_the_producers() {
             Some((1, 1, Some(0))),
             "; 1 REST worker finishes 1 record/min; producers write nothing. It catches up in about 47 h",
         ),
+        (
+            Some((1, 187, Some(1_140))),
+            "; 1 REST worker finishes 187 records/min; producers write 1,140/min. Add workers",
+        ),
         (Some((1, 600, None)), "; 1 REST worker finishes 10 records/s"),
         (Some((2, 0, Some(5))), "; REST workers poll it, but have acknowledged no record in the last 60 s"),
         (Some((0, 0, None)), " because no worker has polled it in the last minute"),
