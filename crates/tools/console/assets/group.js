@@ -21,10 +21,10 @@ const SILENT_MS = 30000;
 const nameOf = member => member.instanceId ?? member.clientId;
 
 /** Partitions with the same member are next to each other. @param {any} group */
-export function lanes({ offsets, members }) {
+export function lanes({ offsets, members, groupType }) {
   const byId = new Map(members.map((/** @type {any} */ member) => [member.memberId, nameOf(member)]));
   const sorted = [...offsets].sort((a, b) => Number(!a.memberId) - Number(!b.memberId) || (a.memberId ?? '').localeCompare(b.memberId ?? '') || a.topic.localeCompare(b.topic) || a.partition - b.partition);
-  return sorted.map((offset, i) => ({ ...offset, member: byId.get(offset.memberId) ?? 'not assigned', isFirst: !i || offset.memberId !== sorted[i - 1].memberId }));
+  return sorted.map((offset, i) => ({ ...offset, member: byId.get(offset.memberId) ?? (groupType === 'share' ? 'shared' : 'not assigned'), isFirst: !i || offset.memberId !== sorted[i - 1].memberId }));
 }
 
 /** A round time that is at least as long as the largest lag. @param {any[]} offsets */
@@ -69,7 +69,8 @@ function answer(group) {
   // Older brokers do not explain groups.
   const text = group.explanation?.text ?? `${group.groupId} has not read ${count(group.lag, 'record')}`;
   const end = text.indexOf('; ', group.groupId.length);
-  const total = `The group has ${count(group.members.length, 'member')} and reads ${count(group.offsets.length, 'partition')}.`;
+  const readers = group.workers?.count && !group.members.length ? count(group.workers.count, 'REST worker') : count(group.members.length, 'member');
+  const total = `The group has ${readers} and reads ${count(group.offsets.length, 'partition')}.`;
   return end < 0 ? [`${text}.`, total] : [`${text.slice(0, end)}.`, `${capital(text.slice(end + 2))}. ${total}`];
 }
 
@@ -111,8 +112,10 @@ function checks(group, stuck) {
     facts.push(stuck.isSilent ? ['warn', `${stuck.name} has sent no request since ${moment(stuck.lastRequestAt)}`, 'Its process is paused, or it cannot reach the brokers.']
       : ['ok', `${stuck.name} still sends requests`, 'Its host and its network work, so its code probably hangs or does not commit.']);
   }
-  facts.push([group.state === 'Stable' ? 'ok' : 'warn', capital(group.stateText), `Generation ${group.generation}, protocol ${group.protocol || 'none'}.`]);
-  if (group.members.length && free.length) facts.push(['warn', `No member reads ${count(free.length, 'partition')}`, some(free)]);
+  // REST workers do not join their group.
+  if (group.workers?.count && !group.members.length) facts.push(['ok', 'Workers poll it over REST', `They have finished ${count(group.workers.finished, 'record')} in the last ${duration(group.workers.periodMs)}.`]);
+  else facts.push([group.state === 'Stable' ? 'ok' : 'warn', capital(group.stateText), `Generation ${group.generation}, protocol ${group.protocol || 'none'}.`]);
+  if (group.members.length && free.length && group.groupType !== 'share') facts.push(['warn', `No member reads ${count(free.length, 'partition')}`, some(free)]);
   if (unknown.length) facts.push(['warn', `The end of ${count(unknown.length, 'partition')} is unknown`, some(unknown)]);
   else if (place) facts.push(['ok', 'All its partitions are available', 'Their leaders respond.']);
   return facts;
@@ -122,11 +125,12 @@ function checks(group, stuck) {
 function nextSteps({ groupId, explanation }, stuck, outlook) {
   const commands = (explanation?.next ?? []).filter((/** @type {string} */ it) => it !== `dmq group describe ${shell(groupId)}`);
   if (!stuck && !outlook && !commands.length) return nothing;
-  const skip = stuck && resetOffsets(groupId, { to: 'shift', value: '1', topic: stuck.place.topic, partition: String(stuck.place.partition) });
+  // A member that sends no requests is not stuck because of the record.
+  const skip = stuck && !stuck.isSilent && resetOffsets(groupId, { to: 'shift', value: '1', topic: stuck.place.topic, partition: String(stuck.place.partition) });
   return html`<h2>What happens next</h2><p>${outlook} ${!stuck ? '' : stuck.isSilent ? `The coordinator removes ${stuck.name} when its session times out, and assigns its partitions again.`
     : `If ${stuck.name} does not poll within its max.poll.interval.ms, it leaves the group. The next owner of its partitions begins with the same record.`}</p>
     ${commands.map((/** @type {string} */ command) => html`<pre class="command">${command}</pre>`)}
-    ${skip ? html`<p class="buttons"><button @click=${() => start(skip)}>Skip this record…</button><span class="faint note">Stop all members first.</span></p>` : nothing}`;
+    ${skip ? html`<p class="buttons"><button @click=${() => start(skip)}>Skip this record…</button><span class="faint note">Only if the record is the cause: the group never reads it. Stop all members first.</span></p>` : nothing}`;
 }
 
 /** @param {any} group @param {any[]} clients @param {Stuck} stuck */

@@ -4,9 +4,33 @@ import { html, nothing, render } from './view.js';
 import { call, path, query } from './api.js';
 import { app } from './state.js';
 import { moment, parseMoment } from './format.js';
-import { createTopic, produce } from './actions.js';
+import { createTopic, produce, start } from './actions.js';
+import { addJob, createQueue } from './enqueue.js';
+import { grant } from './grants.js';
+import { drain, rebalance } from './moves.js';
+import { failedSources, knownNames, loadNames, searchNames } from './names.js';
+import { setQuota } from './quotas.js';
+import { isRefused } from './refusal.js';
+import { allPages } from './sections.js';
+import { setPassword } from './users.js';
 
-/** @typedef {{text: string, note: string, run: () => void}} Entry */
+/** The limits of the results: all of them, and those of one kind. */
+const RESULTS_MAX = 40, OF_KIND_MAX = 10;
+
+/** @typedef {{name: string, kind: string, path?: string, action?: () => import('./state.js').Action}} Entry */
+
+/** @type {[string, () => import('./state.js').Action][]} */
+const ACTIONS = [
+  ['Create a topic', createTopic],
+  ['Produce a record', () => produce('')],
+  ['Add a job', () => addJob()],
+  ['Create a job queue', createQueue],
+  ['Add a user', setPassword],
+  ['Allow or deny: grant a permission', grant],
+  ['Set a quota', setQuota],
+  ['Drain brokers', drain],
+  ['Rebalance the cluster', rebalance],
+];
 
 /** @returns {Entry[]} */
 const commands = () => [

@@ -120,7 +120,8 @@ test('the other parts of a topic are shown', async () => {
 
 test('a group shows why it is behind', async () => {
   const text = await show(pages.groupPage('billing'));
-  for (const part of ['because member worker-3 is stuck.', 'It has not committed orders:1', 'worker-3 has sent no request since', 'Skip this record…', 'Generation 14 with 2 members', 'Lag over time', 'Lag by partition', 'not assigned', '72 s', 'unknown']) assert.ok(text.includes(part), `${part} is missing in ${text}`);
+  for (const part of ['because member worker-3 is stuck.', 'It has not committed orders:1', 'worker-3 has sent no request since', 'Generation 14 with 2 members', 'Lag over time', 'Lag by partition', 'not assigned', '72 s', 'unknown']) assert.ok(text.includes(part), `${part} is missing in ${text}`);
+  assert.ok(!text.includes('Skip this record'), 'a silent member is not stuck because of its record');
 });
 
 test('lists, brokers, quorum and timeline are shown', async () => {
