@@ -202,6 +202,12 @@ test('a drill has a verdict', async () => {
   await headline(/^kill-partition-leader passed/);
   await row('No acknowledged write is lost').getByText('kept').waitFor();
   await page.getByRole('heading', { name: 'Records from sending to acknowledgement' }).waitFor();
+  await visit('/timeline');
+  const drill = row('Drill kill-partition-leader passed');
+  await drill.waitFor();
+  assert.doesNotMatch(await page.locator('main h1').textContent(), /drill/i);
+  await drill.getByRole('button', { name: 'Details' }).click();
+  await page.locator('tr.part', { hasText: /Broker \d+ started/ }).first().waitFor();
 });
 
 test('a running drill is drawn, and can be stopped', async () => {

@@ -7,8 +7,10 @@
 mod answer;
 mod brokers;
 pub mod disk;
+pub mod effective_settings;
 mod explanation;
 pub mod groups;
+pub mod history;
 mod observation;
 mod partitions;
 mod problem;

@@ -3,7 +3,7 @@
 //! | request | file |
 //! |---|---|
 //! | `POST /api/v1/storage/metadata` | `push` |
-//! | `GET /api/v1/storage/status` | `status` |
+//! | `GET /api/v1/storage/status`, `GET /api/v1/storage/settings` | `status` |
 //! | `GET /api/v1/storage/logs`, `GET /api/v1/storage/snapshot` | `recovery` |
 //! | `GET /api/v1/storage/holds` | `holds` |
 //! | `POST /api/v1/audit` | `audit` |

@@ -54,6 +54,7 @@ pub fn router(context: Arc<Context>, livez: Router) -> Router {
         .routes(routes!(push::push))
         .routes(routes!(audit::append))
         .routes(routes!(status::status))
+        .routes(routes!(status::startup_settings))
         .routes(routes!(holds::report))
         .routes(routes!(connections::list))
         .routes(routes!(recovery::logs))

@@ -1,4 +1,5 @@
-//! `GET /api/v1/storage/status`: the state of this broker and its replicas.
+//! `GET /api/v1/storage/status`: the state of this broker and its replicas. `/settings`: its start
+//! options.
 
 use std::sync::Arc;
 
@@ -6,6 +7,7 @@ use axum::{Json, extract::State};
 use common::{BrokerId, Partition, Topic};
 use http_api::{
     StorageStatus,
+    broker_configs::StartupSettings,
     storage::{FollowedController, HeartbeatStatus, ReplicaRole, ReplicaStatus, TierStatus},
 };
 use replica_manager::partition::{Partitions, TierSize};
@@ -48,6 +50,19 @@ pub(super) async fn status(State(context): State<Arc<Context>>) -> Json<StorageS
         },
         partitions,
     })
+}
+
+/// Get the settings that this broker was started with
+#[utoipa::path(
+    get,
+    path = http_api::paths::STORAGE_SETTINGS,
+    tag = "storage",
+    operation_id = "startupSettings",
+    responses((status = 200, description = "The start options of this broker", body = StartupSettings)),
+)]
+pub(super) async fn startup_settings(State(context): State<Arc<Context>>) -> Json<StartupSettings> {
+    let configs = context.partitions.services().config().startup().values().clone();
+    Json(StartupSettings { broker_id: context.broker_id, configs })
 }
 
 fn replicas_on(broker: BrokerId, topic: &Topic) -> impl Iterator<Item = ReplicaStatus> + '_ {

@@ -41,7 +41,9 @@ pub(super) async fn get(
         })?;
     }
     let since = query.since.map(|since| since.min(MetadataVersion(INDEX_MAX)));
-    for (name, text) in [("author", &query.author), ("kind", &query.kind)] {
+    for (name, text) in
+        [("author", &query.author), ("kind", &query.kind), ("exceptTopics", &query.except_topics)]
+    {
         // PostgreSQL rejects NUL characters.
         if text.as_ref().is_some_and(|text| text.contains(char::is_control)) {
             let detail = format!("query: {name} contains a control character");
@@ -49,7 +51,19 @@ pub(super) async fn get(
         }
     }
     let HistoryQuery { topic, broker, author, kind, from_time: from_ms, to_time: to_ms, before, .. } = query;
-    let query = store::HistoryQuery { topic, broker, author, kind, from_ms, to_ms, since, before, limit };
+    let except_topics = query.except_topics;
+    let query = store::HistoryQuery {
+        topic,
+        except_topics,
+        broker,
+        author,
+        kind,
+        from_ms,
+        to_ms,
+        since,
+        before,
+        limit,
+    };
     let entries = api.consensus.history(query).await?;
     entries.into_iter().map(history_entry).collect::<ApiResult<_>>().map(Json)
 }

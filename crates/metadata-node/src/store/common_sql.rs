@@ -88,7 +88,7 @@ macro_rules! select_events {
             "SELECT version, seq, time_ms, author, request_id, kind, subject, CAST(before AS TEXT), \
              CAST(after AS TEXT) FROM metadata_events WHERE version < $2 \
              AND ($3 = '' OR replace(author, $3, '') <> author) AND ($4 = '' OR kind = $4) \
-             AND time_ms >= $5 AND time_ms < $6 ",
+             AND time_ms >= $5 AND time_ms < $6 AND ($7 = '' OR substr(subject, 1, length($7)) <> $7) ",
             $rest,
             " LIMIT $1"
         )
@@ -97,11 +97,11 @@ macro_rules! select_events {
 
 /// There are four history queries, so that each can use an index.
 pub(super) const SELECT_EVENTS_NEWEST: &str = select_events!("ORDER BY version DESC, seq DESC");
-pub(super) const SELECT_EVENTS_SINCE: &str = select_events!("AND version > $7 ORDER BY version, seq");
+pub(super) const SELECT_EVENTS_SINCE: &str = select_events!("AND version > $8 ORDER BY version, seq");
 pub(super) const SELECT_EVENTS_NEWEST_OF: &str =
-    select_events!("AND subject = $7 ORDER BY version DESC, seq DESC");
+    select_events!("AND subject = $8 ORDER BY version DESC, seq DESC");
 pub(super) const SELECT_EVENTS_SINCE_OF: &str =
-    select_events!("AND subject = $7 AND version > $8 ORDER BY version, seq");
+    select_events!("AND subject = $8 AND version > $9 ORDER BY version, seq");
 
 pub(super) const INSERT_NODE: &str = "INSERT INTO raft_node (one, cluster_id, node_id, storage_id, \
                                       schema_version, owner_epoch, owner) VALUES (1, $1, $2, $3, $4, 0, '')";
@@ -531,6 +531,7 @@ macro_rules! common_sql {
                         .bind(query.kind.clone().unwrap_or_default())
                         .bind(query.from_ms.map_or(i64::MIN, bound))
                         .bind(query.to_ms.map_or(i64::MAX, bound))
+                        .bind(query.omitted_subjects().unwrap_or_default())
                 };
                 let query = match (subject, since) {
                     (None, None) => select(sql::SELECT_EVENTS_NEWEST),

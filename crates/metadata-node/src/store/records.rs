@@ -105,6 +105,8 @@ pub struct SnapshotRecord {
 pub struct HistoryQuery {
     /// Return only events about this topic.
     pub topic: Option<String>,
+    /// Omit events about topics whose names begin with this text.
+    pub except_topics: Option<String>,
     /// Return only events about this broker.
     pub broker: Option<BrokerId>,
     /// Return only events whose author contains this text.
@@ -122,6 +124,13 @@ pub struct HistoryQuery {
     pub before: Option<MetadataVersion>,
     /// The maximum number of events.
     pub limit: usize,
+}
+
+impl HistoryQuery {
+    /// The start of the subjects whose events are omitted.
+    pub(super) fn omitted_subjects(&self) -> Option<String> {
+        self.except_topics.as_ref().map(|start| format!("topic:{start}"))
+    }
 }
 
 /// A metadata event in the history.

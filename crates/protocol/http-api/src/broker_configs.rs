@@ -24,6 +24,17 @@ pub struct BrokerConfigsInfo {
     pub metadata_version: MetadataVersion,
 }
 
+/// `GET /api/v1/storage/settings`: the settings that a broker was started with.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct StartupSettings {
+    /// Id of the broker.
+    pub broker_id: BrokerId,
+    /// Settings, keyed by their Kafka names. Settings in the cluster metadata take precedence.
+    #[schema(value_type = BTreeMap<String, String>)]
+    pub configs: Configs,
+}
+
 /// Changes the given settings and leaves the others unchanged.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]

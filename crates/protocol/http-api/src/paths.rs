@@ -106,6 +106,8 @@ pub const AUDIT: &str = "/api/v1/audit";
 pub const STORAGE_METADATA: &str = "/api/v1/storage/metadata";
 /// Broker API: the state of the broker and its replicas.
 pub const STORAGE_STATUS: &str = "/api/v1/storage/status";
+/// `GET`: the settings that a broker was started with.
+pub const STORAGE_SETTINGS: &str = "/api/v1/storage/settings";
 /// Broker API: the logs on the broker's disk, for metadata recovery.
 pub const STORAGE_LOGS: &str = "/api/v1/storage/logs";
 /// Broker API: the records that retention and compaction must not remove yet.

@@ -62,6 +62,8 @@ pub struct WriteQuery {
 pub struct HistoryQuery {
     /// Return only events about this topic.
     pub topic: Option<String>,
+    /// Omit events about topics whose names begin with this text.
+    pub except_topics: Option<String>,
     /// Return only events about this broker.
     pub broker: Option<BrokerId>,
     /// Return only events whose author contains this text, such as `alice` or `broker:101`.

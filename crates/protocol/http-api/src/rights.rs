@@ -111,6 +111,7 @@ pub static RIGHTS: &[(&str, &str, Right)] = &[
     ("POST", paths::AUDIT, Right::Node),
     ("POST", paths::STORAGE_METADATA, Right::Node),
     ("GET", paths::STORAGE_STATUS, Right::Cluster(Describe)),
+    ("GET", paths::STORAGE_SETTINGS, Right::Cluster(DescribeConfigs)),
     ("GET", paths::STORAGE_LOGS, Right::Cluster(Describe)),
     ("GET", paths::STORAGE_HOLDS, Right::Cluster(Describe)),
     ("GET", paths::STORAGE_BLOCKED_GROUPS, Right::Everything),

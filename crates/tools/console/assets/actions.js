@@ -3,7 +3,7 @@
 import { html } from './view.js';
 import { ApiError, call, path, randomKey } from './api.js';
 import { app, change } from './state.js';
-import { count, exact, moment, shell } from './format.js';
+import { count, exact, shell } from './format.js';
 
 /** @typedef {import('./state.js').Action} Action */
 /** @typedef {Record<string, string>} Values */
@@ -106,41 +106,6 @@ export const createTopic = () => ({
 const topicBody = (/** @type {Values} */ values) =>
   ({ topicName: values.name, numPartitions: Number(values.partitions), replicationFactor: Number(values.replicas) });
 
-/** @param {string} name @param {string} setting @param {string} value @returns {Action} */
-export const changeSetting = (name, setting, value) => {
-  const body = (/** @type {Values} */ values) => ({ configs: { [values.setting]: values.value || null } });
-  const url = TOPICS + path`/${name}`;
-  return {
-    title: `Change a setting of ${name}`,
-    text: 'Settings have Kafka’s names. An empty value restores the default.',
-    fields: [{ name: 'setting', label: 'Setting', value: setting }, { name: 'value', label: 'Value', value, optional: true }],
-    button: 'Change',
-    command: values => change('PATCH', url, body(values), values.value
-      ? `dmq topic alter ${shell(name)} -c ${shell(`${values.setting}=${values.value}`)}` : `dmq topic alter ${shell(name)} --reset ${shell(values.setting)}`),
-    async submit(values) { await call(url, { method: 'PATCH', body: body(values) }); return `Changed ${values.setting}.`; },
-  };
-};
-
-/** Restores the settings before a change. @param {{time: number, before: Values | null, after: any}} entry @returns {Action} */
-export const restoreSettings = ({ time, before, after }) => {
-  const { topicName, brokerId, groupId } = after, old = before ?? {};
-  const names = [...new Set([...Object.keys(old), ...Object.keys(after.configs)])].filter(name => old[name] !== after.configs[name]).sort();
-  const configs = Object.fromEntries(names.map(name => [name, old[name] ?? null]));
-  const [owner, url, dmq] = topicName ? [topicName, TOPICS + path`/${topicName}`, `topic config ${shell(topicName)}`]
-    : groupId ? [`group ${groupId}`, path`/api/v1/metadata/groups/${groupId}/configs`, `group config ${shell(groupId)}`]
-      : brokerId == null ? ['all brokers', '/api/v1/metadata/broker-configs', 'cluster config']
-        : [`broker ${brokerId}`, `/api/v1/metadata/brokers/${brokerId}/configs`, `broker config ${brokerId}`];
-  const flags = names.map(name => (old[name] == null ? ` --reset ${shell(name)}` : ` -c ${shell(`${name}=${old[name]}`)}`)).join('');
-  return {
-    title: `Undo the change of ${owner}`,
-    text: `These settings get the values from before ${moment(time)}: ${names.map(name => `${name} = ${old[name] ?? 'default'}`).join(', ')}.`,
-    fields: [],
-    button: 'Undo',
-    command: () => change('PATCH', url, { configs }, `dmq ${dmq}${flags}`),
-    async submit() { await call(url, { method: 'PATCH', body: { configs } }); return `Restored the settings of ${owner}.`; },
-  };
-};
-
 /** @param {string} name @param {number} partitions @returns {Action} */
 export const addPartitions = (name, partitions) => {
   const url = TOPICS + path`/${name}`;
@@ -165,7 +130,7 @@ export const deleteTopic = name => {
     confirm: name,
     button: 'Delete',
     command: () => change('DELETE', url, undefined, `dmq topic delete ${shell(name)}`),
-    async submit() { await call(url, { method: 'DELETE' }); open('/topics'); return `Deleted ${name}. To restore it, run dmq topic restore ${shell(name)}.`; },
+    async submit() { await call(url, { method: 'DELETE' }); open('/topics'); return `Deleted ${name}. You can restore it on the page Deleted topics.`; },
   };
 };
 

@@ -29,6 +29,8 @@ import { pastPage } from './past.js';
 import { earlierPage } from './earlier.js';
 import { logsPage } from './logs.js';
 import { timelinePage } from './timeline.js';
+import { settingsPage } from './settings.js';
+import { deletedTopicsPage } from './deleted.js';
 
 /** How long a message is visible. */
 const NOTICE_MS = 6000;
@@ -54,7 +56,9 @@ export function route(path, search) {
     case 'transactions': return transactionsPage(search);
     case 'quorum': return quorumPage(search);
     case 'report': return reportPage(search);
-    case 'timeline': return search.has('version') || search.has('at') ? pastPage(search) : timelinePage();
+    case 'timeline': return search.has('version') || search.has('at') ? pastPage(search) : timelinePage(search);
+    case 'settings': return settingsPage(search);
+    case 'deleted-topics': return deletedTopicsPage(search);
     case 'drills': return drillsPage();
     case 'logs': return logsPage(search);
     default: return overviewPage();

@@ -9,7 +9,9 @@ import { brokerButtons, drain, rebalance } from './moves.js';
 import { replicaMap } from './overview.js';
 import { problemList, stopCell, stopOf } from './problems.js';
 import { choose, trend, trends } from './throughput.js';
-import { changes } from './timeline.js';
+import { eventTable } from './timeline.js';
+import { readHistory } from './events.js';
+import { settingsTable } from './settings.js';
 
 /** The number of brokers with a trend. Each one needs a request. */
 const TRENDS_MAX = 30;
@@ -48,12 +50,12 @@ function headline({ brokerId: id, status }, stop) {
 
 /** @param {string} id @returns {import('./state.js').Page} */
 export function brokerPage(id) {
-  const configs = resource(() => call(path`/api/v1/metadata/brokers/${id}/configs`));
-  const history = resource(() => call(`/api/v1/metadata/history?limit=20&broker=${encodeURIComponent(id)}`));
+  const settings = settingsTable({ broker: id });
+  const history = resource(async () => (await readHistory({ limit: 20, broker: id })).events);
   const load = resource(() => trend('broker', id));
   return {
     title: id, section: '/brokers', parent: '/brokers', interval: 5000,
-    refresh: async () => { await Promise.all([configs.refresh(), history.refresh(), load.refresh()]); },
+    refresh: async () => { await Promise.all([settings.refresh(), history.refresh(), load.refresh()]); },
     command: () => read(path`/api/v1/metadata/brokers/${id}`, `dmq broker describe ${id}`),
     view() {
       const broker = app.overview?.brokers.find((/** @type {any} */ it) => String(it.brokerId) === id), stop = stopOf(`broker ${id}`);
@@ -68,9 +70,9 @@ export function brokerPage(id) {
           <h1>${headline(broker, stop)}</h1>${stop && broker.status !== 'OFFLINE' ? html`<p>${capital(stop.reason)}.</p>` : nothing}${problemList(problemsOf(stop?.canStop === false ? undefined : id))}</section>
         <div class="cols two"><section><h2>State</h2><table class="pairs"><tbody>${facts.map(([name, value]) => html`<tr><th scope="row">${name}</th><td>${value}</td></tr>`)}</tbody></table></section>
         <section>${load.data && load.data.values.length > 1 ? html`<div class="head"><h2>Records written per second</h2></div>${
-          timeline({ ...load.data, first: load.data.values, label: 'Records per second', format: short, markers: [], choose })}` : nothing}<h2>Own settings</h2>${configs.error ? html`<p class="t-warn">${configs.error.message}</p>` : own.length
-          ? html`<table class="pairs"><tbody>${own.map(([name, value]) => html`<tr><th scope="row"><code>${name}</code></th><td><code>${value}</code></td></tr>`)}</tbody></table>` : html`<p class="dim">This broker uses the settings for all brokers.</p>`}</section></div>
-        ${history.data?.length ? html`<section><h2>Changes</h2>${changes(history.data)}</section>` : nothing}`;
+          timeline({ ...load.data, first: load.data.values, label: 'Records per second', format: short, markers: [], choose })}` : nothing}</section></div>
+        <section>${settings.view()}</section>
+        ${history.data?.length ? html`<section><h2>Changes</h2>${eventTable(history.data)}</section>` : nothing}`;
     },
   };
 }

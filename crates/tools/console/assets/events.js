@@ -1,100 +1,63 @@
 // @ts-check
-/** Events in words: changes of the metadata, elections, and consumer groups. One incident is one event. */
-import { call, path } from './api.js';
+/** Events in words. The console's server describes changes of the metadata; this adds elections and consumer groups. */
+import { call, path, query } from './api.js';
 import { app, resource } from './state.js';
-import { count, interleave, logText, names, ranges, utc } from './format.js';
+import { count, interleave, logText } from './format.js';
 import { elections, milliseconds } from './elections.js';
 
 /** A change of the metadata. @typedef {{version: number, time: number, author: string, kind: string, subject: string, before: any, after: any}} Entry */
-/** @typedef {{text: string, note: string, state: 'ok' | 'warn' | 'bad', path?: string, isRoutine?: boolean}} Description */
-/** `entry` is the first change of the event, and `version` belongs to the last one. @typedef {Description & {time: number, author: string, version?: number, entry?: Entry}} Event */
+/**
+ * A row of the timeline. `HistoryRow` in the crate `explain` describes the properties for changes of the metadata.
+ * @typedef {object} Event
+ * @property {number} time
+ * @property {string} text
+ * @property {string} note
+ * @property {'ok' | 'warn' | 'bad'} state
+ * @property {string} author
+ * @property {string} [path]
+ * @property {boolean} [isRoutine]
+ * @property {number} [firstVersion]
+ * @property {number} [version]
+ * @property {Entry} [entry]
+ * @property {{name: string, before: string | null, after: string | null}[]} [settings]
+ * @property {'drill' | 'benchmark'} [workload]
+ * @property {{startedAt: number, endedAt: number, nodes: number[]}} [drill]
+ * @property {Event[]} [details]
+ * @property {number} [former] The controller before an election.
+ */
 
-/** Similar changes of partitions are one event if they are at most this far apart. */
-const INCIDENT_MS = 5000;
+/** A drill stores its verdict after its last change, and within this time of its first. */
+const DRILL_MS_MAX = 3600e3;
 
-/** The differences between two maps of settings. @param {Record<string, string>} before @param {Record<string, string>} after */
-export function differences(before, after) {
-  const all = [...new Set([...Object.keys(before), ...Object.keys(after)])].sort();
-  const changed = all.filter(name => before[name] !== after[name]);
-  return changed.map(name => `${name}: ${before[name] ?? 'default'} → ${after[name] ?? 'default'}`).join(', ');
+/** @type {Record<string, string>} */ const SECTIONS = { topic: 'topics', broker: 'brokers', group: 'groups', user: 'users' };
+
+/** Adds the path of the subject's page. @param {any} row @returns {Event} */
+function withLink(row) {
+  const [, kind, name] = /^(\w+):(.+)$/s.exec(row.subject ?? '') ?? [];
+  return { ...row, path: SECTIONS[kind] ? `/${SECTIONS[kind]}${path`/${name}`}` : row.subject === 'cluster' ? '/settings' : undefined, details: row.details?.map(withLink) };
 }
 
-/** Describes a change that is not about partitions. @param {Entry} entry @returns {Description} */
-function describe({ kind, subject, before, after }) {
-  const name = after?.topicName ?? after?.topic?.topicName ?? '', broker = after?.brokerId ?? after?.broker?.brokerId;
-  const link = name ? path`/topics/${name}` : broker == null ? undefined : `/brokers/${broker}`;
-  const say = (/** @type {string} */ text, note = '') => /** @type {Description} */ ({ text, note, state: 'ok', path: link });
-  const settings = () => differences(before ?? {}, after.configs);
-  switch (kind) {
-    case 'TOPIC_CREATED': return { ...say(`Topic ${name} ${before ? 'restored' : 'created'}`, count(after.topic.partitions.length, 'partition')), isRoutine: name.startsWith('__') };
-    case 'TOPIC_DELETED': return { ...say(`Topic ${name} deleted`, after.restorableUntilMs ? `can be restored until ${utc(after.restorableUntilMs)}` : ''), path: undefined };
-    case 'TOPIC_PURGED': return { ...say(`Records of the deleted topic ${name} removed`), path: undefined };
-    case 'TOPIC_CONFIGS_CHANGED': return say(`Settings of ${name} changed`, settings());
-    case 'PARTITIONS_ADDED': return say(`Partitions added to ${name}`, ranges(after.partitions.map((/** @type {any} */ it) => it.id)));
-    // The controller registers the brokers of its configuration before they start.
-    case 'BROKER_REGISTERED': return after.broker.status === 'OFFLINE' ? { ...say(`Broker ${broker} added`), isRoutine: true } : say(`Broker ${broker} started`);
-    case 'BROKER_REMOVED': return { ...say(`Broker ${broker} removed`), path: undefined };
-    case 'BROKER_STATUS_CHANGED': return { ...say(`Broker ${broker} is ${after.status}`), state: after.status === 'ONLINE' ? 'ok' : after.status === 'OFFLINE' ? 'bad' : 'warn' };
-    case 'BROKER_CONFIGS_CHANGED': return say(broker == null ? 'Settings of all brokers changed' : `Settings of broker ${broker} changed`, settings());
-    case 'GROUP_CONFIGS_CHANGED': return { ...say(`Settings of group ${after.groupId} changed`, settings()), path: path`/groups/${after.groupId}` };
-    default: return { ...say(`${kind.charAt(0)}${kind.slice(1).toLowerCase().replaceAll('_', ' ')}`, subject), isRoutine: true };
-  }
+/** Reads changes of the metadata. @param {Parameters<typeof query>[0]} parameters @returns {Promise<{events: Event[], next?: number}>} */
+export async function readHistory(parameters) {
+  const { events, next } = await call(`/api/v1/timeline${query(parameters)}`);
+  return { events: events.map(withLink), next };
 }
 
-/** The effects of changes of partitions, the worst one first. @param {Entry[]} entries */
-function effects(entries) {
-  const [all, without, elected, shrunk, grown, left, joined] = Array.from({ length: 7 }, () => new Set());
-  for (const { before, after } of entries) {
-    const old = new Map((before ?? []).map((/** @type {any} */ it) => [it.id, it]));
-    for (const { id, leader, isr } of after.partitions) {
-      const name = `${after.topicName}:${id}`, was = old.get(id) ?? { leader, isr };
-      all.add(name);
-      if (leader == null) without.add(name);
-      else if (leader !== was.leader) elected.add(name);
-      for (const broker of was.isr) if (!isr.includes(broker)) { shrunk.add(name); left.add(broker); }
-      for (const broker of isr) if (!was.isr.includes(broker)) { grown.add(name); joined.add(broker); }
-    }
-  }
-  const some = (/** @type {Set<string>} */ found) => (found.size === 1 ? `partition ${[...found][0]}` : count(found.size, 'partition'));
-  const brokers = (/** @type {Set<number>} */ ids) => `Broker${ids.size > 1 ? 's' : ''} ${names([...ids].sort((a, b) => a - b))}`;
-  /** @type {[number, string, Description['state'], string][]} */ const found = [
-    [without.size, 'without', 'bad', `No leader for ${some(without)}`],
-    [shrunk.size, 'shrunk', 'warn', `${brokers(left)} fell out of sync in ${some(shrunk)}`],
-    [elected.size, 'elected', 'ok', `New leader${elected.size > 1 ? 's' : ''} for ${some(elected)}`],
-    [grown.size, 'grown', 'ok', `${brokers(joined)} caught up in ${some(grown)}`],
-  ];
-  const occurred = found.filter(([number]) => number).map(([, kind, state, text]) => ({ kind, state, text }));
-  return occurred.length ? occurred : [{ kind: 'other', state: /** @type {const} */ ('ok'), text: `Replicas changed in ${some(all)}` }];
-}
+/** Whether events can change without a new version of the metadata. @param {Event[]} [events] */
+export const awaitsVerdict = events => Boolean(events?.some(it => it.workload === 'drill' && !it.drill && app.overview?.time - it.time < DRILL_MS_MAX));
 
-/** The events in changes of the metadata, the newest first. @param {Entry[]} entries @returns {Event[]} */
-export function metadataEvents(entries) {
-  const isPart = (/** @type {Entry} */ entry) => entry.kind === 'PARTITIONS_CHANGED';
-  /** @type {{first: Entry, last: Entry, parts: Entry[], kind?: string}[]} */ const incidents = [];
-  for (const entry of [...entries].sort((a, b) => a.version - b.version || Number(isPart(a)) - Number(isPart(b)))) {
-    const open = incidents.at(-1), kind = isPart(entry) ? effects([entry])[0].kind : undefined;
-    if (kind && open && (open.last.version === entry.version || (open.kind === kind && entry.time - open.last.time <= INCIDENT_MS))) {
-      open.parts.push(entry);
-      open.last = entry;
-    } else incidents.push({ first: entry, last: entry, parts: kind ? [entry] : [], kind });
-  }
-  return incidents.reverse().map(({ first, last, parts }) => {
-    const common = { time: first.time, author: first.author, version: last.version, entry: first };
-    if (!parts.length) return { ...common, ...describe(first) };
-    const found = effects(parts), topics = [...new Set(parts.map(it => it.after.topicName))].sort().reverse();
-    const note = (/** @type {{text: string}[]} */ rest) => rest.map(({ text }) => text[0].toLowerCase() + text.slice(1));
-    if (!isPart(first)) return { ...common, ...describe(first), note: note(found.filter(it => it.kind !== 'shrunk')).join('; ') };
-    const { state, text } = found[0];
-    return { ...common, state, text, note: [...note(found.slice(1)), names(topics)].join('; '), path: topics.length === 1 ? path`/topics/${topics[0]}` : undefined };
-  });
-}
+/** The groups that are behind now, since their oldest unread record. @returns {Event[]} */
+export const laggingGroups = () => (app.overview?.problems ?? []).filter((/** @type {any} */ it) => it.kind === 'GROUP_BEHIND' && it.value != null).map((/** @type {any} */ it) => {
+  const [text, ...evidence] = it.text.split('; ');
+  return { time: app.overview.time - it.value, text, note: evidence.join('; '), state: 'warn', author: 'coordinator', path: path`/groups/${it.subject}` };
+});
 
 /** @param {import('./elections.js').Election} election @returns {Event} */
 export function electionEvent({ term, leader, former, reason, from, to, hasGap }) {
   // After a transfer, there is no reason.
   const text = !hasGap ? `Node ${leader} became the controller` : reason ? `Controller ${former} failed, node ${leader} took over` : `Node ${leader} took over from controller ${former}`;
   const note = hasGap ? `no metadata changes for ${milliseconds(to - from)}` : `term ${term}`;
-  return { time: from / 1000, text, note, state: hasGap && reason ? 'bad' : 'ok', author: `controller:${leader}`, path: `/quorum?term=${term}` };
+  return { time: from / 1000, text, note, state: hasGap && reason ? 'bad' : 'ok', author: `controller:${leader}`, path: `/quorum?term=${term}`, former };
 }
 
 /** A log line about a new generation of a consumer group. @param {any} line @returns {Event[]} */
@@ -107,20 +70,33 @@ export function rebalanceEvent(line) {
   return [{ time: line.time, text: `Group ${group} rebalanced`, note, state: 'ok', author: line.process.replace('-', ':'), path: path`/groups/${group}`, isRoutine: true }];
 }
 
-/** Adds the events that are not in the metadata to those that are. */
+/**
+ * Joins changes of the metadata with other events. The elections that a drill has caused become its details.
+ * @param {Event[]} changes @param {Event[][]} others Each list has the newest event first, and so has the result.
+ */
+export function mergeEvents(changes, others) {
+  const byTime = (/** @type {Event} */ a, /** @type {Event} */ b) => b.time - a.time;
+  /** @type {Set<Event>} */ const absorbed = new Set();
+  const rows = changes.map(row => {
+    const { drill } = row;
+    if (!drill) return row;
+    const caused = others.flat().filter(it => it.former != null && drill.nodes.includes(it.former) && it.time >= drill.startedAt && it.time <= drill.endedAt);
+    caused.forEach(it => absorbed.add(it));
+    return { ...row, details: [...caused, ...row.details ?? []].sort(byTime) };
+  });
+  return interleave([rows, ...others.map(events => events.filter(it => !absorbed.has(it)))], byTime);
+}
+
+/** Adds the elections to changes of the metadata. */
 export function eventSource() {
   const raft = resource(async () => elections(await call('/api/v1/raft/events')).map(it => ({ term: it.term, event: electionEvent(it) })));
-  /** @type {WeakMap<Entry[], Event[]>} */ const described = new WeakMap();
   return {
     async refresh() {
       // The last event of an election can follow its new term.
       if (!raft.data || raft.data[0]?.term !== app.overview?.term) await raft.refresh();
     },
-    /** All events since `from`, the newest first. @param {Entry[]} entries @param {Event[]} [others] @returns {Event[]} */
-    merge(entries, others = [], from = 0) {
-      if (!described.has(entries)) described.set(entries, metadataEvents(entries));
-      const further = [(raft.data ?? []).map(it => it.event), others].map(events => events.filter(it => it.time >= from));
-      return interleave([described.get(entries) ?? [], ...further], (a, b) => b.time - a.time);
-    },
+    /** The changes, and the other events between two times. @param {Event[]} changes @param {Event[][]} [others] @returns {Event[]} */
+    merge: (changes, others = [], from = 0, to = Infinity) =>
+      mergeEvents(changes, [(raft.data ?? []).map(it => it.event), ...others].map(events => events.filter(it => it.time >= from && it.time < to))),
   };
 }

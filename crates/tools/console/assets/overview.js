@@ -60,12 +60,12 @@ const isNew = overview => overview?.topics.total === 0 && overview.brokers.some(
 /** @returns {import('./state.js').Page} */
 export function overviewPage() {
   const chart = throughputChart(SHOWN_MS), source = eventSource(), map = replicaMap();
-  const history = resource(() => call('/api/v1/metadata/history?limit=100'));
+  const history = resource(async () => (await readHistory({ limit: 50 })).events);
   const load = trends('broker', () => (app.overview?.brokers ?? []).slice(0, TRENDS_MAX).map((/** @type {any} */ it) => it.brokerId));
   const lag = trends('group', () => (app.overview?.groups.top ?? []).map((/** @type {any} */ it) => it.groupId));
   const rate = trends('topic', () => (app.overview?.topics.top ?? []).map((/** @type {any} */ it) => it.topicName));
   const refresh = async () => {
-    const parts = isNew(app.overview) ? [firstClient] : [chart, ...(map.isOutdated() ? [map, history] : []), source, load, lag, rate];
+    const parts = isNew(app.overview) ? [firstClient] : [chart, ...(map.isOutdated() ? [map, history] : awaitsVerdict(history.data ?? []) ? [history] : []), source, load, lag, rate];
     await Promise.all(parts.map(part => part.refresh()));
   };
   return {

@@ -3,12 +3,12 @@
 import { html, nothing } from './view.js';
 import { call, path, query } from './api.js';
 import { read, resource } from './state.js';
-import { count, exact, moment, shell, utc } from './format.js';
+import { count, exact, moment, names, shell, utc } from './format.js';
 import { mark } from './charts.js';
 import { HOUR_MS, throughputChart } from './throughput.js';
-import { differences, eventSource } from './events.js';
+import { eventSource, laggingGroups, readHistory } from './events.js';
 import { defects } from './topic.js';
-import { eventTable, eventText, historyPage, momentForm, PAGE_SIZE, rebalances } from './timeline.js';
+import { eventTable, eventText, momentForm, PAGE_SIZE, rebalances, settingsDiff } from './timeline.js';
 
 const TOPICS_MAX = 200;
 /** The number of events in the list before the moment, and after it. */
@@ -31,8 +31,8 @@ export function topicChanges(then, now) {
     if (!current || current.topicId !== topic.topicId) notes.push('deleted since');
     else {
       if (current.partitions.length !== partitions.length) notes.push(`${count(partitions.length, 'partition')}, now ${current.partitions.length}`);
-      const settings = differences(configs, current.configs);
-      if (settings) notes.push(settings);
+      const settings = Object.keys({ ...configs, ...current.configs }).filter(setting => configs[setting] !== current.configs[setting]).sort();
+      if (settings.length) notes.push(`${names(settings)} changed since`);
     }
     if (notes.length) rows.push({ name, state: offline ? 'bad' : lacking ? 'warn' : 'ok', note: notes.join('; ') });
   }
@@ -55,7 +55,7 @@ export function eventsNear(events, at) {
  * The index of the last event before a moment, or -1. For changes, the version decides.
  * @param {import('./events.js').Event[]} events The newest first. @param {number} version @param {number} at
  */
-export const lastEvent = (events, version, at) => events.findIndex(it => (it.entry ? it.entry.version <= version : it.time <= at));
+export const lastEvent = (events, version, at) => events.findIndex(it => (it.firstVersion ? it.firstVersion <= version : it.time <= at));
 
 /** @param {any[]} brokers @param {ReturnType<typeof topicChanges>} topics @param {number} at */
 const statePanel = (brokers, topics, at) => html`<h3>Brokers</h3><table><tbody>${brokers.map(it => html`<tr><td><a data-row href=${`/brokers/${it.brokerId}?at=${at}`}><b>${it.brokerId}</b></a></td>
@@ -70,12 +70,15 @@ export function pastPage(search) {
   const parameters = query(version ? { version } : { at });
   const image = resource(async () => {
     const then = await call(`/api/v1/metadata/cluster${parameters}`);
-    const [now, { entries: earlier }, later] = await Promise.all([
-      call('/api/v1/metadata/topics'), historyPage(PAGE_SIZE, then.version + 1), call(`/api/v1/metadata/history${query({ since: then.version, limit: PAGE_SIZE })}`),
+    const before = then.version + 1;
+    const [now, [last], { events: earlier }, { events: later }] = await Promise.all([
+      call('/api/v1/metadata/topics'), call(`/api/v1/metadata/history${query({ before, limit: 1 })}`), readHistory({ before, limit: PAGE_SIZE }), readHistory({ since: then.version, limit: PAGE_SIZE }),
     ]);
-    return { then, earlier, next: later[0]?.version, entries: [...earlier, ...later], topics: topicChanges(then.topics, now) };
+    // A drill that was running at that time is in both lists.
+    const isRepeated = (/** @type {import('./events.js').Event} */ { drill }) => drill && earlier.some(it => it.drill?.startedAt === drill.startedAt);
+    return { then, last, next: later[0]?.version, changes: [...later.filter(it => !isRepeated(it)).reverse(), ...earlier], topics: topicChanges(then.topics, now) };
   });
-  const time = () => (at ? Number(at) : image.data?.earlier[0]?.time);
+  const time = () => (at ? Number(at) : image.data?.last?.time);
   const when = () => { const known = time(); return known ? moment(known) : `version ${exact(Number(version))}`; };
   const chart = throughputChart(HOUR_MS), source = eventSource(), groups = resource(rebalances);
   return {
@@ -86,19 +89,19 @@ export function pastPage(search) {
     view() {
       const { data, error } = image, acts = html`<div class="acts">${momentForm()}<a class="button main" href="/timeline">Back to live</a></div>`;
       if (!data) return html`<section class="answer">${acts}<h1>The cluster at ${when()}</h1><p role="status">${error?.message ?? 'Restoring the metadata…'}</p></section>`;
-      const { then: { brokers, topics, totalPartitions, version: restored }, earlier, next, topics: rows } = data, shown = time() ?? 0;
+      const { then: { brokers, topics, totalPartitions, version: restored }, next, topics: rows } = data, shown = time() ?? 0;
       const online = brokers.filter((/** @type {any} */ it) => it.status === 'ONLINE').length;
       const offline = topics.flatMap((/** @type {any} */ it) => it.partitions).filter((/** @type {any} */ it) => it.leader == null).length;
-      const events = source.merge(data.entries, groups.data ?? []), near = eventsNear(events, shown);
+      const events = source.merge(data.changes, [groups.data ?? [], laggingGroups()]), near = eventsNear(events, shown);
       const last = lastEvent(events, restored, shown), place = last < 0 ? events.length : last;
       return html`<section class="answer">${acts}<h1>At ${when()}, ${online} of ${count(brokers.length, 'broker')} were online${offline ? ` and ${count(offline, 'partition')} had no leader` : ''}.</h1>
           ${near.length ? html`<ul class="problems" aria-label="Events near this time">${near.map(it => html`<li><span class="dim">${moment(it.time)}</span><p>${eventText(it)} <span class="dim">${it.note}</span></p></li>`)}</ul>`
             : html`<p>Nothing failed or changed within a minute of this time.</p>`}</section>
         ${chart.view(events, shown)}
         <div class="with-panel"><section><h2>Events before and after</h2>${eventTable(events.slice(Math.max(0, place - EVENTS_MAX), place + EVENTS_MAX), events[last])}</section>
-          <aside class="panel rec" aria-label="The cluster at that time"><h2>The cluster at ${when()}</h2>
+          <aside class="panel rec" aria-label="The cluster at that time">${events[last]?.settings ? html`${settingsDiff(events[last])}<hr>` : nothing}<h2>The cluster at ${when()}</h2>
             <p class="dim">${count(topics.length, 'topic')} with ${count(totalPartitions, 'partition')}, version ${exact(restored)}.</p>${statePanel(brokers, rows, shown)}
-            <p class="buttons">${earlier.length ? html`<a class="button" rel="prev" href=${`/timeline?version=${earlier[0].version - 1}`}>One change earlier</a>` : nothing}
+            <p class="buttons">${data.last ? html`<a class="button" rel="prev" href=${`/timeline?version=${data.last.version - 1}`}>One change earlier</a>` : nothing}
               ${next ? html`<a class="button" rel="next" href=${`/timeline?version=${next}`}>Later</a>` : nothing}<a class="button" href=${`/logs?until=${shown}`}>Logs</a></p></aside></div>`;
     },
   };

@@ -1,13 +1,12 @@
 // @ts-check
 /** The metadata nodes and the ends of their logs. */
 import { html, nothing, repeat } from './view.js';
-import { call } from './api.js';
 import { app, read, resource } from './state.js';
 import { exact } from './format.js';
 import { mark } from './charts.js';
 import { start, transferLeadership } from './actions.js';
 import { electionList, milliseconds } from './elections.js';
-import { metadataEvents } from './events.js';
+import { awaitsVerdict, readHistory } from './events.js';
 import { problemList, stopCell } from './problems.js';
 import { eventTable } from './timeline.js';
 
@@ -38,12 +37,12 @@ function row(node, head) {
 /** @param {URLSearchParams} search `term`: the election to show @returns {import('./state.js').Page} */
 export function quorumPage(search) {
   const list = electionList(Number(search.get('term')));
-  const history = resource(async () => ({ version: app.overview?.version, events: metadataEvents(await call('/api/v1/metadata/history?limit=100')).slice(0, CHANGES_MAX) }));
+  const history = resource(async () => ({ version: app.overview?.version, ...await readHistory({ limit: CHANGES_MAX }) }));
   return {
     title: 'Quorum', section: '/quorum', interval: 1000,
     async refresh() {
       // Without a controller, the request for the history waits for one.
-      if (app.overview && history.data?.version !== app.overview.version && app.overview.nodes.some((/** @type {any} */ it) => it.state === 'LEADER')) history.refresh();
+      if (app.overview && (history.data?.version !== app.overview.version || awaitsVerdict(history.data?.events)) && app.overview.nodes.some((/** @type {any} */ it) => it.state === 'LEADER')) history.refresh();
       await list.refresh();
     },
     command: () => read('/api/v1/raft/status', 'dmq raft status'),

@@ -5,14 +5,16 @@ import { ApiError, call, path, query } from './api.js';
 import { app, read, resource } from './state.js';
 import { bytes, count, duration, exact, moment, parseMoment, short } from './format.js';
 import { elections, milliseconds } from './elections.js';
-import { electionEvent } from './events.js';
-import { changes, eventTable, historyPage } from './timeline.js';
+import { electionEvent, readHistory } from './events.js';
+import { eventTable } from './timeline.js';
 
 /** @typedef {import('./events.js').Entry} Entry */
 /** @typedef {{name: string, count: number, total: number, longest: number, last: number}} Outages */
 
 /** @type {Record<string, number>} */ const PERIODS = { 'last hour': 3600e3, 'last 24 hours': 86400e3, 'last 7 days': 7 * 86400e3 };
 const PAGE = 1000, PAGES_MAX = 20, ROWS = 20;
+/** The temporary topics of drills and benchmarks, whose outages affect no user. */
+const TEMPORARY = /^(drill|bench)-(.*-)?([0-9a-f]{8}|\d{13}|[0-9a-f]{32})\b/;
 
 /** Measures how long each thing was in a bad state within a period. @param {number} from @param {number} end */
 function stopwatch(from, end) {
@@ -53,16 +55,24 @@ export function summarize(all, end, from = 0) {
     if (kind === 'BROKER_REGISTERED' && after.broker.status !== 'OFFLINE') brokers.set(`broker ${after.broker.brokerId}`, false, time);
     if (kind === 'BROKER_REMOVED') brokers.set(`broker ${after.brokerId}`, false, time);
     if (kind === 'TOPIC_DELETED') partitions.remove(`${after.topicName}:`, time);
-    if (kind === 'PARTITIONS_CHANGED') for (const { id, leader } of after.partitions) partitions.set(`${after.topicName}:${id}`, leader == null, time);
+    if (kind === 'PARTITIONS_CHANGED' && !TEMPORARY.test(after.topicName)) for (const { id, leader } of after.partitions) partitions.set(`${after.topicName}:${id}`, leader == null, time);
   }
   return { brokers: brokers.finish(), partitions: partitions.finish(), people: entries.filter(entry => entry.time >= from && entry.author.startsWith('User:')).reverse() };
+}
+
+/** Changes before a version, the newest first. A page never splits the changes of a version. @param {number} [before] */
+async function historyPage(before) {
+  /** @type {Entry[]} */ const found = await call(`/api/v1/metadata/history${query({ limit: PAGE, before })}`);
+  if (found.length < PAGE) return { entries: found, isLast: true };
+  const complete = found.filter(entry => entry.version > found[found.length - 1].version);
+  return { entries: complete.length ? complete : found, isLast: false };
 }
 
 /** All changes since a time and some earlier ones, the oldest first. @param {number} from */
 async function history(from) {
   /** @type {Entry[]} */ let entries = [];
   for (let page = 0; page < PAGES_MAX; page++) {
-    const { entries: found, isLast } = await historyPage(PAGE, entries.at(-1)?.version);
+    const { entries: found, isLast } = await historyPage(entries.at(-1)?.version);
     entries = [...entries, ...found];
     if (isLast || found[found.length - 1].time < from) return { entries: entries.reverse(), isComplete: true };
   }
@@ -116,8 +126,10 @@ export function reportPage(search) {
     ]);
     const isComplete = hasBefore || entries[0].time < start;
     if (!isComplete && entries[0].time > end) throw new ApiError('There were too many changes after this period.', 'TOO_MANY_CHANGES', 0);
+    const summary = summarize(entries, end, start), [newest] = summary.people;
+    const changes = newest ? (await readHistory({ author: 'User:', fromTime: start, before: newest.version + 1 })).events : [];
     return {
-      ...summarize(entries, end, start), series: series && isFixed ? seriesUntil(series, end) : series, isComplete, since: isComplete ? start : entries[0].time,
+      ...summary, changes, series: series && isFixed ? seriesUntil(series, end) : series, isComplete, since: isComplete ? start : entries[0].time,
       before: hasBefore ? summarize(entries, start, earlier) : null, elections: elections(events).filter(it => it.to / 1000 >= start && (!isFixed || it.from / 1000 <= end)),
     };
   });
@@ -143,7 +155,7 @@ export function reportPage(search) {
         ${data?.partitions.length ? table('Partitions without a leader', data.partitions, name => path`/topics/${name.slice(0, name.lastIndexOf(':'))}`) : nothing}
         ${data?.brokers.length ? table('Brokers that were OFFLINE', data.brokers, name => `/brokers/${name.slice(7)}`) : nothing}
         ${data?.elections.length ? html`<section><h2>Elections</h2>${eventTable(data.elections.slice(0, ROWS).map(electionEvent))}</section>` : nothing}
-        ${data?.people.length ? html`<section><h2>Changes by people</h2>${changes(data.people.slice(0, 100))}</section>` : nothing}`;
+        ${data?.changes.length ? html`<section><h2>Changes by people</h2>${eventTable(data.changes)}</section>` : nothing}`;
     },
   };
 }

@@ -5,8 +5,10 @@ import { call, path, query } from './api.js';
 import { read, resource } from './state.js';
 import { bytes, count, duration, exact, short, shell, time, utc } from './format.js';
 import { mark } from './charts.js';
-import { addPartitions, changeSetting, deleteTopic, produce, start } from './actions.js';
-import { changes } from './timeline.js';
+import { addPartitions, deleteTopic, produce, start } from './actions.js';
+import { eventTable } from './timeline.js';
+import { readHistory } from './events.js';
+import { changeSetting, settingsTable } from './settings.js';
 import { readersOf, readerTable } from './readers.js';
 import { client, records } from './records.js';
 
@@ -69,18 +71,16 @@ export function topicPage(name, search) {
         <td class="cut">${client(it.producer)}</td><td class="num">${short(it.recordsPerSecond)}</td><td class="num dim wide">${it.partitions.length}</td>
         <td class="num dim" title=${utc(it.lastReceivedAt)}>${time(it.lastReceivedAt)}</td></tr>`)}</tbody></table>` : html`<p class="dim">No client has written to this topic in the last minute.</p>`}`;
   };
-  const settings = () => {
-    const own = Object.entries(topic.data.configs);
-    return html`${own.length ? html`<table><thead><tr><th>Setting</th><th>Value</th><th><span class="hidden">Change</span></th></tr></thead><tbody>${own.map(([setting, value]) => html`<tr><td><code>${setting}</code></td><td><code>${value}</code></td>
-      <td class="num"><button @click=${() => start(changeSetting(name, setting, String(value)))}>Change…</button></td></tr>`)}</tbody></table>` : html`<p class="dim">The topic uses the settings of the brokers.</p>`}
-      <p><button @click=${() => start(changeSetting(name, 'retention.ms', ''))}>Change a setting…</button> <button class="bad" @click=${() => start(deleteTopic(name))}>Delete the topic…</button></p>`;
-  };
+  // Inherited values require a permission on the cluster. Without it, the topic's own values remain.
+  const ownSettings = () => html`<table class="pairs"><tbody>${Object.entries(topic.data.configs).map(([setting, value]) => html`<tr><th scope="row"><code>${setting}</code></th><td><code>${value}</code></td></tr>`)}</tbody></table>`;
+  const settings = () => html`${effective.list.error && !effective.list.data ? ownSettings() : nothing}${effective.view()}
+    <p class="buttons"><button @click=${() => start(changeSetting({ topic: name }))}>Change a setting…</button> <button class="bad" @click=${() => start(deleteTopic(name))}>Delete the topic…</button></p>`;
   const content = () => {
     if (tab === 'producers') return producers();
     if (tab === 'groups') return readers.data ? readerTable(readers.data) : html`<p class="dim">${readers.error?.message ?? 'Loading…'}</p>`;
     if (tab === 'partitions') return partitions();
     if (tab === 'settings') return settings();
-    if (tab === 'history') return history.data ? changes(history.data) : html`<p class="dim">${history.error?.message ?? 'Loading…'}</p>`;
+    if (tab === 'history') return history.data ? eventTable(history.data) : html`<p class="dim">${history.error?.message ?? 'Loading…'}</p>`;
     return list.view();
   };
   const headline = () => {
@@ -95,6 +95,7 @@ export function topicPage(name, search) {
       await Promise.all([topic.refresh(), row.refresh(), tab === 'partitions' && logs.refresh()]);
       if (topic.data) list.setPartitions(topic.data.partitions.length);
       if (tab === 'producers') await writers.refresh();
+      if (tab === 'settings') await effective.refresh();
       if (tab === 'history') await history.refresh();
       if (tab === 'groups' && Date.now() >= readersDue) {
         const begun = Date.now();
@@ -104,7 +105,7 @@ export function topicPage(name, search) {
       // A table of records changes only on request.
       if (tab === 'records' && topic.data && !isStarted) { isStarted = true; await list.refresh(); }
     },
-    command: () => (tab === 'records' ? list.command() : tab === 'history' ? read(`/api/v1/metadata/history${query({ topic: name })}`, `dmq metadata history --topic ${shell(name)}`) : tab === 'groups' ? read('/api/v1/groups?lag=true', 'dmq group list') : tab === 'producers' ? read(path`/api/v1/topics/${name}/writers`, `dmq topic producers ${shell(name)}`) : read(url, `dmq topic describe ${shell(name)}`)),
+    command: () => (tab === 'records' ? list.command() : tab === 'settings' ? effective.command() : tab === 'history' ? read(`/api/v1/timeline${query({ topic: name })}`, `dmq metadata history --topic ${shell(name)}`) : tab === 'groups' ? read('/api/v1/groups?lag=true', 'dmq group list') : tab === 'producers' ? read(path`/api/v1/topics/${name}/writers`, `dmq topic producers ${shell(name)}`) : read(url, `dmq topic describe ${shell(name)}`)),
     view() {
       const { data, error } = topic;
       if (!data) return html`<section class="answer"><h1>${name}</h1><p role="status">${error?.message ?? 'Loading…'}</p></section>`;

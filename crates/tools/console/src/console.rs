@@ -2,7 +2,7 @@
 
 use std::{path::PathBuf, sync::Arc};
 
-use axum::http::Method;
+use axum::http::{Method, StatusCode};
 use http_api::{ErrorCode, Problem};
 use http_server::{HttpLimits, HttpServer, KnownHosts};
 use runtime::{
@@ -11,6 +11,7 @@ use runtime::{
     metrics::Metrics,
     open_files,
 };
+use serde::de::DeserializeOwned;
 use transport::{Listener, Tls};
 
 use crate::{
@@ -118,6 +119,24 @@ fn pool_metrics(console: &Arc<Console>, http: &HttpServer) -> Metrics {
 }
 
 impl Console {
+    /// Reads from the metadata nodes as a user. A wrong password counts as a login attempt.
+    pub(crate) async fn read_metadata<T: DeserializeOwned>(
+        &self,
+        login: &Login,
+        path: &str,
+    ) -> Result<T, Problem> {
+        self.login_attempts.begin(login).await;
+        let result = self.upstream.get_metadata(login, path).await;
+        match &result {
+            Ok(_) => self.login_attempts.end(login, true),
+            Err(UpstreamError::Refused(problem)) => {
+                self.login_attempts.end(login, problem.status != StatusCode::UNAUTHORIZED.as_u16());
+            }
+            Err(UpstreamError::NoResponse(_) | UpstreamError::Invalid { .. }) => {}
+        }
+        Ok(result?)
+    }
+
     /// Refuses changes in read-only mode.
     pub(crate) fn check_change(&self, method: &Method) -> Result<(), Problem> {
         if self.is_read_only && !method.is_safe() {

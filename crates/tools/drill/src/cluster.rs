@@ -1,12 +1,15 @@
 //! The cluster under test, and the faults that can be injected into it.
 
 use std::{
+    collections::BTreeSet,
     path::{Path, PathBuf},
     sync::Arc,
     time::Duration,
 };
 
 use common::{BrokerId, NodeId};
+use explain::history::{DrillRecord, DrillResult};
+use http_api::kv::PutKeyRequest;
 pub use local_cluster::process::{broker_name, node_name};
 use local_cluster::{
     ClusterSpec, ControlClient, ControlError, Fault, LocalCluster, Member, Observer, Role,
@@ -50,7 +53,12 @@ pub enum DrillCluster {
         directory: Option<TempDir>,
     },
     /// Run by `dmq up`.
-    Running(ControlClient),
+    Running {
+        /// Controls its processes.
+        control: ControlClient,
+        /// The names of the processes that the drill has stopped or paused.
+        victims: BTreeSet<String>,
+    },
 }
 
 impl DrillCluster {
@@ -100,14 +108,14 @@ impl DrillCluster {
                 down.log.display()
             )));
         }
-        Ok(Self::Running(control))
+        Ok(Self::Running { control, victims: BTreeSet::new() })
     }
 
     /// All members, with their current process ids.
     pub fn members(&self) -> Result<Vec<Member>, DrillError> {
         match self {
             Self::Temporary { cluster, .. } => Ok(cluster.members()),
-            Self::Running(control) => Ok(control.state().map_err(DrillError::failed)?.members),
+            Self::Running { control, .. } => Ok(control.state().map_err(DrillError::failed)?.members),
         }
     }
 
@@ -124,7 +132,7 @@ impl DrillCluster {
     pub(crate) fn profile(&self) -> TimingProfile {
         match self {
             Self::Temporary { cluster, .. } => cluster.config().profile,
-            Self::Running(control) => services_json::load(&control.directory().join(UP_SERVICES_FILE))
+            Self::Running { control, .. } => services_json::load(&control.directory().join(UP_SERVICES_FILE))
                 .map_or(TimingProfile::Local, |config| config.profile),
         }
     }
@@ -164,7 +172,8 @@ impl DrillCluster {
                 };
                 Ok(Some(describe_exit(status.map_err(DrillError::failed)?)))
             }
-            Self::Running(control) => {
+            Self::Running { control, victims } => {
+                victims.insert(name.to_owned());
                 let stopped = match signal {
                     Signal::SIGKILL => control.kill(name).await,
                     _ => control.terminate(name).await,
@@ -190,7 +199,10 @@ impl DrillCluster {
                 let process = cluster.process(name).map_err(DrillError::failed)?;
                 process.signal(signal).map_err(DrillError::failed)
             }
-            Self::Running(control) => control.signal(name, signal).map_err(DrillError::failed),
+            Self::Running { control, victims } => {
+                victims.insert(name.to_owned());
+                control.signal(name, signal).map_err(DrillError::failed)
+            }
         }
     }
 
@@ -201,7 +213,7 @@ impl DrillCluster {
                 let process = cluster.process_mut(name).map_err(DrillError::failed)?;
                 process.start().await.map(drop).map_err(DrillError::failed)
             }
-            Self::Running(control) => control.start(name).await.map(drop).map_err(DrillError::failed),
+            Self::Running { control, .. } => control.start(name).await.map(drop).map_err(DrillError::failed),
         }
     }
 
@@ -209,7 +221,7 @@ impl DrillCluster {
     pub(crate) fn program(&self) -> Result<&Path, DrillError> {
         match self {
             Self::Temporary { cluster, .. } => Ok(cluster.program()),
-            Self::Running(_) => {
+            Self::Running { .. } => {
                 Err(DrillError::usage("this drill replaces programs: run it with --ephemeral"))
             }
         }
@@ -228,7 +240,7 @@ impl DrillCluster {
     pub(crate) fn object_store(&self) -> Result<ObjectStore, DrillError> {
         match self {
             Self::Temporary { cluster, .. } => Ok(ObjectStore::of_cluster(cluster.directory())),
-            Self::Running(_) => {
+            Self::Running { .. } => {
                 Err(DrillError::usage("this drill interrupts an object store: run it with --ephemeral"))
             }
         }
@@ -238,7 +250,7 @@ impl DrillCluster {
     pub(crate) fn security_directory(&self) -> Result<PathBuf, DrillError> {
         match self {
             Self::Temporary { cluster, .. } => Ok(PathBuf::from(&cluster.config().security.directory)),
-            Self::Running(_) => {
+            Self::Running { .. } => {
                 Err(DrillError::usage("this drill attacks a cluster: run it with --ephemeral"))
             }
         }
@@ -251,7 +263,9 @@ impl DrillCluster {
                 let brokers = cluster.config().brokers.iter().filter(|entry| entry.id == broker);
                 Ok(brokers.flat_map(|entry| entry.data_dirs()).map(PathBuf::from).collect())
             }
-            Self::Running(_) => Err(DrillError::usage("this drill deletes data: run it with --ephemeral")),
+            Self::Running { .. } => {
+                Err(DrillError::usage("this drill deletes data: run it with --ephemeral"))
+            }
         }
     }
 
@@ -259,7 +273,7 @@ impl DrillCluster {
     pub(crate) fn evidence_directory(&self) -> PathBuf {
         match self {
             Self::Temporary { cluster, .. } => cluster.directory().to_owned(),
-            Self::Running(_) => std::env::temp_dir(),
+            Self::Running { .. } => std::env::temp_dir(),
         }
     }
 
@@ -268,7 +282,7 @@ impl DrillCluster {
     /// # Errors
     /// Returns an error if a process cannot be started.
     pub async fn repair(&mut self) -> Result<(), DrillError> {
-        let Self::Running(control) = self else { return Ok(()) };
+        let Self::Running { control, .. } = self else { return Ok(()) };
         let repaired = wait_for("every process runs again", EXIT_DEADLINE, async || {
             for member in control.state()?.members {
                 match member.pid {
@@ -314,13 +328,40 @@ impl DrillCluster {
         Ok(topics::purge(&client, |name| deleted.iter().any(|own| own == name)).await?)
     }
 
+    /// Stores the result of a drill that began at `started_at`, in Unix milliseconds. The history
+    /// of the metadata then shows the drill as one row. A temporary cluster needs no record.
+    ///
+    /// # Errors
+    /// Returns an error if the controller does not store the record.
+    pub async fn record(&self, name: String, result: DrillResult, started_at: u64) -> Result<(), DrillError> {
+        let Self::Running { victims, .. } = self else { return Ok(()) };
+        let observer = self.observer()?;
+        let record = DrillRecord {
+            name,
+            result,
+            started_at,
+            ended_at: runtime::clock::unix_ms(),
+            brokers: self.brokers()?.into_iter().filter(|id| victims.contains(&broker_name(*id))).collect(),
+            nodes: observer.nodes().filter(|id| victims.contains(&node_name(*id))).collect(),
+        };
+        let request = PutKeyRequest {
+            value: serde_json::value::to_raw_value(&record).map_err(DrillError::failed)?,
+            if_revision: None,
+            session: None,
+            ttl_ms: Some(DrillRecord::TTL_MS),
+            max_wait_ms: None,
+        };
+        patient_client(&observer).call(&api::kv::put(&record.key(), &request)).await?;
+        Ok(())
+    }
+
     /// Waits until every member is ready.
     pub async fn wait_until_ready(&mut self) -> Result<(), DrillError> {
         match self {
             Self::Temporary { cluster, .. } => {
                 cluster.wait_until_ready(READY_DEADLINE).await.map(drop).map_err(DrillError::failed)
             }
-            Self::Running(control) => {
+            Self::Running { control, .. } => {
                 let members = control.state().map_err(DrillError::failed)?.members;
                 let urls: Vec<String> = members.into_iter().map(|member| member.url).collect();
                 wait_until_ready(&urls, READY_DEADLINE).await.map(drop).map_err(DrillError::failed)
@@ -375,7 +416,9 @@ impl DrillCluster {
             Self::Temporary { cluster, .. } => {
                 cluster.set_clock(name, difference).map_err(DrillError::failed)
             }
-            Self::Running(_) => Err(DrillError::usage("this drill changes clocks: run it with --ephemeral")),
+            Self::Running { .. } => {
+                Err(DrillError::usage("this drill changes clocks: run it with --ephemeral"))
+            }
         }
     }
 
@@ -386,7 +429,7 @@ impl DrillCluster {
                 let exited = cluster.take_exited().into_iter();
                 exited.map(|(name, status)| (name, describe_exit(status))).collect()
             }
-            Self::Running(_) => Vec::new(),
+            Self::Running { .. } => Vec::new(),
         }
     }
 
@@ -399,7 +442,7 @@ impl DrillCluster {
                 }
                 cluster.directory().to_owned()
             }
-            Self::Running(_) => PathBuf::new(),
+            Self::Running { .. } => PathBuf::new(),
         }
     }
 
@@ -408,7 +451,7 @@ impl DrillCluster {
         let count = |role| members.iter().filter(|member| member.role == role).count();
         let kind = match self {
             Self::Temporary { .. } => "a temporary cluster",
-            Self::Running(_) => "the running cluster",
+            Self::Running { .. } => "the running cluster",
         };
         Ok(format!("{kind} of {} metadata nodes and {} brokers", count(Role::Metadata), count(Role::Broker)))
     }

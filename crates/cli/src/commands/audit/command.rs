@@ -165,7 +165,7 @@ fn describe(event: &Value) -> String {
         text("/activity_name"),
         text("/actor/user/name"),
         text("/src_endpoint/ip"),
-        text("/message"),
+        text(if event.pointer("/unmapped/summary").is_some() { "/unmapped/summary" } else { "/message" }),
     )
 }
 

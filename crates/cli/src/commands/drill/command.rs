@@ -7,7 +7,8 @@ use std::{
 };
 
 use clap::{Args, Subcommand, ValueEnum};
-use drill::{Drill, DrillOptions, report::Verdict};
+use drill::{Drill, DrillCluster, DrillOptions, report::Verdict};
+use explain::history::DrillResult;
 use runtime::Tasks;
 use serde::Serialize;
 use settings::Quantity;
@@ -91,6 +92,12 @@ impl RunArgs {
         runtime::shutdown::watch_signals(&tasks)?;
         let mut cluster = self.cluster.open(connection, self.drill, self.old.as_deref()).await?;
         let earlier_topics = cluster.drill_topics().await;
+        let started_at = runtime::clock::unix_ms();
+        let record = async |cluster: &DrillCluster, result| {
+            if let Err(error) = cluster.record(self.drill.name(), result, started_at).await {
+                say!("cannot record the drill in the history: {error}");
+            }
+        };
         let report = tokio::select! {
             report = self.drill.run(options, &mut cluster) => Some(report?),
             _ = tasks.shutdown().requested() => None,
@@ -104,11 +111,14 @@ impl RunArgs {
             {
                 say!("cannot delete the drill's topics: {error}");
             }
+            record(&cluster, DrillResult::Interrupted).await;
             return Err(Failure::failed("the drill was interrupted and has no verdict"));
         };
+        let is_passed = report.verdict == Verdict::Pass;
+        record(&cluster, if is_passed { DrillResult::Passed } else { DrillResult::Failed }).await;
         report.failover = report.failover.filter(|_| self.record_times);
         connection.output.emit(&report)?;
-        if report.verdict == Verdict::Pass {
+        if is_passed {
             return Ok(());
         }
         if self.cluster.temporary.ephemeral {

@@ -3,13 +3,13 @@
 use std::io::{self, Write};
 
 use common::{BrokerId, Partition};
+use explain::effective_settings::{EffectiveValue, SettingSource, has_effect_on_topics};
 use http_api::BrokerInfo;
 use kafka_client::{Address, Cluster, ConfigSource, ConfigValue, TopicConfigs};
 use metadata_client::{MetadataClient, api};
 use serde::Serialize;
-use settings::{Configs, SettingFamily, topic_config};
+use settings::{Configs, SettingFamily};
 
-use super::configs::MIN_INSYNC_REPLICAS;
 use crate::{
     connection::ConnectionArgs,
     exit::Failure,
@@ -31,11 +31,8 @@ pub(crate) struct EffectiveConfigs {
 #[serde(rename_all = "camelCase")]
 struct EffectiveConfig {
     name: String,
-    value: String,
-    source: &'static str,
-    /// The effective value, if it differs from `value`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    in_force: Option<String>,
+    #[serde(flatten)]
+    effective: EffectiveValue,
 }
 
 impl EffectiveConfigs {
@@ -57,40 +54,36 @@ impl EffectiveConfigs {
         Ok(effective)
     }
 
-    /// Adds the effective value if `min.insync.replicas` exceeds the number of replicas. As in
-    /// Kafka, its partitions then require all of them.
     fn limit_min_insync_replicas(&mut self, replicas: usize) {
-        for config in self.configs.iter_mut().filter(|config| config.name == MIN_INSYNC_REPLICAS) {
-            let required = config.value.trim().parse::<usize>().ok();
-            let is_limited = required.is_some_and(|required| required > replicas);
-            config.in_force = is_limited.then(|| replicas.to_string());
+        for config in &mut self.configs {
+            config.effective.limit_to_replicas(&config.name, replicas);
         }
     }
 
     /// Combines the topic's `own` settings with the defaults that a broker reported. The broker may
     /// not have received the topic's latest changes yet.
     fn new(topic_name: &str, own: &Configs, reported: TopicConfigs) -> Self {
-        let has_effect = |name: &str| topic_config::setting(name).is_none_or(|setting| !setting.is_fixed());
         let effective = |(name, values): (String, Vec<ConfigValue>)| {
             let default = values.into_iter().find(|value| value.source != ConfigSource::Topic);
             let (value, source) = match own.get(&name) {
                 Some(value) => (value.clone(), ConfigSource::Topic),
                 None => default.map(|default| (default.value, default.source))?,
             };
-            Some(EffectiveConfig { name, value, source: source_name(source), in_force: None })
+            Some(EffectiveConfig { name, effective: EffectiveValue::new(&value, source_of(source)) })
         };
-        let configs = reported.values.into_iter().filter(|(name, _)| has_effect(name)).filter_map(effective);
+        let configs =
+            reported.values.into_iter().filter(|(name, _)| has_effect_on_topics(name)).filter_map(effective);
         Self { topic_name: topic_name.to_owned(), broker_id: reported.broker, configs: configs.collect() }
     }
 }
 
-fn source_name(source: ConfigSource) -> &'static str {
+fn source_of(source: ConfigSource) -> SettingSource {
     match source {
-        ConfigSource::Topic => "topic",
-        ConfigSource::Broker => "broker",
-        ConfigSource::Cluster => "cluster",
-        ConfigSource::Startup => "broker start",
-        ConfigSource::Default => "default",
+        ConfigSource::Topic => SettingSource::Topic,
+        ConfigSource::Broker => SettingSource::Broker,
+        ConfigSource::Cluster => SettingSource::Cluster,
+        ConfigSource::Startup => SettingSource::Startup,
+        ConfigSource::Default => SettingSource::Default,
     }
 }
 
@@ -108,12 +101,12 @@ impl Render for EffectiveConfigs {
     fn render(&self, out: &mut dyn Write) -> io::Result<()> {
         let mut table = Table::new(["SETTING", "VALUE", "SOURCE"]);
         for config in &self.configs {
-            let source = match config.source {
+            let source = match <&str>::from(config.effective.source) {
                 source if source.starts_with("broker") => format!("{source} ({})", self.broker_id),
                 source => source.to_owned(),
             };
-            let mut value = describe_value(SettingFamily::Topic, &config.name, &config.value);
-            if let Some(in_force) = &config.in_force {
+            let mut value = describe_value(SettingFamily::Topic, &config.name, &config.effective.value);
+            if let Some(in_force) = &config.effective.in_force {
                 value += &format!(" (in force: {in_force}, all replicas)");
             }
             table.row([config.name.clone(), value, source]);
@@ -125,6 +118,7 @@ impl Render for EffectiveConfigs {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::commands::shared::configs::MIN_INSYNC_REPLICAS;
 
     #[test]
     fn own_values_precede_the_defaults_of_the_broker() {
@@ -165,7 +159,7 @@ mod tests {
         let values = [(MIN_INSYNC_REPLICAS.to_owned(), vec![value])].into();
         let reported = TopicConfigs { broker: BrokerId(101), values };
         let mut configs = EffectiveConfigs::new("orders", &Configs::new(), reported);
-        let in_force = |configs: &EffectiveConfigs| configs.configs[0].in_force.clone();
+        let in_force = |configs: &EffectiveConfigs| configs.configs[0].effective.in_force.clone();
         configs.limit_min_insync_replicas(7);
         assert_eq!(in_force(&configs), None);
         configs.limit_min_insync_replicas(3);

@@ -12,6 +12,7 @@ use metadata_client::MetadataClient;
 use record_batch::{BatchBuilder, BuildError};
 use replica_manager::partition::{Partition, PartitionError, Partitions};
 use runtime::{StopSignal, clock};
+use serde_json::Value;
 use thiserror::Error;
 use tokio::{sync::mpsc, time::MissedTickBehavior};
 
@@ -152,6 +153,7 @@ impl AuditWriter {
                     // If the sender has timed out, it will resend the entries, so they are not
                     // written here.
                     if !written.is_closed() {
+                        let entries: Vec<Value> = entries.iter().map(AuditEntry::to_ocsf).collect();
                         append(partition, epoch, &entries, progress.version).await?;
                         let _ = written.send(());
                     }
@@ -182,12 +184,20 @@ impl AuditWriter {
                 return Ok(());
             };
             let recent = progress.select(&changes).iter();
-            let entries: Vec<AuditEntry> =
-                recent.map(|change| AuditEntry::of_change(change, &self.process)).collect();
+            let entries: Vec<Value> = recent.map(|change| change_event(change, &self.process)).collect();
             append(partition, epoch, &entries, last).await?;
             progress.version = last;
         }
     }
+}
+
+/// Converts a change to OCSF, and adds its sentence for people.
+fn change_event(change: &HistoryEntry, process: &str) -> Value {
+    let mut event = AuditEntry::of_change(change, process).to_ocsf();
+    if let Some(fields) = event.get_mut("unmapped").and_then(Value::as_object_mut) {
+        fields.insert("summary".to_owned(), explain::history::describe(change).line().into());
+    }
+    event
 }
 
 /// Whether the writer failed because another broker took over as leader.
@@ -200,7 +210,7 @@ fn is_leader_change(error: &WriteError) -> bool {
 async fn append(
     partition: &Arc<Partition>,
     epoch: LeaderEpoch,
-    entries: &[AuditEntry],
+    entries: &[Value],
     version: MetadataVersion,
 ) -> Result<(), WriteError> {
     if entries.is_empty() {
@@ -210,7 +220,7 @@ async fn append(
     let key = key_of(version);
     let mut batch = BatchBuilder::default();
     for entry in entries {
-        batch.record(now_ms, Some(key.as_bytes()), Some(entry.to_ocsf().to_string().as_bytes()));
+        batch.record(now_ms, Some(key.as_bytes()), Some(entry.to_string().as_bytes()));
     }
     let produced = partition.append_for_coordinator(batch.build(Offset(0))?.into(), epoch, None)?;
     if let Some(ack) = produced.ack {

@@ -210,6 +210,7 @@ fn the_openapi_document_contains_every_route() {
             paths::STORAGE_HOLDS,
             paths::STORAGE_LOGS,
             paths::STORAGE_METADATA,
+            paths::STORAGE_SETTINGS,
             paths::STORAGE_SNAPSHOT,
             paths::STORAGE_STATUS,
             paths::IMPORT,

@@ -343,7 +343,7 @@ async fn views(metadata: &str) {
     let kinds: Vec<&str> = history.as_array().unwrap().iter().map(|e| e["kind"].as_str().unwrap()).collect();
     assert_eq!(kinds.first(), Some(&"TOPIC_DELETED"), "{kinds:?}");
     assert_eq!(kinds.last(), Some(&"TOPIC_CREATED"), "{kinds:?}");
-    assert!(run(metadata, &["metadata", "history"]).await.stdout.contains("BROKER_REGISTERED"));
+    assert!(run(metadata, &["metadata", "history"]).await.stdout.contains("Broker 101 started"));
     selected_history(metadata).await;
 
     let brokers = run(metadata, &["broker", "list", "-o", "json"]).await.json();

@@ -157,8 +157,10 @@ impl Tables {
             (Some(topic), None) => Some(format!("topic:{topic}")),
             (None, broker) => broker.map(|id| format!("broker:{id}")),
         };
+        let omitted = query.omitted_subjects();
         let is_selected = |event: &&EventRow| {
             subject.as_ref().is_none_or(|subject| *subject == event.subject)
+                && omitted.as_ref().is_none_or(|start| !event.subject.starts_with(start))
                 && query.author.as_ref().is_none_or(|author| event.author.contains(author.as_str()))
                 && query.kind.as_ref().is_none_or(|kind| kind.is_empty() || kind.as_str() == event.kind)
                 && query.from_ms.is_none_or(|from_ms| i128::from(event.time_ms) >= i128::from(from_ms))

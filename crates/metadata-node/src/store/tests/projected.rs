@@ -307,6 +307,12 @@ async fn history_is_filtered_by_topic_broker_and_version(database: TestDatabase)
     assert_eq!(named(&[(3, "TOPIC_CREATED")]), versions(&running, of_a_before).await);
     let of_broker = HistoryQuery { broker: Some(BrokerId(102)), ..query(10) };
     assert_eq!(named(&[(2, "BROKER_REGISTERED")]), versions(&running, of_broker).await);
+    for (start, last) in
+        [("a", (4, "TOPIC_CREATED")), ("", (2, "BROKER_REGISTERED")), ("%", (6, "TOPIC_DELETED"))]
+    {
+        let others = HistoryQuery { except_topics: Some(start.into()), ..query(1) };
+        assert_eq!(named(&[last]), versions(&running, others).await, "{start}");
+    }
     let of_kind = HistoryQuery { kind: Some("TOPIC_CREATED".into()), ..query(1) };
     assert_eq!(named(&[(4, "TOPIC_CREATED")]), versions(&running, of_kind).await);
     let (from_ms, to_ms) = (Some(1_700_000_000_005), Some(1_700_000_000_006));

@@ -44,6 +44,18 @@ export const responses = [
     { version: 48130, time: now - 2000, author: 'controller:1', requestId: null, kind: 'BROKER_STATUS_CHANGED', subject: 'broker:103', before: 'ONLINE', after: { kind: 'BROKER_STATUS_CHANGED', brokerId: 103, status: 'OFFLINE' } },
     { version: 48129, time: now - 3000, author: 'broker:101', requestId: null, kind: 'PARTITIONS_CHANGED', subject: 'topic:orders', before: [partition(0)], after: { kind: 'PARTITIONS_CHANGED', topicName: 'orders', partitions: [partition(0, [101, 102])] } },
   ]],
+  ['/api/v1/timeline', { events: [
+    { firstVersion: 48132, version: 48400, time: now - 500, author: 'User:alice at 10.0.4.17', text: 'Drill kill-broker passed', note: 'stopped broker 102', state: 'ok', workload: 'drill', drill: { startedAt: now - 500, endedAt: now - 100, nodes: [] },
+      details: [{ firstVersion: 48200, version: 48200, time: now - 400, author: 'controller:1', text: 'Broker 102 is OFFLINE', note: '', state: 'bad', subject: 'broker:102' }] },
+    { firstVersion: 48131, version: 48131, time: now - 1000, author: 'User:alice at 10.0.4.17', text: 'Settings of orders changed', note: 'retention.ms 7 d → 1 d', state: 'ok', subject: 'topic:orders',
+      settings: [{ name: 'retention.ms', before: '7 d', after: '1 d' }], entry: { before: { 'retention.ms': '604800000' }, after: { topicName: 'orders' } } },
+    { firstVersion: 48130, version: 48130, time: now - 2000, author: 'controller:1', text: 'Broker 103 is OFFLINE', note: '', state: 'bad', subject: 'broker:103' },
+    { firstVersion: 48129, version: 48129, time: now - 3000, author: 'broker:101', text: 'Broker 103 fell out of sync in partition orders:0', note: '', state: 'warn', subject: 'topic:orders' },
+  ] }],
+  ['/api/v1/settings', { missingBrokers: [103], settings: [
+    { name: 'log.retention.ms', value: '1000', text: '1 s', source: 'cluster', own: '1000', allowed: 'a whole number', doc: 'How long records stay.', exceptions: [{ brokerId: 101, value: '2000', text: '2 s', source: 'broker' }] },
+    { name: 'num.io.threads', value: '8', text: '8', source: 'default', locked: 'only at the start', allowed: 'a whole number', doc: 'Threads.' },
+  ] }],
   ['/api/v1/metadata/cluster', {
     version: 48100, totalPartitions: 1, brokers: [broker(101), broker(102, 'OFFLINE')],
     topics: [{ topicName: 'orders', topicId: '1', configs: {}, partitions: [{ ...partition(0), leader: null }] }],
@@ -74,7 +86,6 @@ export const responses = [
   ['/api/v1/lists/partitions', { 0: { logStartOffset: 1200, highWatermark: 94418213, sizeBytes: 52e9 } }],
   ['/api/v1/lists/groups', { rows: [group], total: 1 }],
   ['/api/v1/metadata/topics/orders', { topicName: 'orders', topicId: '1', numPartitions: 2, replicationFactor: 3, configs: { 'retention.ms': '86400000' }, partitions: [partition(0), partition(1, [101, 102])] }],
-  ['/api/v1/metadata/brokers/102/configs', { configs: { 'log.retention.ms': '1000' } }],
   ['/api/v1/topics/orders/writers', { writers: [{ producer: { clientId: 'checkout-7', host: '10.0.4.21', user: 'User:ANONYMOUS', software: 'librdkafka/2.6.0' }, recordsPerSecond: 140.2, lastReceivedAt: now, partitions: [{ partition: 0, lastOffset: 7 }] }], missingBrokers: [103] }],
   ['/api/v1/topics/orders/partitions/0/records/7/trace', { producer: { clientId: 'checkout-7', host: '10.0.4.21', user: 'User:alice', software: 'librdkafka/2.6.0' }, receivedAt: now, brokerId: 101, leaderEpoch: 3, confirmedBy: [{ brokerId: 101, afterUs: 800 }, { brokerId: 103, afterUs: 2100 }], committedAfterUs: 4200 }],
   ['/api/v1/topics/orders/partitions/0/records', { records: [record(0, 7, 'user-1', '{"total": 12.50, "items": []}')], highWatermark: 8, lastStableOffset: 8, logStartOffset: 0, nextOffset: 8 }],

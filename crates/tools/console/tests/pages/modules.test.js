@@ -7,7 +7,8 @@ const root = install();
 const { html, nothing, render, repeat, svg } = await import('../../assets/view.js');
 const format = await import('../../assets/format.js');
 const { area, ceiling, labels, line, replicas, timeTicks } = await import('../../assets/charts.js');
-const { recordBody, resetBody, restoreSettings } = await import('../../assets/actions.js');
+const { recordBody, resetBody } = await import('../../assets/actions.js');
+const { restoreSettings } = await import('../../assets/settings.js');
 const { forecast } = await import('../../assets/group.js');
 const { pretty } = await import('../../assets/records.js');
 const { entries } = await import('../../assets/quorum.js');
@@ -15,7 +16,7 @@ const { summarize } = await import('../../assets/report.js');
 const { newestFirst, partitionOfKey, search } = await import('../../assets/search.js');
 const { guarantees, headline, verdict } = await import('../../assets/drills.js');
 const { elections, lanes, messages } = await import('../../assets/elections.js');
-const { eventSource, metadataEvents, rebalanceEvent } = await import('../../assets/events.js');
+const { eventSource, mergeEvents, rebalanceEvent } = await import('../../assets/events.js');
 const { eventsNear, lastEvent } = await import('../../assets/past.js');
 const { paths } = await import('../../assets/failover.js');
 const { subjectOf } = await import('../../assets/palette.js');
@@ -102,10 +103,12 @@ test('keys and their values keep their text', () => {
 });
 
 test('a change of settings can be undone', () => {
-  const { dmq, curl } = restoreSettings({ time: 0, before: { a: '1', c: '3' }, after: { topicName: 'orders', configs: { a: '2', b: '1', c: '3' } } }).command({});
+  const { dmq, curl } = restoreSettings({
+    entry: { before: { a: '1', c: '3' }, after: { topicName: 'orders' } }, settings: [{ name: 'a', before: '1 ms', after: '2 ms' }, { name: 'b', before: null, after: '1' }, { name: 'c', before: '3', after: '3' }],
+  }).command({});
   assert.equal(dmq, 'dmq topic config orders -c a=1 --reset b');
   assert.ok(curl.includes('{"configs":{"a":"1","b":null}}'), curl);
-  assert.ok(restoreSettings({ time: 0, before: null, after: { configs: { a: '2' } } }).command({}).dmq === 'dmq cluster config --reset a');
+  assert.ok(restoreSettings({ entry: { before: null, after: {} }, settings: [{ name: 'a', before: null, after: '2' }] }).command({}).dmq === 'dmq cluster config --reset a');
 });
 
 test('offsets are reset to a place or by a number', () => {
@@ -174,17 +177,11 @@ test('a report counts the part of each outage that is in its period', () => {
   assert.deepEqual([...found.brokers, ...found.partitions].map(it => [it.name, it.total]), [['broker 1', 50], ['old:0', 10]]);
 });
 
-test('the changes of one incident are one event', () => {
-  const entry = (version, time, kind, after, before = null) => ({ version, time, author: 'controller:1', kind, subject: '', before, after });
-  const isr = (version, time, topicName, [leader, ...rest], [former, ...others]) =>
-    entry(version, time, 'PARTITIONS_CHANGED', { topicName, partitions: [{ id: 0, leader, isr: [leader, ...rest] }] }, [{ id: 0, leader: former, isr: [former, ...others] }]);
-  const found = metadataEvents([
-    isr(9, 90000, 'a', [1, 2, 3], [1, 2]), isr(8, 9100, 'b', [1, 3], [1]), isr(7, 9000, 'a', [1, 3], [1]),
-    isr(5, 1000, 'b', [1], [1, 3]), isr(5, 1000, 'a', [1], [3, 1]), entry(5, 1000, 'BROKER_STATUS_CHANGED', { brokerId: 3, status: 'OFFLINE' }),
-  ]);
-  assert.deepEqual(found.map(it => [it.version, it.state, it.text, it.note]), [
-    [9, 'ok', 'Broker 3 caught up in partition a:0', 'a'], [8, 'ok', 'Broker 3 caught up in 2 partitions', 'b and a'], [5, 'bad', 'Broker 3 is OFFLINE', 'new leader for partition a:0'],
-  ]);
+test('a drill absorbs only the elections that it has caused', () => {
+  const [caused, real, later] = [[2, 150], [3, 160], [2, 300]].map(([former, time]) => ({ former, time }));
+  const events = mergeEvents([{ time: 100, drill: { startedAt: 100, endedAt: 200, nodes: [2] } }], [[later, real, caused]]);
+  assert.deepEqual(events.map(it => it.time), [300, 160, 100]);
+  assert.deepEqual(events[2].details, [caused]);
 });
 
 test('a rebalance is read from a line of a log file', () => {
@@ -200,9 +197,9 @@ test('a minute is explained by its failures', () => {
 });
 
 test('changes are in the order of their versions if their times go backwards', () => {
-  const entry = (version, time) => ({ version, time, author: 'controller:1', kind: 'BROKER_REMOVED', subject: '', before: null, after: { brokerId: version } });
+  const entry = (version, time) => ({ firstVersion: version, version, time, state: 'ok' });
   const rebalance = { time: 3000, state: 'ok', isRoutine: true };
-  const events = eventSource().merge([entry(8, 4000), entry(7, 2000), entry(6, 2001)], [rebalance]);
+  const events = eventSource().merge([entry(8, 4000), entry(7, 2000), entry(6, 2001)], [[rebalance]]);
   assert.deepEqual(events.map(it => it.version), [8, undefined, 7, 6]);
   assert.deepEqual(eventsNear(events, 0).map(it => it.version), [6, 7, 8]);
   assert.equal(events[lastEvent(events, 6, 2001)].version, 6);

@@ -115,7 +115,7 @@ test('the other parts of a topic are shown', async () => {
   for (const part of ['checkout-7 at 10.0.4.21, librdkafka/2.6.0', 'Brokers without a response: 103']) assert.ok(producers.includes(part), producers);
   assert.ok((await show(pages.topicPage('orders', search('tab=groups')))).includes('billing 72 s25'));
   assert.ok((await show(pages.topicPage('orders', search('tab=settings')))).includes('retention.ms'));
-  assert.ok((await show(pages.topicPage('orders', search('tab=history')))).includes('retention.ms: 604800000 → 86400000'));
+  assert.ok((await show(pages.topicPage('orders', search('tab=history')))).includes('retention.ms 7 d → 1 d'));
 });
 
 test('a group shows why it is behind', async () => {
@@ -163,6 +163,13 @@ test('topics, groups and brokers are shown at an earlier time, which links keep'
   const links = [...root.elements()].map(element => element.getAttribute('href'));
   for (const link of [`/topics?at=${at}`, `/logs?until=${at}`, '/groups/billing']) assert.ok(links.includes(link), link);
   assert.ok((await show(pages.earlierPage('groups', 'billing', at + 600_000))).includes('the lag of billing was not recorded.'));
+});
+
+test('a drill is one row of the timeline, and not its headline', async () => {
+  app.overview.problems[0].value = 72000;
+  const text = await show(pages.timelinePage());
+  for (const part of ['Drill kill-broker passed', '−retention.ms 7 d+retention.ms 1 d', 'because member worker-3 is stuck']) assert.ok(text.includes(part), `${part} is missing in ${text}`);
+  assert.ok(!text.includes('Broker 102 is OFFLINE') && !/Last event at [^.]*Drill/.test(text), text);
 });
 
 test('a report covers the period in its address', async () => {

@@ -92,6 +92,7 @@ fn read_case(path: &str) -> Option<RouteCase> {
         | paths::USER | paths::QUOTAS | paths::SNAPSHOT | paths::KEY_SNAPSHOT | paths::REASSIGNMENTS
         | paths::FEATURES | paths::RAFT_STATUS | paths::RAFT_LOG | paths::RAFT_EVENTS
         | paths::RAFT_TERMS | paths::RAFT_MEMBERS | paths::STORAGE_STATUS | paths::STORAGE_LOGS
+        | paths::STORAGE_SETTINGS
         | paths::STORAGE_HOLDS | paths::STORAGE_BLOCKED_GROUPS | paths::STORAGE_SNAPSHOT
         | paths::CONNECTIONS | paths::RECORD_TRACE | paths::WRITERS | paths::GROUP | paths::GROUP_DEAD
         | paths::GROUP_FINISHED | paths::SHARE_STATES | paths::QUEUES | paths::QUEUE | paths::JOB

@@ -95,7 +95,7 @@ pub(super) const JOBS: &[Job] = &[
     ),
     show(
         "see what changed in the last minutes, and who did it",
-        "TOPIC_CREATED",
+        "Topic orders created",
         &[
             "metadata history --since 15m",
             "metadata history --since yesterday",
@@ -108,7 +108,7 @@ pub(super) const JOBS: &[Job] = &[
     ),
     show(
         "see all changes of a topic",
-        "TOPIC_CREATED",
+        "Topic orders created",
         &["metadata history --topic orders", "metadata history --topic orders -o wide"],
     ),
     show("list the brokers", "ONLINE", &["broker list", "broker ls", "get nodes", "get brokers", "brokers"]),

@@ -707,6 +707,14 @@ async fn a_drill_kills_a_controller_that_was_started_by_hand() {
     let report = String::from_utf8_lossy(&drill.stdout);
     assert!(drill.status.success(), "{}{report}", stderr(&drill));
     assert!(!by_hand.wait().await.unwrap().success(), "the drill killed it");
+    // Each node has its own copy of the history and of the drill's record.
+    let is_one_row = async || {
+        let history = directory.run(&["metadata", "history"]).await;
+        let history = String::from_utf8_lossy(&history.stdout).into_owned();
+        let is_folded = history.contains("Drill kill-controller passed, stopped node 2");
+        if is_folded && !history.contains("drill-") { Ok(()) } else { Err(history) }
+    };
+    wait_for("the drill is one row", DEADLINE, is_one_row).await.unwrap();
     let (status, text) = up.interrupt().await;
     assert_eq!(status.code(), Some(0), "{text}");
 }

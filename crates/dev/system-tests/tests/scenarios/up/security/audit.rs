@@ -96,6 +96,8 @@ async fn the_audit_log_is_complete_after_a_restart() {
     let quotas = "QUOTAS_CHANGED cluster; user: alice";
     let entries = wait_for_entry(&cluster, "CHANGE", "User:admin", quotas).await;
     check_changes(&cluster, &entries).await;
+    let mut summaries = entries.iter().filter_map(|entry| entry["unmapped"]["summary"].as_str());
+    assert!(summaries.any(|text| text.starts_with("Quotas of user alice changed")), "{entries:#?}");
     let latest = cluster.run(testkit::dmq(), &["audit"], "").await;
     let text = String::from_utf8_lossy(&latest.stdout);
     assert!(latest.status.success() && text.contains("  User:"), "{text}{}", stderr(&latest));
