@@ -304,7 +304,7 @@ fn correct_acl(words: &[&str]) -> Option<String> {
     let is_change = match (noun, verb) {
         // These are real `dmq` commands. Unless a Kafka-style principal is given, the error is just
         // a typo.
-        ("acl" | "acls", "add") | ("allow" | "deny", _) => principal.is_some(),
+        ("acl" | "acls", "add") | ("acl", "remove") | ("allow" | "deny", _) => principal.is_some(),
         ("acl" | "acls", "create" | "new") => true,
         ("acl" | "acls", _) => is_removal || has(&["--add", "--producer", "--consumer"]),
         _ => false,

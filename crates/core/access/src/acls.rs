@@ -127,7 +127,7 @@ impl Acls {
         if self.contains(binding) {
             return false;
         }
-        let pattern = binding.pattern();
+        let pattern = binding.resource_pattern();
         self.change_rules(&binding.principal, |rules| {
             let mut of_pattern = rules.get(&pattern).cloned().unwrap_or_default();
             let rule = Rule::new(binding);
@@ -152,7 +152,7 @@ impl Acls {
         if !self.contains(binding) {
             return false;
         }
-        let pattern = binding.pattern();
+        let pattern = binding.resource_pattern();
         self.change_rules(&binding.principal, |rules| {
             let mut of_pattern = rules.get(&pattern).cloned().unwrap_or_default();
             let rule = Rule::new(binding);
@@ -180,7 +180,7 @@ impl Acls {
 
     pub fn contains(&self, binding: &AclBinding) -> bool {
         let rules = self.by_principal.get(&binding.principal);
-        let of_pattern = rules.and_then(|rules| rules.get(&binding.pattern()));
+        let of_pattern = rules.and_then(|rules| rules.get(&binding.resource_pattern()));
         of_pattern.is_some_and(|rules| rules.contains(&Rule::new(binding)))
     }
 

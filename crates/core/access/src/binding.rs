@@ -242,7 +242,7 @@ impl AclBinding {
         Ok(())
     }
 
-    pub(crate) fn pattern(&self) -> ResourcePattern {
+    pub(crate) fn resource_pattern(&self) -> ResourcePattern {
         ResourcePattern {
             resource_type: self.resource_type,
             pattern_type: self.pattern_type,

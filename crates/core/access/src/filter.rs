@@ -5,7 +5,7 @@ use utoipa::{IntoParams, ToSchema};
 
 use crate::{
     acls::AclRef,
-    binding::{AclPrincipal, PatternType, Permission, ResourceType, WILDCARD},
+    binding::{AclBinding, AclPrincipal, PatternType, Permission, ResourceType, WILDCARD},
     operation::Operation,
 };
 
@@ -68,6 +68,22 @@ impl PatternFilter {
 }
 
 impl AclFilter {
+    /// Returns the filter that matches only this ACL.
+    pub fn exactly(acl: &AclBinding) -> Self {
+        Self {
+            resource_type: Some(acl.resource_type),
+            resource_name: Some(acl.resource_name.clone()),
+            pattern_type: match acl.pattern_type {
+                PatternType::Literal => PatternFilter::Literal,
+                PatternType::Prefixed => PatternFilter::Prefixed,
+            },
+            principal: Some(acl.principal.clone()),
+            host: Some(acl.host.clone()),
+            operation: Some(acl.operation),
+            permission: Some(acl.permission),
+        }
+    }
+
     /// Whether the filter selects every possible ACL.
     pub fn matches_all(&self) -> bool {
         matches!(self.pattern_type, PatternFilter::Any | PatternFilter::Match)

@@ -190,6 +190,22 @@ impl fmt::Display for Denial {
 
 impl std::error::Error for Denial {}
 
+impl Denial {
+    /// Parses the text of a denial, as the audit log contains it.
+    pub fn parse(text: &str) -> Option<Self> {
+        let (operation, resource) = text.strip_prefix("missing ")?.split_once(" permission on ")?;
+        let (resource_type, name) = match resource.split_once(" `") {
+            Some((resource_type, name)) => (resource_type, Some(name.strip_suffix('`')?.to_owned())),
+            None => (resource.strip_prefix("any ")?, None),
+        };
+        Some(Self {
+            operation: *Operation::VALUES.iter().find(|it| it.to_string() == operation)?,
+            resource_type: *ResourceType::VALUES.iter().find(|it| it.to_string() == resource_type)?,
+            name,
+        })
+    }
+}
+
 /// The effect of a denial.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Mode {

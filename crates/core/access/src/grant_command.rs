@@ -10,29 +10,31 @@ pub fn grant_command(
     resource_type: ResourceType,
     name: &str,
 ) -> String {
-    let (user, name) = (quoted(principal.strip_prefix("User:").unwrap_or(principal)), quoted(name));
+    let user = quoted(principal.strip_prefix("User:").unwrap_or(principal));
+    let resource = resource_option(resource_type, name);
     match (resource_type, operation) {
-        (ResourceType::Topic, Operation::Write) => format!("dmq allow {user} produce {name}"),
-        (ResourceType::Topic, Operation::Read) => format!("dmq allow {user} consume {name}"),
-        (ResourceType::Group, Operation::Read) => format!("dmq allow {user} consume --group {name}"),
-        (resource_type, operation) => {
-            let resource = match resource_type {
-                ResourceType::Topic => format!("--topic {name}"),
-                ResourceType::Group => format!("--group {name}"),
-                ResourceType::TransactionalId => format!("--transactional-id {name}"),
-                ResourceType::Key => format!("--key {name}"),
-                ResourceType::Cluster | ResourceType::DelegationToken | ResourceType::User => {
-                    "--cluster".to_owned()
-                }
-            };
-            format!("dmq acl add {user} {operation} {resource}")
-        }
+        (ResourceType::Topic, Operation::Write) => format!("dmq allow {user} produce {}", quoted(name)),
+        (ResourceType::Topic, Operation::Read) => format!("dmq allow {user} consume {}", quoted(name)),
+        (ResourceType::Group, Operation::Read) => format!("dmq allow {user} consume {resource}"),
+        _ => format!("dmq acl add {user} {operation} {resource}"),
+    }
+}
+
+/// Returns the option of `dmq acl` that names a resource.
+pub(crate) fn resource_option(resource_type: ResourceType, name: &str) -> String {
+    let name = quoted(name);
+    match resource_type {
+        ResourceType::Topic => format!("--topic {name}"),
+        ResourceType::Group => format!("--group {name}"),
+        ResourceType::TransactionalId => format!("--transactional-id {name}"),
+        ResourceType::Key => format!("--key {name}"),
+        ResourceType::Cluster | ResourceType::DelegationToken | ResourceType::User => "--cluster".to_owned(),
     }
 }
 
 /// Quotes a string for a shell if it has special characters. Control characters, which could
 /// manipulate a terminal, become `?`.
-fn quoted(text: &str) -> String {
+pub(crate) fn quoted(text: &str) -> String {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"._-/:@=,+".contains(&byte);
     if !text.is_empty() && text.bytes().all(is_plain) {
         return text.to_owned();

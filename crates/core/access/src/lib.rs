@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`binding`], [`filter`] | ACLs, and their selection as in Kafka's `DescribeAcls` |
 //! | [`acls`], [`mod@authorize`] | all ACLs with an index, and the decision about a request |
+//! | [`grant`] | activities such as `produce`, and their ACLs |
 //! | [`gate`], [`subject`] | the only access to data: [`Gate`] creates [`Allowed`] values |
 //! | [`users`], [`role`] | users with their passwords, tokens and roles |
 //! | [`scram`], [`plain`], [`token`], [`certificate_names`] | verify credentials |
@@ -22,6 +23,7 @@ mod digest;
 pub mod distinguished_name;
 pub mod filter;
 pub mod gate;
+pub mod grant;
 mod grant_command;
 mod host;
 mod kafka_enum;
@@ -35,6 +37,7 @@ pub mod secret;
 pub mod subject;
 pub mod token;
 pub mod users;
+mod wording;
 mod work_owner;
 
 pub use acls::{AclRef, Acls};

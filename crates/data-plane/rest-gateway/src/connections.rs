@@ -5,7 +5,7 @@ use std::{cmp::Reverse, collections::BTreeMap, sync::Arc};
 use axum::{Json, extract::State, http::HeaderMap};
 use common::{BrokerId, BrokerStatus};
 use http_api::{
-    connections::{ConnectedClient, ConnectedClients},
+    connections::{ConnectedClient, ConnectedClients, ThrottledClients},
     headers, paths,
     records::ClientInfo,
 };
@@ -16,10 +16,14 @@ use super::{context::Context, records::describe_client};
 /// Maximum number of clients in a response.
 const CLIENTS_MAX: usize = 10_000;
 
+/// Maximum number of exhausted quotas in a response.
+const THROTTLED_MAX: usize = 1_000;
+
 /// List the connected Kafka clients
 ///
 /// Connections with the same client id, user, address and software are merged into one entry. At
-/// most the 10,000 most recently active entries are returned.
+/// most the 10,000 most recently active entries are returned. `throttled` lists up to 1,000
+/// exhausted quotas.
 #[utoipa::path(
     get,
     path = paths::CONNECTIONS,
@@ -43,6 +47,8 @@ pub(super) async fn list(
         }
     });
     let mut found: Vec<ConnectedClient> = own.collect();
+    let own = context.quotas.throttled(THROTTLED_MAX).into_iter();
+    let mut throttled: BTreeMap<_, _> = own.map(|clients| (clients, vec![context.broker_id])).collect();
     let mut missing_brokers = Vec::new();
     if !request_headers.contains_key(headers::FORWARDED_BY) {
         let online: Vec<BrokerId> = context.image.read(|state| {
@@ -50,10 +56,19 @@ pub(super) async fn list(
             online.map(|broker| broker.broker_id).collect()
         });
         let (responses, missing) = context.records.peers.ask_all(online, paths::CONNECTIONS).await;
-        found.extend(responses.into_iter().flat_map(|(_, response): (_, ConnectedClients)| response.clients));
+        for (_, ConnectedClients { clients, throttled: others, .. }) in responses {
+            found.extend(clients);
+            for ThrottledClients { entity, quota, brokers } in others {
+                throttled.entry((quota, entity)).or_default().extend(brokers);
+            }
+        }
         missing_brokers = missing;
     }
-    Ok(Json(ConnectedClients { clients: merge(found), missing_brokers }))
+    let throttled = throttled.into_iter().take(THROTTLED_MAX).map(|((quota, entity), mut brokers)| {
+        brokers.sort_unstable();
+        ThrottledClients { entity, quota, brokers }
+    });
+    Ok(Json(ConnectedClients { clients: merge(found), missing_brokers, throttled: throttled.collect() }))
 }
 
 /// Merges the entries for each client and sorts them, most recently active first.

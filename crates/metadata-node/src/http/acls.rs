@@ -37,6 +37,8 @@ pub(super) async fn list(
     let list = api.consensus.read(|state| AclList {
         acls: state.access().acls().matching(&filter),
         metadata_version: state.version(),
+        authorization: api.authorizer.mode().as_str().to_owned(),
+        super_users: api.authorizer.super_users().cloned().collect(),
     });
     Ok(Json(list))
 }

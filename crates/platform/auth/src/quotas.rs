@@ -14,7 +14,7 @@ use std::{
 
 use access::{
     WorkOwner,
-    quota::{EffectiveQuota, QuotaBuckets, QuotaKey, Quotas},
+    quota::{EffectiveQuota, QuotaBuckets, QuotaEntity, QuotaKey, Quotas},
 };
 use common::PrincipalName;
 use http_api::{ErrorCode, Problem};
@@ -171,6 +171,11 @@ impl QuotaLimiter {
             Some(per_second) => self.buckets.connect(client.address(), per_second, self.started_at.elapsed()),
             None => Ok(()),
         }
+    }
+
+    /// Returns up to `count_max` groups of clients that had to wait in the last ten seconds.
+    pub fn throttled(&self, count_max: usize) -> Vec<(QuotaKey, QuotaEntity)> {
+        self.buckets.throttled(&self.quotas(), count_max, self.started_at.elapsed())
     }
 
     /// Returns the maximum fetch response size for this client, if it has a quota.

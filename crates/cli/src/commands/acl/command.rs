@@ -7,13 +7,14 @@ use std::{
 };
 
 use access::{
-    AclBinding, AclFilter, AclPrincipal, Acls, Identity, Operation, PatternFilter, PatternType, Permission,
-    Policy, Reason, ResourceType, binding::CLUSTER_NAME,
+    AclBinding, AclFilter, AclPrincipal, Operation, PatternFilter, Permission, ResourceType,
+    binding::CLUSTER_NAME,
+    grant::{self, Grant, InvalidGrant, Scope, parse_principal},
 };
 use clap::{Args, Subcommand, ValueEnum};
-use common::{PrincipalName, topic_name::INTERNAL_TOPICS};
+use common::PrincipalName;
 use explain::text::shell_word;
-use http_api::acls::AlterAclsRequest;
+use http_api::acls::{AccessAnswer, AccessQuestion, AlterAclsRequest};
 use metadata_client::{MetadataClient, api};
 use serde::Serialize;
 
@@ -38,8 +39,26 @@ pub(crate) enum Activity {
     Manage,
     /// View the state and settings of the cluster, all topics and all groups
     Monitor,
-    /// Perform any operation on the cluster, all topics and all groups
+    /// Perform any operation on the cluster, all topics, groups and keys
     Admin,
+}
+
+impl From<Activity> for grant::Activity {
+    fn from(activity: Activity) -> Self {
+        match activity {
+            Activity::Produce => Self::Produce,
+            Activity::Consume => Self::Consume,
+            Activity::Manage => Self::Manage,
+            Activity::Monitor => Self::Monitor,
+            Activity::Admin => Self::Admin,
+        }
+    }
+}
+
+impl From<InvalidGrant> for Failure {
+    fn from(error: InvalidGrant) -> Self {
+        Self::usage(error.to_string())
+    }
 }
 
 /// The arguments of `dmq allow` and `dmq deny`.
@@ -79,30 +98,35 @@ pub(crate) enum AclCommand {
         watch: WatchArgs,
     },
     /// Allow a single operation. Use `dmq allow` for common combinations
-    Add(AddAclArgs),
+    Add(SingleAclArgs),
+    /// Remove a single ACL. `dmq allow --remove` removes the combinations
+    Remove(SingleAclArgs),
     /// Show which requests would be refused if `security.authorization` were `enforce`
     ///
     /// Covers the last 24 hours and prints the command that would allow each request.
     /// `security.authorization` must be `report`.
     WouldRefuse,
-    /// Show whether a user may perform an operation on a topic, and which ACL determines this
+    /// Show whether a user may perform an operation, and which ACL determines this
     Why {
         /// Name of the user, without `User:`
         user: String,
         /// Operation, such as `read` or `describe-configs`
         #[arg(value_parser = parse_operation)]
         operation: Operation,
-        /// Name of the topic
-        topic: String,
+        /// Name of the topic; the same as --topic
+        #[arg(value_name = "TOPIC", group = "ResourceArgs")]
+        name: Option<String>,
+        #[command(flatten)]
+        resource: ResourceArgs,
         /// Client IP address
         #[arg(long, default_value = "127.0.0.1")]
         host: IpAddr,
     },
 }
 
-/// The arguments of `dmq acl add`.
+/// The arguments of `dmq acl add` and `dmq acl remove`.
 #[derive(Debug, Args)]
-pub(crate) struct AddAclArgs {
+pub(crate) struct SingleAclArgs {
     /// Name of the user, without `User:`; `*` means all users, and `Role:NAME` all users with that
     /// role
     user: String,
@@ -111,6 +135,9 @@ pub(crate) struct AddAclArgs {
     operation: Operation,
     #[command(flatten)]
     resource: ResourceArgs,
+    /// The ACL denies the operation
+    #[arg(long)]
+    deny: bool,
     /// Client IP address or network, such as `10.0.0.0/8`
     #[arg(long, default_value = "*")]
     host: String,
@@ -119,7 +146,7 @@ pub(crate) struct AddAclArgs {
 /// The resource of an ACL.
 #[derive(Debug, Args)]
 #[group(required = true, multiple = false)]
-struct ResourceArgs {
+pub(crate) struct ResourceArgs {
     /// Topic; `orders-*` means all names with this prefix, and `*` all topics
     #[arg(long)]
     topic: Option<String>,
@@ -137,35 +164,30 @@ struct ResourceArgs {
     cluster: bool,
 }
 
-impl AddAclArgs {
-    fn rule(&self) -> Result<AclBinding, Failure> {
-        let ResourceArgs { topic, group, transactional_id, key, cluster: _ } = &self.resource;
+impl ResourceArgs {
+    fn resource(&self) -> (ResourceType, String) {
+        let Self { topic, group, transactional_id, key, cluster: _ } = self;
         let named = [
             (ResourceType::Topic, topic),
             (ResourceType::Group, group),
             (ResourceType::TransactionalId, transactional_id),
             (ResourceType::Key, key),
         ];
-        let named = named.into_iter().find_map(|(kind, name)| Some((kind, name.as_deref()?)));
-        let (resource_type, name) = named.unwrap_or((ResourceType::Cluster, CLUSTER_NAME));
-        let (resource_name, pattern_type) = pattern_from(name);
-        Ok(AclBinding {
-            resource_type,
-            resource_name,
-            pattern_type,
-            principal: principal(&self.user)?,
-            host: self.host.clone(),
-            operation: self.operation,
-            permission: Permission::Allow,
-        })
+        let named = named.into_iter().find_map(|(kind, name)| Some((kind, name.clone()?)));
+        named.unwrap_or_else(|| (ResourceType::Cluster, CLUSTER_NAME.to_owned()))
     }
 }
 
-/// Parses `orders-*` as a prefix. `*` stands for all names.
-fn pattern_from(name: &str) -> (String, PatternType) {
-    match name.strip_suffix('*').filter(|prefix| !prefix.is_empty()) {
-        Some(prefix) => (prefix.to_owned(), PatternType::Prefixed),
-        None => (name.to_owned(), PatternType::Literal),
+impl SingleAclArgs {
+    fn rules(&self) -> Result<Vec<AclBinding>, InvalidGrant> {
+        let (resource_type, name) = self.resource.resource();
+        let grant = Grant {
+            user: self.user.clone(),
+            permission: if self.deny { Permission::Deny } else { Permission::Allow },
+            scope: Scope::Operation { operation: self.operation, resource_type, name },
+            host: self.host.clone(),
+        };
+        grant.acls()
     }
 }
 
@@ -177,14 +199,8 @@ impl RuleArgs {
         connection: &ConnectionArgs,
     ) -> Result<(), Failure> {
         let rules = self.rules(permission)?;
-        let request = if self.remove {
-            AlterAclsRequest { remove: rules.iter().map(exactly).collect(), ..AlterAclsRequest::default() }
-        } else {
-            AlterAclsRequest { add: rules.clone(), ..AlterAclsRequest::default() }
-        };
         let client = connection.client()?;
-        let response = client.call(&api::alter_acls(&request)).await?;
-        let changed = if self.remove { response.removed.concat() } else { rules.clone() };
+        let changed = alter(&client, &rules, self.remove).await?;
         connection.output.emit(&AclTable(changed.clone()))?;
         if self.remove {
             return self.check_removal(&rules, &changed);
@@ -199,17 +215,13 @@ impl RuleArgs {
     /// Fails if no ACL was removed for a named resource, so that a typo does not look like a
     /// revocation.
     fn check_removal(&self, rules: &[AclBinding], removed: &[AclBinding]) -> Result<(), Failure> {
-        let is_everywhere = matches!(self.activity, Activity::Admin | Activity::Monitor);
+        let is_everywhere = grant::Activity::from(self.activity).is_everywhere();
         let is_missing = |rule: &&AclBinding| {
             let is_same =
-                |acl: &AclBinding| acl.resource_type == rule.resource_type && pattern(acl) == pattern(rule);
+                |acl: &AclBinding| acl.resource_type == rule.resource_type && acl.pattern() == rule.pattern();
             !removed.iter().any(|acl| is_everywhere || is_same(acl))
         };
-        let Some(missing) = rules.iter().find(is_missing) else { return Ok(()) };
-        Err(Failure::failed(format!(
-            "this ACL does not exist, so it was not removed: {}\n     `dmq acl list` lists all ACLs",
-            describe(missing)
-        )))
+        rules.iter().find(is_missing).map_or(Ok(()), |missing| Err(not_removed(missing)))
     }
 
     /// Suggests `--group` if it is missing: Kafka clients consume as group members, whereas
@@ -227,44 +239,27 @@ impl RuleArgs {
 
     /// Returns the ACLs for the activity.
     fn rules(&self, permission: Permission) -> Result<Vec<AclBinding>, Failure> {
-        let principal = principal(&self.user)?;
-        let rule = |resource_type, name: &str, operation| {
-            let (resource_name, pattern_type) = pattern_from(name);
-            AclBinding {
-                resource_type,
-                resource_name,
-                pattern_type,
-                principal: principal.clone(),
-                host: self.host.clone(),
-                operation,
-                permission,
-            }
-        };
-        if matches!(self.activity, Activity::Admin | Activity::Monitor) {
-            if !self.topics.is_empty() || self.group.is_some() {
-                return Err(Failure::usage(
-                    "`admin` and `monitor` apply to the whole cluster; omit the topics and --group, or use \
-                     `manage`, `produce` or `consume`",
-                ));
-            }
-            let everywhere = operations_everywhere(self.activity).into_iter();
-            return Ok(everywhere.map(|(kind, name, operation)| rule(kind, name, operation)).collect());
-        }
-        if self.topics.is_empty() && self.group.is_none() {
-            return Err(Failure::usage("specify a topic, for example `dmq allow alice produce orders`"));
-        }
-        let operations: &[Operation] = match self.activity {
-            Activity::Produce => &[Operation::Write],
-            Activity::Consume => &[Operation::Read],
-            Activity::Manage | Activity::Monitor | Activity::Admin => {
-                &[Operation::Create, Operation::Alter, Operation::AlterConfigs, Operation::Delete]
-            }
-        };
-        let topics = self.topics.iter().flat_map(|topic| operations.iter().map(move |it| (topic, *it)));
-        let topics = topics.map(|(topic, operation)| rule(ResourceType::Topic, topic, operation));
-        let group = self.group.iter().map(|group| rule(ResourceType::Group, group, Operation::Read));
-        Ok(topics.chain(group).collect())
+        let (topics, group) = (self.topics.clone(), self.group.clone());
+        let scope = Scope::Activity { activity: self.activity.into(), topics, group };
+        Ok(Grant { user: self.user.clone(), permission, scope, host: self.host.clone() }.acls()?)
     }
+}
+
+/// Adds or removes ACLs. Returns those that were added or removed.
+async fn alter(
+    client: &MetadataClient,
+    rules: &[AclBinding],
+    is_removal: bool,
+) -> Result<Vec<AclBinding>, Failure> {
+    let response = client.call(&api::alter_acls(&AlterAclsRequest::of(rules, is_removal))).await?;
+    Ok(if is_removal { response.removed.concat() } else { rules.to_vec() })
+}
+
+fn not_removed(acl: &AclBinding) -> Failure {
+    Failure::failed(format!(
+        "this ACL does not exist, so it was not removed: {}\n     `dmq acl list` lists all ACLs",
+        describe(acl)
+    ))
 }
 
 impl AclCommand {
@@ -273,7 +268,7 @@ impl AclCommand {
         match self {
             Self::List { user, topic, watch } => {
                 let filter = AclFilter {
-                    principal: user.as_deref().map(principal).transpose()?,
+                    principal: user.as_deref().map(parse_principal).transpose()?,
                     resource_type: topic.is_some().then_some(ResourceType::Topic),
                     pattern_type: if topic.is_some() { PatternFilter::Match } else { PatternFilter::Any },
                     resource_name: topic,
@@ -283,79 +278,38 @@ impl AclCommand {
                 watch.emit(connection.output, fetch).await
             }
             Self::Add(args) => {
-                let rule = args.rule()?;
-                let request = AlterAclsRequest { add: vec![rule.clone()], ..AlterAclsRequest::default() };
-                client.call(&api::alter_acls(&request)).await?;
-                connection.output.emit(&AclTable(vec![rule]))?;
+                connection.output.emit(&AclTable(alter(&client, &args.rules()?, false).await?))?;
                 warn_about_unknown_user(&client, &args.user).await;
                 Ok(())
             }
+            Self::Remove(args) => {
+                let rules = args.rules()?;
+                let removed = alter(&client, &rules, true).await?;
+                match rules.first() {
+                    Some(rule) if removed.is_empty() => Err(not_removed(rule)),
+                    _ => connection.output.emit(&AclTable(removed)),
+                }
+            }
             Self::WouldRefuse => would_refuse::run(connection).await,
-            Self::Why { user, operation, topic, host } => {
-                let AclPrincipal::User(name) = principal(&user)? else {
+            Self::Why { user, operation, name, resource, host } => {
+                let AclPrincipal::User(user) = parse_principal(&user)? else {
                     return Err(Failure::usage("name one user, not a role"));
                 };
-                let mut acls = Acls::default();
-                for acl in client.call(&api::acls(&AclFilter::default())).await?.acls {
-                    acls.insert(&acl);
-                }
+                let (resource_type, name) =
+                    name.map_or_else(|| resource.resource(), |topic| (ResourceType::Topic, topic));
+                let acls = client.call(&api::acls(&AclFilter::default())).await?;
                 let users = client.call(&api::users()).await?;
-                let known = users.into_iter().find(|known| known.name == name);
-                let roles = known.map(|known| known.roles).unwrap_or_default();
-                let identity = Identity { name: &name, roles: &roles, host };
-                let policy = Policy::default();
-                let decision =
-                    access::explain(&policy, &acls, identity, operation, ResourceType::Topic, &topic);
-                connection.output.emit(&Explanation {
-                    allowed: decision.is_allowed,
-                    reason: match decision.reason {
-                        Reason::Acl(acl) => describe(&acl.to_binding()),
-                        Reason::SuperUser => "the user has all permissions".to_owned(),
-                        Reason::NoMatchingAcl | Reason::NoAclForResource => {
-                            let command =
-                                access::grant_command(name.as_str(), operation, ResourceType::Topic, &topic);
-                            format!(
-                                "no ACL allows it; add one with `{command}`, unless the user is in \
-                                 security.superUsers"
-                            )
-                        }
-                    },
-                })
+                let question = AccessQuestion { user, operation, resource_type, name, host };
+                connection.output.emit(&acls.answer(&users, &question))
             }
         }
     }
-}
-
-/// Returns the permissions for `admin`, or for `monitor`, on the cluster and all its resources.
-fn operations_everywhere(activity: Activity) -> Vec<(ResourceType, &'static str, Operation)> {
-    let resources = [
-        (ResourceType::Cluster, CLUSTER_NAME),
-        (ResourceType::Topic, "*"),
-        (ResourceType::Group, "*"),
-        (ResourceType::TransactionalId, "*"),
-    ];
-    let mut permissions = Vec::new();
-    for (kind, name) in resources {
-        if activity == Activity::Admin {
-            permissions.push((kind, name, Operation::All));
-            continue;
-        }
-        permissions.push((kind, name, Operation::Describe));
-        if kind != ResourceType::TransactionalId {
-            permissions.push((kind, name, Operation::DescribeConfigs));
-        }
-    }
-    if activity == Activity::Admin {
-        // `*` does not allow reading them, but backups and `dmq audit` need to.
-        permissions.extend(INTERNAL_TOPICS.map(|name| (ResourceType::Topic, name, Operation::Read)));
-    }
-    permissions
 }
 
 /// Warns about a name that is probably misspelled. Users with a certificate or an OIDC token can be
 /// valid without appearing in the user list.
 async fn warn_about_unknown_user(client: &MetadataClient, user: &str) {
-    let Ok(AclPrincipal::User(name)) = principal(user) else { return };
+    let Ok(AclPrincipal::User(name)) = parse_principal(user) else { return };
     // The warning is optional, so a failed lookup does not fail the command.
     let Ok(users) = client.call(&api::users()).await else { return };
     if name != PrincipalName::anonymous() && users.iter().all(|known| known.name != name) {
@@ -365,12 +319,6 @@ async fn warn_about_unknown_user(client: &MetadataClient, user: &str) {
             shell_word(user)
         );
     }
-}
-
-fn principal(user: &str) -> Result<AclPrincipal, Failure> {
-    let has_type = user.starts_with("Role:") || user.starts_with(access::binding::DENIED_ON);
-    let name = if has_type { user.to_owned() } else { format!("User:{user}") };
-    name.parse().map_err(|error| Failure::usage(format!("invalid user name `{user}`: {error}")))
 }
 
 /// Parses `describe-configs` as [`Operation::DescribeConfigs`].
@@ -389,32 +337,10 @@ fn parse_operation(text: &str) -> Result<Operation, String> {
     })
 }
 
-/// Returns the filter that matches only this ACL.
-pub(crate) fn exactly(acl: &AclBinding) -> AclFilter {
-    AclFilter {
-        resource_type: Some(acl.resource_type),
-        resource_name: Some(acl.resource_name.clone()),
-        pattern_type: match acl.pattern_type {
-            PatternType::Literal => PatternFilter::Literal,
-            PatternType::Prefixed => PatternFilter::Prefixed,
-        },
-        principal: Some(acl.principal.clone()),
-        host: Some(acl.host.clone()),
-        operation: Some(acl.operation),
-        permission: Some(acl.permission),
-    }
-}
-
 /// Describes an ACL in one line.
 pub(crate) fn describe(acl: &AclBinding) -> String {
     let AclBinding { resource_type, principal, host, operation, permission, .. } = acl;
-    format!("{permission} {principal} {operation} on {resource_type} `{}` from {host}", pattern(acl))
-}
-
-/// Returns the resource name in the syntax of `dmq allow`.
-fn pattern(acl: &AclBinding) -> String {
-    let suffix = if acl.pattern_type == PatternType::Prefixed { "*" } else { "" };
-    format!("{}{suffix}", acl.resource_name)
+    format!("{permission} {principal} {operation} on {resource_type} `{}` from {host}", acl.pattern())
 }
 
 #[derive(Serialize)]
@@ -430,7 +356,7 @@ impl Render for AclTable {
                 acl.permission.to_string(),
                 acl.operation.to_string(),
                 acl.resource_type.to_string(),
-                pattern(acl),
+                acl.pattern(),
                 acl.host.clone(),
             ]);
         }
@@ -439,13 +365,7 @@ impl Render for AclTable {
     }
 }
 
-#[derive(Serialize)]
-struct Explanation {
-    allowed: bool,
-    reason: String,
-}
-
-impl Render for Explanation {
+impl Render for AccessAnswer {
     fn render(&self, out: &mut dyn Write) -> io::Result<()> {
         writeln!(out, "{}: {}", if self.allowed { "yes" } else { "no" }, self.reason)
     }
@@ -453,6 +373,8 @@ impl Render for Explanation {
 
 #[cfg(test)]
 mod tests {
+    use common::topic_name::INTERNAL_TOPICS;
+
     use super::*;
 
     fn args(activity: Activity, topics: &[&str], group: Option<&str>) -> RuleArgs {
@@ -482,7 +404,7 @@ mod tests {
             ]
         );
         assert_eq!(rules(Activity::Produce, &["*"], None), ["Allow User:alice Write on Topic `*` from *"]);
-        assert_eq!(rules(Activity::Admin, &[], None).len(), 4 + INTERNAL_TOPICS.len());
+        assert_eq!(rules(Activity::Admin, &[], None).len(), 5 + INTERNAL_TOPICS.len());
         assert_eq!(rules(Activity::Monitor, &[], None).len(), 7);
     }
 
@@ -513,18 +435,20 @@ mod tests {
 
     #[test]
     fn a_rule_can_be_for_a_role_and_any_resource() {
-        let command = |resource| AddAclArgs {
+        let command = |resource| SingleAclArgs {
             user: "Role:ops".to_owned(),
             operation: Operation::Alter,
             resource,
+            deny: false,
             host: "10.0.0.0/8".to_owned(),
         };
         let none =
             || ResourceArgs { topic: None, group: None, transactional_id: None, key: None, cluster: false };
-        let rule = command(ResourceArgs { cluster: true, ..none() }).rule().unwrap();
+        let rule = command(ResourceArgs { cluster: true, ..none() }).rules().unwrap().remove(0);
         assert_eq!(describe(&rule), "Allow Role:ops Alter on Cluster `kafka-cluster` from 10.0.0.0/8");
         assert_eq!(rule.validate(), Ok(()));
-        let rule = command(ResourceArgs { group: Some("ci-*".to_owned()), ..none() }).rule().unwrap();
+        let rule =
+            command(ResourceArgs { group: Some("ci-*".to_owned()), ..none() }).rules().unwrap().remove(0);
         assert_eq!(describe(&rule), "Allow Role:ops Alter on Group `ci-*` from 10.0.0.0/8");
     }
 

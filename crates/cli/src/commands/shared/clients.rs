@@ -6,10 +6,12 @@ use std::{
     time::Duration,
 };
 
+use access::quota::QuotaTarget;
 use clap::Args;
 use common::{BrokerId, Offset, PartitionId};
+use explain::text::shell_word;
 use http_api::{
-    connections::ConnectedClients,
+    connections::{ConnectedClients, ThrottledClients},
     records::{ClientInfo, RecordTrace, TopicWriters},
 };
 use metadata_client::api;
@@ -97,7 +99,17 @@ impl Render for ConnectedClients {
             let last_request = age(entry.last_request_at);
             table.row([client, host, user, software, connections, plain, brokers, last_request]);
         }
-        table.write(out)
+        table.write(out)?;
+        for ThrottledClients { entity, quota, brokers } in &self.throttled {
+            let parts = [("user", &entity.user), ("client", &entity.client_id), ("address", &entity.ip)];
+            let name = |(noun, target): (&str, &Option<QuotaTarget>)| {
+                Some(format!("{noun} {}", shell_word(&String::from(target.clone()?))))
+            };
+            let clients: Vec<String> = parts.into_iter().filter_map(name).collect();
+            let (clients, brokers) = (clients.join(", "), comma_separated(brokers));
+            writeln!(out, "Throttled by {} on broker {brokers}: {clients}", quota.name())?;
+        }
+        Ok(())
     }
 }
 

@@ -18,12 +18,14 @@ pub struct Rate {
 pub struct TokenBucket {
     available: f64,
     updated_at: Duration,
+    /// When a client last had to wait.
+    exhausted_at: Option<Duration>,
 }
 
 impl TokenBucket {
     /// Creates a full bucket.
     pub fn new(rate: Rate, now: Duration) -> Self {
-        Self { available: rate.capacity(), updated_at: now }
+        Self { available: rate.capacity(), updated_at: now, exhausted_at: None }
     }
 
     /// Subtracts units that were used and returns the time that the client must wait. The rate may
@@ -31,6 +33,9 @@ impl TokenBucket {
     pub fn charge(&mut self, rate: Rate, units: f64, now: Duration) -> Duration {
         self.refill(rate, now);
         self.available -= units;
+        if self.available < 0.0 {
+            self.exhausted_at = Some(now);
+        }
         self.wait(rate)
     }
 
@@ -41,6 +46,7 @@ impl TokenBucket {
     pub fn try_charge(&mut self, rate: Rate, units: f64, now: Duration) -> Result<(), Duration> {
         self.refill(rate, now);
         if self.available < 0.0 {
+            self.exhausted_at = Some(now);
             return Err(self.wait(rate));
         }
         self.available -= units;
@@ -52,6 +58,13 @@ impl TokenBucket {
         let mut refilled = *self;
         refilled.refill(rate, now);
         refilled.available >= rate.capacity()
+    }
+
+    /// Whether a client must wait now, or had to within the time `window`.
+    pub(super) fn throttles(&self, rate: Rate, window: Duration, now: Duration) -> bool {
+        let mut refilled = *self;
+        refilled.refill(rate, now);
+        self.exhausted_at.is_some_and(|time| refilled.available < 0.0 || now.saturating_sub(time) <= window)
     }
 
     fn refill(&mut self, rate: Rate, now: Duration) {

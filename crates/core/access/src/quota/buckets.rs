@@ -9,7 +9,9 @@ use std::{
     time::Duration,
 };
 
-use super::{EffectiveQuota, QuotaBucket, QuotaKey, QuotaValue, Rate, TokenBucket};
+use super::{
+    EffectiveQuota, QuotaBucket, QuotaEntity, QuotaKey, QuotaTarget, QuotaValue, Quotas, Rate, TokenBucket,
+};
 
 /// The number of shards for client buckets. Each has its own lock, so requests from different
 /// clients rarely contend.
@@ -29,6 +31,9 @@ const WAIT_MAX: Duration = Duration::from_secs(600);
 
 /// The maximum time for which a client must wait because of `request_percentage`, as in Kafka.
 const REQUEST_WAIT_MAX: Duration = Duration::from_secs(1);
+
+/// Clients count as throttled for this time after they had to wait.
+const THROTTLED_TIME: Duration = Duration::from_secs(10);
 
 /// One token bucket for each group of clients that shares a quota.
 ///
@@ -91,6 +96,39 @@ impl QuotaBuckets {
         bucket.try_charge(rate, 1.0, now).map_err(|wait| wait.min(WAIT_MAX))
     }
 
+    /// Returns up to `count_max` groups of clients that one of `quotas` has throttled in the last
+    /// ten seconds.
+    pub fn throttled(
+        &self,
+        quotas: &Quotas,
+        count_max: usize,
+        now: Duration,
+    ) -> Vec<(QuotaKey, QuotaEntity)> {
+        let mut found = Vec::new();
+        for shard in &self.clients {
+            let shard = lock(shard);
+            // A bucket outlives the quota that it was created for.
+            let current = shard.throttled(now).filter(|(key, bucket)| {
+                let [user, client_id] =
+                    [&bucket.user, &bucket.client_id].map(|it| it.as_deref().unwrap_or(""));
+                quotas.effective(*key, user, client_id).is_some_and(|quota| quota.bucket == *bucket)
+            });
+            let entities = current.take(count_max - found.len()).map(|(key, bucket)| {
+                let [user, client_id] =
+                    [&bucket.user, &bucket.client_id].map(|it| it.clone().map(QuotaTarget::Named));
+                (*key, QuotaEntity { user, client_id, ip: None })
+            });
+            found.extend(entities);
+        }
+        let addresses = lock(&self.addresses);
+        let current = addresses.throttled(now).filter(|address| quotas.connection_rate(**address).is_some());
+        found.extend(current.take(count_max - found.len()).map(|address| {
+            let ip = Some(QuotaTarget::Named(address.to_string()));
+            (QuotaKey::ConnectionCreationRate, QuotaEntity { ip, ..QuotaEntity::default() })
+        }));
+        found
+    }
+
     fn shard(&self, key: &(QuotaKey, QuotaBucket)) -> &Mutex<BucketMap<(QuotaKey, QuotaBucket)>> {
         let mut hasher = DefaultHasher::new();
         key.hash(&mut hasher);
@@ -150,6 +188,12 @@ impl<K: Ord> BucketMap<K> {
         bucket
     }
 
+    fn throttled(&self, now: Duration) -> impl Iterator<Item = &K> {
+        let all = self.buckets.iter();
+        all.filter(move |(_, (rate, bucket))| bucket.throttles(*rate, THROTTLED_TIME, now))
+            .map(|(key, _)| key)
+    }
+
     fn sweep(&mut self, now: Duration) {
         self.buckets.retain(|_, (rate, bucket)| !bucket.is_full(*rate, now));
         if self.buckets.len() >= self.len_max {
@@ -167,6 +211,23 @@ mod tests {
     use super::*;
 
     const PRODUCED: QuotaKey = QuotaKey::ProducerByteRate;
+
+    #[test]
+    fn clients_count_as_throttled_until_ten_seconds_after_their_last_wait() {
+        let of_client =
+            |id: &str| QuotaEntity { client_id: Some(id.to_owned().into()), ..QuotaEntity::default() };
+        let (buckets, mut quotas) = (QuotaBuckets::default(), Quotas::default());
+        quotas.set(&of_client("<default>"), [(PRODUCED, QuotaValue::new(100.0).unwrap())].into());
+        for (id, units) in [("calm", 50.0), ("brief", 200.0), ("greedy", 5_000.0)] {
+            buckets.charge(PRODUCED, quota(id, 100.0), units, Duration::ZERO);
+        }
+        let at = |quotas: &Quotas, seconds| buckets.throttled(quotas, 10, Duration::from_secs(seconds));
+        assert_eq!(at(&quotas, 10).len(), 2);
+        assert_eq!(buckets.throttled(&quotas, 1, Duration::ZERO).len(), 1);
+        assert_eq!(at(&quotas, 11), [(PRODUCED, of_client("greedy"))]);
+        assert_eq!(at(&quotas, 60), []);
+        assert_eq!(at(&Quotas::default(), 1), []);
+    }
 
     /// Returns the quota of a client id with its own bucket.
     fn quota(client_id: &str, value: f64) -> EffectiveQuota {

@@ -306,6 +306,11 @@ impl Permissions {
 }
 
 impl Authorizer {
+    /// Returns the users with all permissions.
+    pub fn super_users(&self) -> impl Iterator<Item = &PrincipalName> {
+        self.policy.super_users.iter()
+    }
+
     /// Returns a client's permissions. Nodes have all permissions, even when forwarding a user's
     /// request, because the forwarding node has already authorized it.
     pub fn permissions(self: &Arc<Self>, session: &ClientSession) -> Permissions {

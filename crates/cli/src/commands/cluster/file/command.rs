@@ -22,7 +22,6 @@ use super::{
 };
 use crate::{
     commands::{
-        acl::exactly,
         shared::execution::DryRunArgs,
         topic::{deleted::wait_for_brokers, warn_about_min_insync_replicas},
     },
@@ -178,7 +177,7 @@ async fn alter_roles(
 
 /// Adds all new ACLs in the first request, so that clients never see only some of them.
 async fn alter_acls(acls: &ListDifference<AclBinding>, client: &MetadataClient) -> Result<(), CallError> {
-    let filters: Vec<AclFilter> = acls.removed.iter().map(exactly).collect();
+    let filters: Vec<AclFilter> = acls.removed.iter().map(AclFilter::exactly).collect();
     let mut filters = filters.chunks(ACL_FILTERS_PER_REQUEST_MAX);
     let remove = filters.next().unwrap_or_default().to_vec();
     let request = AlterAclsRequest { add: acls.added.clone(), remove, match_all: false };
