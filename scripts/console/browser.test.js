@@ -248,6 +248,19 @@ test('dead jobs run again after a dry run', async () => {
   await page.getByText('There are no jobs in this state.').waitFor();
 });
 
+test('the pages about access explain how to turn on security', async () => {
+  await page.goto('/users');
+  for (const path of ['/users', '/permissions', '/quotas', '/audit']) {
+    await visit(path);
+    await page.locator('main').getByText('dmq up --secure').waitFor();
+  }
+  await checkPage(page, 'no audit log');
+  await page.keyboard.press('Control+k');
+  await page.keyboard.type('kill-contr');
+  await page.getByRole('option', { name: 'kill-controller drill' }).click();
+  await page.waitForURL('/drills');
+});
+
 test('a counter is changed from the page', async () => {
   await call('/api/v1/kv/keys/visits', { add: 41 });
   await page.goto('/keys');

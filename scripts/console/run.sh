@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
 # Tests the web console in Chromium, with a new cluster. See README.md in this directory.
 #
-# usage: scripts/console/run.sh [--install]
+# usage: scripts/console/run.sh                      the tests for a cluster without security
+#        scripts/console/run.sh --secure [NAME...]   secure/NAME.test.js, or all files in secure/
+#        scripts/console/run.sh --install            only installs the npm packages of the tests
 #
-# With --install, the script only installs the npm packages of the tests. DMQ is the path of an existing
-# binary; without it, the script builds one.
+# DMQ is the path of an existing binary; without it, the script builds one.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 here=$PWD/scripts/console
@@ -20,7 +21,17 @@ if ! cmp --quiet "$here/package-lock.json" "$build/package-lock.json" ||
     cp "$here"/package*.json "$build"
     npm ci --silent --prefix "$build"
 fi
-[ "${1:-}" != --install ] || exit 0
+case ${1:-} in
+"") files=("$here/browser.test.js") ;;
+--install) exit 0 ;;
+--secure)
+    export SECURE=1
+    files=()
+    for name in "${@:2}"; do files+=("$here/secure/$name.test.js"); done
+    [ $# -gt 1 ] || files=("$here"/secure/*.test.js)
+    ;;
+*) echo "unknown option '$1'; use --secure or --install" >&2; exit 2 ;;
+esac
 
 [ -n "${DMQ:-}" ] || { cargo xtask build && export DMQ=$PWD/target/checked/dmq; }
 dir=$(mktemp -d)
@@ -39,8 +50,11 @@ timeout 60 bash -c 'until grep --quiet "^console " "$0"; do sleep 0.05; done' "$
 CONSOLE=$(sed -n 's/^console  *//p' "$dir/up.log")
 export CONSOLE CLUSTER_DIR=$dir
 
-log=$build/tests.tap
-NODE_PATH=$build/node_modules timeout 900 node --test-reporter=tap "$here/browser.test.js" >"$log" 2>&1 && status=0 || status=$?
+log=$dir/tests.tap
+status=0
+for file in "${files[@]}"; do
+    NODE_PATH=$build/node_modules timeout 900 node --test-reporter=tap "$file" 2>&1 || status=$?
+done >"$log"
 sed -n -E 's/^ok [0-9]+ - (.*)/test console: \1 ... ok/p; s/^not ok [0-9]+ - (.*)/test console: \1 ... FAILED/p' "$log"
 passed=$(grep -c '^ok ' "$log" || true)
 failed=$(grep -cE '^not ok |^ *ok .* # (SKIP|TODO)' "$log" || true)

@@ -47,9 +47,12 @@ export async function call(path, { method = 'GET', body, json: sent = JSON.strin
   throw new ApiError(json?.detail ?? `The request failed with status ${response.status}.`, json?.code ?? 'UNKNOWN', response.status, json ?? {});
 }
 
+/** Also encodes the characters that have a meaning in a shell. @param {string | number} value */
+const encode = value => encodeURIComponent(value).replace(/[!'()*]/g, char => `%${char.charCodeAt(0).toString(16).toUpperCase()}`);
+
 /** A path with encoded names: path`/api/v1/groups/${name}`. @param {TemplateStringsArray} strings @param {...(string | number)} values */
 export const path = (strings, ...values) =>
-  strings.map((string, i) => string + (i < values.length ? encodeURIComponent(values[i]) : '')).join('');
+  strings.map((string, i) => string + (i < values.length ? encode(values[i]) : '')).join('');
 
 /** A query string without empty values. @param {Record<string, string | number | boolean | null | undefined>} values */
 export function query(values) {

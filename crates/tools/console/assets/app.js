@@ -28,6 +28,10 @@ import { drillsPage } from './drills.js';
 import { pastPage } from './past.js';
 import { earlierPage } from './earlier.js';
 import { logsPage } from './logs.js';
+import { auditPage } from './audit.js';
+import { permissionsPage } from './permissions.js';
+import { quotasPage } from './quotas.js';
+import { userPage, usersPage } from './users.js';
 import { timelinePage } from './timeline.js';
 import { settingsPage } from './settings.js';
 import { deletedTopicsPage } from './deleted.js';
@@ -47,7 +51,7 @@ export function route(path, search) {
     case 'topics': return name ? topicPage(name, search) : topicsPage();
     case 'groups': return name ? groupPage(name) : groupsPage();
     case 'brokers': return name ? brokerPage(name) : brokersPage();
-    case 'clients': return connectionsPage();
+    case 'clients': return connectionsPage(search);
     case 'jobs': return name ? queuePage(name, search) : jobsPage();
     case 'keys': return keysPage(search);
     case 'moves': return movesPage();
@@ -61,6 +65,10 @@ export function route(path, search) {
     case 'deleted-topics': return deletedTopicsPage(search);
     case 'drills': return drillsPage();
     case 'logs': return logsPage(search);
+    case 'users': return name ? userPage(name) : usersPage(search);
+    case 'permissions': return permissionsPage(search);
+    case 'quotas': return quotasPage(search);
+    case 'audit': return auditPage(search);
     default: return overviewPage();
   }
 }

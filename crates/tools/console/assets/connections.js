@@ -18,8 +18,8 @@ export function softwareOf(entries) {
 }
 
 /** @returns {import('./state.js').Page} */
-export function connectionsPage() {
-  let filter = '';
+export function connectionsPage(search = new URLSearchParams()) {
+  let filter = search.get('filter') ?? '';
   const list = resource(() => call('/api/v1/connections'));
   const matches = (/** @type {Entry} */ entry) => JSON.stringify(entry.client).toLowerCase().includes(filter.toLowerCase());
   return {

@@ -1,36 +1,30 @@
 // @ts-check
 /** The parts around each page: navigation, search, and the command that shows the same. */
-import { html, nothing } from './view.js';
+import { html, nothing, render } from './view.js';
 import { app, copy, withLogin } from './state.js';
 import { mark } from './charts.js';
 import { time, utc, duration, exact } from './format.js';
 import { OUTDATED_MS } from './live.js';
 import { openPalette } from './palette.js';
+import { allPages, sections } from './sections.js';
 
 /** The form of the command at the bottom. @type {'curl' | 'dmq'} */
 let shownCommand = 'curl';
 
 const logo = html`<svg viewBox="0 0 18 18" aria-hidden="true"><path class="logo" d="M1 3h9v3H1zM1 7.5h12.500v3H1zM1 12h6v3H1z"/><path class="logo-end" d="M8 12h3v3H8z"/></svg>`;
 
-function entries() {
+/** The number and the state next to some pages, by path. @returns {Record<string, {note: string, state: string}>} */
+function badges() {
   // The numbers belong to the present.
   const overview = app.page?.moment ? null : app.overview;
-  const behind = overview?.groups.behind, offline = overview?.topics.offline;
+  if (!overview) return {};
   const total = (/** @type {number | undefined} */ number) => (number == null ? '' : exact(number));
-  return [
-    { path: '/', name: 'Overview', note: '', state: '' },
-    { path: '/topics', name: 'Topics', note: total(overview?.topics.total), state: offline ? 'bad' : '' },
-    { path: '/groups', name: 'Groups', note: total(overview?.groups.total), state: behind ? 'warn' : '' },
-    { path: '/clients', name: 'Clients', note: '', state: '' },
-    { path: '/brokers', name: 'Brokers', note: total(overview?.brokers.length), state: overview?.brokers.some((/** @type {any} */ it) => it.status !== 'ONLINE') ? 'bad' : '' },
-    { path: '/quorum', name: 'Quorum', note: overview?.term ? `term ${overview.term}` : '', state: !overview?.answer ? '' : !overview.nodes.some((/** @type {any} */ it) => it.state === 'LEADER') ? 'bad' : overview.nodes.some((/** @type {any} */ it) => it.error) ? 'warn' : '' },
-    { path: '/jobs', name: 'Jobs', note: '', state: '' },
-    { path: '/keys', name: 'Keys', note: '', state: '' },
-    { path: '/timeline', name: 'Timeline', note: '', state: '', isFirst: true },
-    { path: '/report', name: 'Report', note: '', state: '' },
-    { path: '/logs', name: 'Logs', note: '', state: '' },
-    ...(app.session?.isLocal ? [{ path: '/drills', name: 'Drills', note: '', state: '' }] : []),
-  ];
+  return {
+    '/topics': { note: total(overview.topics.total), state: overview.topics.offline ? 'bad' : '' },
+    '/groups': { note: total(overview.groups.total), state: overview.groups.behind ? 'warn' : '' },
+    '/brokers': { note: total(overview.brokers.length), state: overview.brokers.some((/** @type {any} */ it) => it.status !== 'ONLINE') ? 'bad' : '' },
+    '/quorum': { note: overview.term ? `term ${overview.term}` : '', state: !overview.answer ? '' : !overview.nodes.some((/** @type {any} */ it) => it.state === 'LEADER') ? 'bad' : overview.nodes.some((/** @type {any} */ it) => it.error) ? 'warn' : '' },
+  };
 }
 
 const isCurrent = (/** @type {string} */ path) => (app.page?.section === path ? 'page' : nothing);
@@ -44,14 +38,30 @@ function link(path) {
   return !past ? path : WITH_PAST.includes(path) ? `${path}?at=${past}` : path === '/logs' ? `/logs?until=${past}` : path;
 }
 
-function rail() {
-  const { session } = app;
-  return html`<nav class="rail" aria-label="Pages"><a class="home" href="/">${logo}${app.overview?.clusterId || 'DistributedMQ'}</a>
-    <ul>${entries().map(entry => html`<li class=${entry.isFirst ? 'gap' : nothing}><a href=${link(entry.path)} aria-current=${isCurrent(entry.path)}><span>${entry.name}</span>
-      ${entry.state ? mark(/** @type {any} */ (entry.state)) : nothing}<span class="note">${entry.note}</span></a></li>`)}</ul>
+/** The links to all pages, and the user. */
+function navigation() {
+  const { session } = app, byPath = badges();
+  const item = (/** @type {{path: string, name: string}} */ { path, name }) => html`<li><a href=${link(path)} aria-current=${isCurrent(path)}><span>${name}</span>
+    ${byPath[path]?.state ? mark(/** @type {any} */ (byPath[path].state)) : nothing}<span class="note">${byPath[path]?.note ?? ''}</span></a></li>`;
+  return html`${sections().map(({ heading, pages }) => html`<div class="section">${heading ? html`<p aria-hidden="true">${heading}</p>` : nothing}
+      <ul aria-label=${heading || nothing}>${pages.map(item)}</ul></div>`)}
     <footer>${session?.readOnly ? html`<p>This console is read-only.</p>` : nothing}
       <p>${session?.user ? html`${session.user} · <button class="plain" @click=${logOut}>Log out</button>` : 'Authentication is off.'}</p>
-      <p>dmq ${session?.version ?? ''}</p></footer></nav>`;
+      <p>dmq ${session?.version ?? ''}</p></footer>`;
+}
+
+const rail = () => html`<nav class="rail" aria-label="Pages"><a class="home" href="/">${logo}${app.overview?.clusterId || 'DistributedMQ'}</a>${navigation()}</nav>`;
+
+/** Shows the navigation over the page, on screens that have no room for it. */
+function openMenu() {
+  const menu = document.body.appendChild(document.createElement('dialog'));
+  menu.className = 'menu';
+  menu.setAttribute('aria-label', 'All pages');
+  menu.addEventListener('close', () => menu.remove());
+  // Each link and button leaves the menu, and so does the backdrop.
+  menu.addEventListener('click', event => { if (event.target === menu || /** @type {Element} */ (event.target).closest('a, button')) menu.close(); }, true);
+  render(html`<div class="pages"><div class="buttons"><button @click=${openPalette}>Search or run a command</button><button class="right">Close</button></div>${navigation()}</div>`, menu);
+  menu.showModal();
 }
 
 async function logOut() {
@@ -70,7 +80,7 @@ function clock() {
 
 function top() {
   const { page } = app;
-  const list = page?.parent ? entries().find(entry => entry.path === page.parent) : undefined;
+  const list = page?.parent ? allPages().find(entry => entry.path === page.parent) : undefined;
   return html`<header class="top"><div class="crumbs">${list ? html`<a href=${link(list.path)}>${list.name}</a><span>/</span>` : nothing}<b>${page?.title ?? ''}</b></div>
     <button class="find" @click=${openPalette}>Search or run a command<kbd>Ctrl K</kbd></button>${clock()}</header>`;
 }
@@ -88,9 +98,9 @@ function foot() {
 }
 
 function tabbar() {
-  const shown = entries().filter(entry => ['/', '/topics', '/groups', '/timeline'].includes(entry.path));
+  const shown = allPages().filter(entry => ['/', '/topics', '/groups', '/timeline'].includes(entry.path));
   return html`<nav class="tabbar" aria-label="Pages on small screens">${shown.map(entry =>
-    html`<a href=${link(entry.path)} aria-current=${isCurrent(entry.path)}>${entry.name}</a>`)}<button class="plain" @click=${openPalette}>More</button></nav>`;
+    html`<a href=${link(entry.path)} aria-current=${isCurrent(entry.path)}>${entry.name}</a>`)}<button class="plain" @click=${openMenu}>More</button></nav>`;
 }
 
 function missing() {

@@ -81,8 +81,8 @@ const start = (/** @type {import('./state.js').Action} */ action) => { app.actio
 const lifetime = ({ session, ttlMs }) => (session ? 'until its session ends' : ttlMs ? `${duration(ttlMs)} after the last write` : '');
 
 /** @returns {import('./state.js').Page} */
-export function keysPage() {
-  let prefix = '';
+export function keysPage(search = new URLSearchParams()) {
+  let prefix = search.get('prefix') ?? '';
   const url = () => `${KEYS}${query({ prefix, limit: ROWS })}`;
   const status = resource(() => call('/api/v1/kv/status'));
   const list = resource(async () => {

@@ -1,7 +1,6 @@
 // @ts-check
-/** The search: topics, groups, brokers, pages and actions by name. */
+/** The search: pages, actions and everything that has a name. */
 import { html, nothing, render } from './view.js';
-import { call, path, query } from './api.js';
 import { app } from './state.js';
 import { moment, parseMoment } from './format.js';
 import { createTopic, produce, start } from './actions.js';
@@ -34,11 +33,9 @@ const ACTIONS = [
 
 /** @returns {Entry[]} */
 const commands = () => [
-  ...['Overview', 'Topics', 'Groups', 'Clients', 'Brokers', 'Quorum', 'Jobs', 'Keys', 'Timeline', 'Report', 'Logs', ...(app.session?.isLocal ? ['Drills'] : [])].map(name => ({
-    text: name, note: 'page', run: () => app.go(name === 'Overview' ? '/' : `/${name.toLowerCase()}`),
-  })),
-  { text: 'Create a topic', note: 'action', run: () => { app.action = createTopic(); app.update(); } },
-  { text: 'Produce a record', note: 'action', run: () => { app.action = produce(''); app.update(); } },
+  ...allPages().map(page => ({ ...page, kind: 'page' })),
+  { name: 'Why is this allowed or refused?', kind: 'page', path: '/permissions?tab=why' },
+  ...ACTIONS.map(([name, action]) => ({ name, kind: 'action', action })),
 ];
 
 /** Words of questions such as `why is billing behind` and `may I restart 102`. */
@@ -50,9 +47,33 @@ export function subjectOf(text) {
   return words.length > 1 ? words.filter(word => !QUESTION_WORDS.test(word)).join(' ') || text : text;
 }
 
+const keyOf = (/** @type {Entry} */ { kind, name }) => `${kind}\n${name}`;
+
+/**
+ * Selects the entries whose name and kind contain all words. An equal name comes first, then one with the same beginning.
+ * @param {Entry[]} all @param {string} text In lower case. @returns {Entry[]}
+ */
+export function bestMatches(all, text) {
+  const words = text.split(/\s+/), keys = new Set(), ofKind = new Map();
+  const rank = (/** @type {string} */ name) => (name === text ? 0 : name.startsWith(text) ? 1 : name.includes(text) ? 2 : 3);
+  const matching = all.filter(entry => words.every(word => keyOf(entry).toLowerCase().includes(word)));
+  return matching.map(entry => ({ entry, rank: rank(entry.name.toLowerCase()) })).sort((a, b) => a.rank - b.rank).map(it => it.entry).filter(entry => {
+    const [kind] = entry.kind.split(' of '), number = ofKind.get(kind) ?? 0;
+    if (keys.has(keyOf(entry)) || number >= OF_KIND_MAX) return false;
+    keys.add(keyOf(entry));
+    ofKind.set(kind, number + 1);
+    return true;
+  }).slice(0, RESULTS_MAX);
+}
+
 /** @type {Entry[]} */ let entries = [];
-let selected = 0;
+/** The entry that the user has moved to. It stays selected when more results arrive. */
+let chosen = '';
 let text = '';
+/** The number of searches that wait for responses. */
+let pending = 0;
+
+const selected = () => Math.max(0, entries.findIndex(entry => keyOf(entry) === chosen));
 
 /** @type {HTMLDialogElement | undefined} */ let dialog;
 
@@ -64,40 +85,44 @@ export function openPalette() {
     dialog.setAttribute('aria-label', 'Search or run a command');
     document.body.append(dialog);
   }
-  text = '';
-  search();
+  search('');
+  if (!dialog.open) track(loadNames(show));
   if (!dialog.open) dialog.showModal();
   const input = dialog.querySelector('input');
   if (input) { input.value = ''; input.focus(); }
 }
 
-async function search() {
-  const wanted = subjectOf(text.trim().toLowerCase()), at = parseMoment(wanted, app.overview?.time ?? Date.now());
-  const known = commands().filter(entry => entry.text.toLowerCase().includes(text.trim().toLowerCase()));
-  if (at) known.push({ text: `What happened at ${moment(at)}?`, note: 'timeline', run: () => app.go(`/timeline?at=${at}`) });
-  show(known);
-  if (!wanted) return;
-  const asked = text;
-  try {
-    const found = await call(`/api/v1/find${query({ filter: wanted })}`);
-    if (asked !== text) return;
-    show([...found.map((/** @type {{kind: string, name: string}} */ { kind, name }) => ({
-      text: name, note: kind, run: () => app.go(path`/${`${kind}s`}/${name}`),
-    })), ...known]);
-  } catch { /* Pages and actions are still useful. */ }
+/** @param {Promise<unknown>} requests */
+async function track(requests) {
+  pending++;
+  show();
+  await requests;
+  pending--;
+  show();
 }
 
-/** @param {Entry[]} found */
-function show(found) {
-  entries = found;
-  selected = Math.min(selected, Math.max(0, found.length - 1));
+/** @param {string} input */
+function search(input) {
+  text = input.trim();
+  chosen = '';
+  // Keys distinguish upper and lower case.
+  track(searchNames(/\s/.test(text) ? subjectOf(text.toLowerCase()) : text, show));
+}
+
+function show() {
+  const whole = text.toLowerCase(), subject = subjectOf(whole), at = parseMoment(subject, app.overview?.time ?? Date.now());
+  const all = [...knownNames(), ...commands()], literal = whole ? bestMatches(all, whole) : commands();
+  entries = literal.length || subject === whole ? literal : bestMatches(all, subject);
+  if (at) entries.push({ name: `What happened at ${moment(at)}?`, kind: 'timeline', path: `/timeline?at=${at}` });
   draw();
 }
 
 /** @param {Entry | undefined} entry */
 function run(entry) {
+  if (!entry) return;
   dialog?.close();
-  entry?.run();
+  if (entry.action) start(entry.action());
+  else if (entry.path) app.go(entry.path);
 }
 
 /** @param {KeyboardEvent} event */
@@ -105,20 +130,30 @@ function press(event) {
   const step = { ArrowDown: 1, ArrowUp: -1 }[event.key];
   if (step) {
     event.preventDefault();
-    selected = (selected + step + entries.length) % Math.max(1, entries.length);
+    const next = entries[(selected() + step + entries.length) % entries.length];
+    chosen = next ? keyOf(next) : '';
     draw();
+    dialog?.querySelector('[aria-selected=true]')?.scrollIntoView({ block: 'nearest' });
   } else if (event.key === 'Enter') {
     event.preventDefault();
-    run(entries[selected]);
+    run(entries[selected()]);
   }
+}
+
+/** Names the sources that the results lack. */
+function gaps() {
+  const labels = (/** @type {boolean} */ refused) => [...new Set(failedSources().filter(it => isRefused(it.error) === refused).map(it => it.label))].join(', ');
+  return html`${labels(true) ? html`<p class="faint note">You lack the permission to search ${labels(true)}.</p>` : nothing}
+    ${labels(false) ? html`<p class="faint note">The search has failed for ${labels(false)}.</p>` : nothing}`;
 }
 
 function draw() {
   if (!dialog) return;
-  render(html`<input role="combobox" aria-expanded="true" aria-controls="found" aria-label="Search" placeholder="Topic, group, broker, page, action or time"
-      aria-activedescendant=${entries.length ? `found-${selected}` : nothing} autocomplete="off" spellcheck="false"
-      @input=${(/** @type {InputEvent} */ event) => { text = /** @type {HTMLInputElement} */ (event.target).value; selected = 0; search(); }} @keydown=${press}>
-    <ul id="found" role="listbox" aria-label="Results">${entries.map((entry, i) => html`<li id=${`found-${i}`} role="option" aria-selected=${String(i === selected)}
-      @click=${() => run(entry)}>${entry.text}<span>${entry.note}</span></li>`)}</ul>
-    ${entries.length ? nothing : html`<p class="dim">No topic, group, broker, page or action has this name.</p>`}`, dialog);
+  const current = selected();
+  render(html`<input role="combobox" aria-expanded="true" aria-controls="found" aria-label="Search" placeholder="Any name, page, action or time"
+      aria-activedescendant=${entries.length ? `found-${current}` : nothing} autocomplete="off" spellcheck="false"
+      @input=${(/** @type {InputEvent} */ event) => search(/** @type {HTMLInputElement} */ (event.target).value)} @keydown=${press}>
+    <ul id="found" role="listbox" aria-label="Results" aria-busy=${String(pending > 0)}>${entries.map((entry, i) => html`<li id=${`found-${i}`} role="option" aria-selected=${String(i === current)}
+      @click=${() => run(entry)}>${entry.name}<span>${entry.kind}</span></li>`)}</ul>
+    ${entries.length ? nothing : html`<p class="dim" role="status">${pending ? 'Searching…' : 'Nothing has this name.'}</p>`}${text ? gaps() : nothing}`, dialog);
 }

@@ -19,7 +19,21 @@ import { shell } from './format.js';
  * @property {() => void} [close]
  * @property {() => number | undefined} [moment] The time that the page shows, unless it is live.
  */
-/** @typedef {{name: string, label: string, value?: string, hint?: string, type?: 'text' | 'area' | 'number' | 'password', options?: string[], optional?: boolean}} Field */
+/**
+ * An input of a form.
+ * @typedef {object} Field
+ * @property {string} name
+ * @property {string} label
+ * @property {string} [value]
+ * @property {string} [hint]
+ * @property {'text' | 'area' | 'number' | 'password'} [type]
+ * @property {string[]} [options] The only valid values.
+ * @property {string[]} [suggestions] Values that the browser offers while the user types.
+ * @property {number} [rows] The height of an area.
+ * @property {boolean} [optional]
+ * @property {(values: Record<string, string>) => boolean} [when] Whether the form shows the field.
+ */
+/** The result of an action that stays open until the user closes it. @typedef {{title: string, view: () => unknown}} Receipt */
 /**
  * A change of the cluster, as a form over the page.
  * @typedef {object} Action
@@ -30,7 +44,7 @@ import { shell } from './format.js';
  * @property {string} [confirm] The name that must be typed before a destructive action.
  * @property {(values: Record<string, string>) => Command} command
  * @property {(values: Record<string, string>) => Promise<unknown>} [preview] Shows the effect without a change.
- * @property {(values: Record<string, string>) => Promise<string | void>} submit Returns a message.
+ * @property {(values: Record<string, string>) => Promise<string | Receipt | void>} submit Returns a message or a receipt.
  */
 
 export const app = {
@@ -43,6 +57,9 @@ export const app = {
   /** Shows the current state. `app.js` replaces it. */ update() {},
   /** Opens a page of the console. @param {string} _path */ go(_path) {},
 };
+
+/** Opens the form of an action. @param {Action} action */
+export const openForm = action => { app.action = action; app.update(); };
 
 /** The pause after a request without the permission. The audit log contains each of them. */
 const REFUSAL_PAUSE_MS = 60000;

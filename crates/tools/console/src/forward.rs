@@ -3,7 +3,7 @@
 use std::{error::Error, time::Duration};
 
 use axum::{
-    body::{Body, Bytes, HttpBody as _},
+    body::{Body, Bytes, HttpBody as _, to_bytes},
     extract::Request,
     http::{HeaderMap, HeaderName, Method, StatusCode, header, request::Parts},
     response::Response,
@@ -21,6 +21,7 @@ use runtime::{
     connections::current_client,
     spans::TRACEPARENT,
 };
+use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::{
@@ -31,6 +32,9 @@ use crate::{
 
 /// The maximum size of a request to a metadata node. Metadata nodes enforce the same limit.
 const METADATA_BYTES_MAX: usize = 4 << 20;
+
+/// The maximum size of a response that the console parses, such as the list of all ACLs.
+const JSON_BYTES_MAX: usize = 32 << 20;
 
 /// The memory for the large bodies that the console buffers, in bytes.
 pub(crate) const BODIES_BYTES_MAX: usize = 64 << 20;
@@ -111,6 +115,32 @@ pub(crate) async fn forward(console: &Console, request: Request) -> Result<Respo
     };
     console.login_attempts.end(&login, response.status() != StatusCode::UNAUTHORIZED);
     Ok(without_connection_headers(response))
+}
+
+/// Reads JSON from the cluster for the user who sent a request with these headers.
+///
+/// # Errors
+/// Returns the [`Problem`] of the cluster, or the reason why its response is missing or invalid.
+pub(crate) async fn read_json<T: DeserializeOwned>(
+    console: &Console,
+    headers: &HeaderMap,
+    path: &str,
+) -> Result<T, Problem> {
+    let invalid =
+        |error: &dyn Error| Problem::new(ErrorCode::NotReady, format!("cannot read {path}: {error}"));
+    let mut request = Request::get(path).body(Body::empty()).map_err(|error| invalid(&error))?;
+    *request.headers_mut() = headers.clone();
+    for name in [header::ACCEPT, header::CONTENT_LENGTH, header::IF_NONE_MATCH] {
+        request.headers_mut().remove(name);
+    }
+    let (parts, body) = Box::pin(forward(console, request)).await?.into_parts();
+    let bytes =
+        timeout(BODY_TIMEOUT, to_bytes(body, JSON_BYTES_MAX)).await.map_err(|error| invalid(&error))?;
+    let bytes = bytes.map_err(|error| invalid(&error))?;
+    if !parts.status.is_success() {
+        return Err(serde_json::from_slice(&bytes).unwrap_or_else(|error| invalid(&error)));
+    }
+    serde_json::from_slice(&bytes).map_err(|error| invalid(&error))
 }
 
 fn unknown_request(parts: &Parts) -> String {

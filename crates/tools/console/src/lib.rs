@@ -12,14 +12,17 @@
 //! | `login_attempts` | a limit for wrong passwords |
 //! | `observer` | collects the state of the cluster and one hour of its throughput |
 //! | `live`, `overview_api`, `lists` | return it to the pages |
+//! | `permissions`, `audit` | ACLs as sentences, reasons for decisions, the audit log |
+//! | `timeline`, `settings_api` | the history in sentences, and the settings in effect |
 //! | `elections` | combines the elections that all metadata nodes have observed |
 //! | `drills`, `logs` | run drills on the cluster of `dmq up`, and show the logs of all processes |
-//! | `moves`, `transactions`, `mirrors`, `tiers` | administration that takes more than one REST request |
+//! | `moves`, `transactions`, `mirrors`, `tiers` | administration that takes several requests |
 //! | `user_clients` | the clients for it, which act with the user's login |
 //! | `assets`, `bundle` | scripts and styles, which are part of the program |
 //! | [`ClusterWatch`] | the same state for programs without a browser |
 
 mod assets;
+mod audit;
 mod bundle;
 mod console;
 mod drills;
@@ -35,6 +38,7 @@ mod mirrors;
 mod moves;
 mod observer;
 mod overview_api;
+mod permissions;
 mod server;
 mod session_api;
 mod sessions;

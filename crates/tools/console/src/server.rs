@@ -20,7 +20,7 @@ use runtime::{
 };
 
 use crate::{
-    Console, assets, drills, elections,
+    Console, assets, audit, drills, elections,
     explanations::{self, Subject},
     forward, lists, live,
     login::Login,
@@ -51,6 +51,7 @@ const PAGES: &[&str] = &[
     "deleted-topics",
     "report",
     "logs",
+    "drills",
 ];
 
 /// The initial requests made by pages that show a list. Browsers preload them while they load the
@@ -99,6 +100,13 @@ pub(crate) fn router(console: Arc<Console>, pools: Metrics) -> Router {
         .route("/api/v1/lists/groups", get(lists::groups))
         .route("/api/v1/lists/partitions", get(crate::topic_details::partitions))
         .route("/api/v1/lists/replicas", get(lists::replicas))
+        .route("/api/v1/lists/audit", get(audit::list))
+        .route("/api/v1/permissions", get(permissions::list))
+        .route("/api/v1/permissions/plan", get(permissions::plan))
+        .route("/api/v1/permissions/why", get(permissions::why))
+        .route("/api/v1/timeline", get(timeline::get))
+        .route("/api/v1/settings", get(settings_api::get))
+        .route("/api/v1/settings/names", get(settings_api::names))
         .route("/api/v1/find", get(lists::find))
         .route("/api/v1/drills", get(drills::list).post(drills::start))
         .route("/api/v1/drills/{id}", delete(drills::stop))

@@ -639,6 +639,21 @@ pub(super) const JOBS: &[Job] = &[
         ],
     ),
     change_after(
+        &["acl add NEW describe --group shop"],
+        "remove one ACL",
+        ("acl list --for NEW", "0 ACLs"),
+        &["acl remove NEW describe --group shop"],
+    ),
+    show(
+        "see why a user is refused",
+        "no ACL allows it",
+        &[
+            "acl why stranger read orders",
+            "acl why stranger read --topic orders",
+            "acl why stranger read --key a",
+        ],
+    ),
+    change_after(
         &["user add NEW"],
         "delete a user",
         ("", "Deleted user NEW"),
