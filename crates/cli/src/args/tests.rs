@@ -26,8 +26,16 @@ fn complete(format: &str) -> String {
 fn the_commands_in_explanations_exist() {
     let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("../core/explain/src");
     let mut commands = 0;
-    for entry in std::fs::read_dir(sources).unwrap() {
-        let path = entry.unwrap().path();
+    let mut paths = vec![sources];
+    while let Some(path) = paths.pop() {
+        // These tests contain the beginnings of commands.
+        if path.ends_with("tests") {
+            continue;
+        }
+        if path.is_dir() {
+            paths.extend(std::fs::read_dir(path).unwrap().map(|entry| entry.unwrap().path()));
+            continue;
+        }
         let text = std::fs::read_to_string(&path).unwrap();
         // Tests contain the same commands with example values.
         for format in text.split('"').filter(|part| part.starts_with("dmq ")) {

@@ -575,8 +575,9 @@ mod tests {
     fn rates_can_have_a_unit() {
         assert_eq!(parse_rate("50000000"), Ok(50_000_000));
         assert_eq!(parse_rate("50MB"), Ok(50_000_000));
+        assert_eq!(parse_rate("1.5MB/s"), Ok(1_500_000));
         assert_eq!(parse_rate("1GiB"), Ok(1 << 30));
-        for invalid in ["", "0", "-1", "50s", "1.5MB"] {
+        for invalid in ["", "0", "-1", "50s", "1.5B"] {
             assert!(parse_rate(invalid).is_err(), "{invalid}");
         }
     }

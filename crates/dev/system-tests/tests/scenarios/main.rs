@@ -49,6 +49,7 @@
 //! | `records` | records and streams over REST, through any broker |
 //! | `keys` | counters, locks and elections with `dmq kv` |
 //! | `up` | `dmq up`: output, exit codes, restarted processes and secure clusters |
+//! | `copies` | searches and copies of records; misspelled names and units |
 //! | `dev` | the temporary cluster for the tests of an application |
 //! | `standalone` | the single broker that `KAFKA_*` variables configure |
 //! | `log` | `dmq log` with intact and damaged directories |
@@ -70,6 +71,7 @@ mod chart;
 mod clients;
 mod cluster_file;
 mod commands;
+mod copies;
 mod dashboards;
 mod dev;
 mod discovery;

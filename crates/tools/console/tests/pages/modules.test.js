@@ -133,22 +133,26 @@ test('keys have the same partition as in Java', () => {
 
 test('a search reads backwards and reports its progress', async () => {
   const encode = text => ({ base64: Buffer.from(text).toString('base64') });
-  const end = 12000, read = [];
+  const end = 12000, read = [], sampled = [];
   globalThis.fetch = async url => {
     const { pathname, searchParams } = new URL(url, 'http://console');
     const partition = Number(pathname.split('/')[6]), offset = searchParams.get('offset') === 'latest' ? end : Number(searchParams.get('offset'));
+    const isSample = searchParams.get('maxRecords') === '1';
     // A response contains fewer records than requested.
     const length = Math.max(0, Math.min(end - offset, Number(searchParams.get('maxRecords')), 4000));
     const records = Array.from({ length }, (_, i) => ({ partition, offset: offset + i, timestamp: offset + i, key: encode(`k${(offset + i) % 5000}`), value: encode('é') }))
-      .filter(record => searchParams.get('contains') === 'é' && record.key.base64 === encode(searchParams.get('key')).base64);
-    if (length) read.push(offset);
+      .filter(record => isSample || (searchParams.get('contains') === 'é' && record.key.base64 === encode(searchParams.get('key')).base64));
+    if (length) (isSample ? sampled : read).push(offset);
     return { ok: true, status: 200, text: async () => JSON.stringify({ records, logStartOffset: 1000, highWatermark: end, nextOffset: offset + length }) };
   };
   const reports = [];
   await search({ topic: 'orders', partitions: [3], key: 'k1500', text: 'é', signal: new AbortController().signal, report: progress => reports.push({ ...progress, matches: progress.matches.map(it => it.offset) }) });
   assert.deepEqual(read, [7000, 11000, 2000, 6000, 1000]);
-  assert.deepEqual(reports.map(it => it.scanned), [0, 5000, 10000, 11000, 11000]);
-  assert.deepEqual(reports.at(-1), { scanned: 11000, total: 11000, matches: [11500, 6500, 1500], partitions: [3], isComplete: true });
+  assert.deepEqual([...new Set(reports.map(it => it.scanned))], [0, 5000, 10000, 11000]);
+  const { spans, ...last } = reports.at(-1);
+  assert.deepEqual(last, { scanned: 11000, total: 11000, matches: [11500, 6500, 1500], partitions: [3], searchedFrom: new Map([[3, 1000]]) });
+  assert.equal(sampled.length, 50, 'the histogram reads a fixed number of records');
+  assert.equal(spans.reduce((sum, { first, next }) => sum + next.offset - first.offset, 0), 11000);
 });
 
 test('a report measures outages', () => {

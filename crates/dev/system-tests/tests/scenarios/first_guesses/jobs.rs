@@ -401,6 +401,30 @@ pub(super) const JOBS: &[Job] = &[
         ],
     ),
     show("find the records of a key", "{\"id\":42,", &["consume orders --key 42", "consume orders -k 42"]),
+    show(
+        "find a record by its value",
+        "{\"id\":42,",
+        &[
+            "consume orders --grep :42,",
+            "consume orders --contains :42,",
+            "consume orders --where value.id=42",
+            "consume orders --filter value.id=42",
+            "search orders value.id=42",
+            "grep :42, orders",
+            "topic search orders :42,",
+        ],
+    ),
+    change(
+        "copy a topic",
+        ("consume NEW", "19.90"),
+        &[
+            "topic copy orders NEW",
+            "topic cp orders NEW --partitions 2 --since 1h",
+            "topic clone orders NEW",
+            "cp orders NEW",
+        ],
+    ),
+    show("list the internal topics", "__consumer_offsets", &["topic list --all", "topic ls -i"]),
     show("read one partition", "19.90", &["consume orders -p 0", "consume orders --partition 0"]),
     show(
         "read from an offset",
@@ -675,6 +699,7 @@ pub(super) const JOBS: &[Job] = &[
         ("quota list", "NEW"),
         &[
             "quota set --for NEW producer_byte_rate=1048576",
+            "quota set --for NEW producer_byte_rate=1MiB/s",
             "kafka-configs.sh --alter --entity-type users --entity-name NEW --add-config producer_byte_rate=1048576",
         ],
     ),
