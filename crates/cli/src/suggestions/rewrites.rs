@@ -55,6 +55,7 @@ const OPTIONS: &[(&str, &str, &str)] = &[
     // No command asks for confirmation.
     ("", "--yes|-y|--no-confirm", ""),
     ("topic delete", "--force|-f", ""),
+    ("topic rm", "--force|-f", ""),
     ("topic create", "--compact|--compacted", "--config cleanup.policy=compact"),
     ("consume", "--headers|--print-headers|--keys|--print-key|--print-keys|-J", "-o json"),
     ("consume", "--latest|--new", "--from latest --follow"),

@@ -63,13 +63,13 @@ pub(super) const JOBS: &[Job] = &[
     change("create a queue", ("job list", "NEW"), &["queue create NEW", "job create-queue NEW"]),
     change(
         "enqueue a job",
-        ("job list NEW", "second"),
+        ("job list NEW", " ready "),
         &["enqueue NEW second --create", "job push NEW second --create", "queue add NEW second --create"],
     ),
     change_after(
         &[ADD_JOB],
         "run a job later",
-        ("job jobs NEW --state scheduled", "second"),
+        ("job jobs NEW --state scheduled", " scheduled "),
         &["job add NEW second --in 1h"],
     ),
     change_after(

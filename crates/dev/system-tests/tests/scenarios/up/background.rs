@@ -82,7 +82,7 @@ async fn a_detached_cluster_runs_until_down_and_keeps_its_data_and_logs() {
     assert_eq!(nix::unistd::getsid(Some(pid)), Ok(pid), "the end of a terminal does not affect it");
     assert_eq!(project.run("up -d").await.status.code(), Some(3));
 
-    let mut follow = Command::from(project.command("logs -f --level warn"));
+    let mut follow = Command::from(project.command("logs -f --level warn --tail all"));
     let mut follow = follow.stdout(Stdio::piped()).kill_on_drop(true).spawn().unwrap();
     let killed = project.0.current_pid("broker-102").unwrap();
     signal("KILL", killed);
