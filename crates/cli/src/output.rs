@@ -134,6 +134,11 @@ pub(crate) fn highlight_on_terminals() {
     HIGHLIGHT.store(io::stdout().is_terminal() && !is_disabled, Ordering::Relaxed);
 }
 
+/// Makes all further output plain.
+pub(crate) fn disable_highlights() {
+    HIGHLIGHT.store(false, Ordering::Relaxed);
+}
+
 /// Formats a message that reports a problem.
 pub(crate) fn highlighted(text: String) -> String {
     if HIGHLIGHT.load(Ordering::Relaxed) { format!("{RED}{text}{PLAIN}") } else { text }

@@ -17,7 +17,7 @@ use crate::{
 const UPDATE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Moves the cursor to the top and clears the screen.
-pub(crate) const CLEAR: &[u8] = b"\x1b[H\x1b[J";
+const CLEAR: &[u8] = b"\x1b[H\x1b[J";
 
 /// The `--watch` flag, for commands that print a list.
 #[derive(Debug, Clone, Copy, Args)]

@@ -15,7 +15,7 @@ use crate::{
 };
 
 /// The maximum number of topics and groups in a [`ClusterState`].
-pub const ROWS_MAX: usize = 20;
+pub const ROWS_MAX: usize = 500;
 
 /// Observes a cluster twice per second.
 #[derive(Debug)]
@@ -32,8 +32,12 @@ pub struct ClusterState {
     pub overview: Value,
     /// The topics with the highest throughput, at most [`ROWS_MAX`].
     pub topics: Vec<Value>,
+    /// The number of topics that match the filter, without internal topics.
+    pub topic_count: usize,
     /// The consumer groups that are furthest behind, at most [`ROWS_MAX`].
     pub groups: Vec<Value>,
+    /// The number of groups that match the filter.
+    pub group_count: usize,
 }
 
 impl ClusterWatch {
@@ -53,21 +57,35 @@ impl ClusterWatch {
         Ok(Self { latest: observer.subscribe(), _observer: observer })
     }
 
-    /// Waits for the next state.
+    /// Waits for the next observation.
     ///
     /// # Errors
     /// Returns `NOT_AUTHENTICATED` if the cluster refuses the login.
-    pub async fn next(&mut self) -> Result<ClusterState, Problem> {
+    pub async fn changed(&mut self) -> Result<(), Problem> {
         let changed = self.latest.changed().await;
-        let observed = self.latest.borrow_and_update().clone();
-        match observed.filter(|_| changed.is_ok()) {
-            Some(observed) if !observed.is_login_required => Ok(ClusterState {
-                overview: serde_json::from_slice(&observed.json).unwrap_or_default(),
-                topics: to_values(&busiest(&observed.topics, ROWS_MAX)),
-                groups: to_values(&observed.groups),
-            }),
+        match self.latest.borrow_and_update().as_ref().filter(|_| changed.is_ok()) {
+            Some(observed) if !observed.is_login_required => Ok(()),
             _ => Err(Problem::new(ErrorCode::NotAuthenticated, "the cluster requires different credentials")),
         }
+    }
+
+    /// Returns the latest state, or `None` before the first observation. It has only the topics and
+    /// groups whose names contain `filter`, in upper or lower case.
+    pub fn state(&self, filter: &str) -> Option<ClusterState> {
+        let observed = self.latest.borrow().clone()?;
+        let filter = filter.to_lowercase();
+        let matches = |name: &str| filter.is_empty() || name.to_lowercase().contains(&filter);
+        let topics =
+            observed.topics.iter().filter(|row| !row.is_internal && matches(row.topic_name.as_str()));
+        let topics: Vec<_> = topics.collect();
+        let groups: Vec<_> = observed.groups.iter().filter(|row| matches(&row.summary.group_id)).collect();
+        Some(ClusterState {
+            overview: serde_json::from_slice(&observed.json).unwrap_or_default(),
+            topic_count: topics.len(),
+            topics: to_values(&busiest(topics, ROWS_MAX)),
+            group_count: groups.len(),
+            groups: to_values(&groups),
+        })
     }
 }
 

@@ -94,9 +94,8 @@ impl GroupCommand {
                 watch.emit(connection.output, fetch).await
             }
             Self::Describe { group, watch } => {
-                let (mut brokers, call) = (None, api::group(&group));
-                let fetch =
-                    async || Brokers::find_and_call(&mut brokers, connection, &call).await.map(GroupView);
+                let mut brokers = None;
+                let fetch = async || describe_group(&mut brokers, connection, &group).await;
                 watch.emit(connection.output, fetch).await
             }
             Self::Reset(args) => args.run(connection).await,
@@ -130,6 +129,15 @@ impl ResetArgs {
         }
         Ok(())
     }
+}
+
+/// Fetches a group with its members, offsets and explanation. `brokers` caches the ONLINE brokers.
+pub(in crate::commands) async fn describe_group(
+    brokers: &mut Option<Brokers>,
+    connection: &ConnectionArgs,
+    group: &str,
+) -> Result<impl serde::Serialize + crate::output::Render + use<>, Failure> {
+    Brokers::find_and_call(brokers, connection, &api::group(group)).await.map(GroupView)
 }
 
 async fn list_groups(

@@ -8,3 +8,4 @@ mod render;
 
 pub(super) use brokers::Brokers;
 pub(crate) use command::GroupCommand;
+pub(super) use command::describe_group;

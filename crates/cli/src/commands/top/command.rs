@@ -1,32 +1,46 @@
-//! Keyboard input and output for `dmq top`.
+//! The terminal and the event loop of `dmq top`.
 
 use std::{
-    io::{self, IsTerminal as _, Read as _, Write as _},
-    os::fd::AsFd as _,
+    io::{self, IsTerminal as _},
+    time::Duration,
 };
 
 use clap::Args;
-use console::{ClusterState, ClusterWatch};
+use console::ClusterWatch;
+use futures_util::{
+    FutureExt as _,
+    future::{LocalBoxFuture, OptionFuture},
+};
 use http_api::Problem;
-use nix::sys::termios::{self, LocalFlags, SetArg, Termios};
+use ratatui::{
+    DefaultTerminal,
+    crossterm::event::{self, Event},
+};
 use runtime::{StopSignal, TaskKind, Tasks};
 use serde_json::Value;
 use tokio::sync::mpsc;
 
-use super::screens::{CompleteView, KEYS, Screen, TopView};
+use super::{
+    details::description,
+    screens::{CompleteView, Sentence, Subject},
+    session::Session,
+    view::draw,
+};
 use crate::{
     connection::ConnectionArgs,
     exit::{Exit, Failure},
-    output::{Format, ignore_closed_pipe},
-    watch::CLEAR,
+    output::disable_highlights,
 };
 
 /// Maximum number of observations to wait for if the output is not a terminal. Computing the
 /// throughput requires two.
 const OBSERVATIONS_MAX: usize = 10;
 
-/// Ctrl-C and Ctrl-D, which the terminal does not handle in single-key mode.
-const END_KEYS: [u8; 2] = [0x03, 0x04];
+/// The time between two requests for the open details.
+const DETAILS_INTERVAL: Duration = Duration::from_secs(2);
+
+/// How long the reader of the keyboard waits before it checks whether the command has ended.
+const INPUT_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Show a live view of the cluster.
 #[derive(Debug, Args)]
@@ -43,31 +57,62 @@ impl TopCommand {
         let login = transport::login_at("").map_err(Failure::usage)?;
         let login = login.map(|login| (login.user.as_str(), login.password.as_str()));
         let mut watch = ClusterWatch::start(nodes, login, &tasks).map_err(refused)?;
-        let is_live = connection.output == Format::Table && io::stdout().is_terminal();
-        if !is_live {
+        if connection.output.is_structured() || !io::stdout().is_terminal() {
             return connection.output.emit(&complete_state(&mut watch).await?);
         }
-        let _keys = SingleKeys::enable();
-        let mut keys = read_keys(&tasks);
-        let mut screen = Screen::Overview;
-        let mut state: Option<ClusterState> = None;
-        loop {
-            tokio::select! {
-                next = watch.next() => state = Some(next.map_err(refused)?),
-                Some(key) = keys.recv() => match key {
-                    b'q' => return Ok(()),
-                    key if END_KEYS.contains(&key) => return Ok(()),
-                    key => screen = Screen::of(key).unwrap_or(screen),
-                },
-                _ = tasks.shutdown().requested() => return Ok(()),
+        // Tables and descriptions become part of the screen, which has its own colors.
+        disable_highlights();
+        let shown = match ratatui::try_init() {
+            Ok(mut terminal) => show(&mut terminal, &mut watch, connection, &tasks).await,
+            Err(error) => Err(Failure::failed(format!("cannot use the terminal: {error}"))),
+        };
+        // The terminal may be gone.
+        let _ = ratatui::try_restore();
+        shown
+    }
+}
+
+/// Draws the screen after each observation, key and change of the terminal's size.
+async fn show(
+    terminal: &mut DefaultTerminal,
+    watch: &mut ClusterWatch,
+    connection: &ConnectionArgs,
+    tasks: &Tasks,
+) -> Result<(), Failure> {
+    let mut events = read_events(tasks);
+    let mut session = Session::default();
+    let mut request: Option<(Subject, LocalBoxFuture<'_, Vec<Sentence>>)> = None;
+    loop {
+        terminal.draw(|frame| draw(&mut session, frame))?;
+        let open = session.details.as_ref();
+        if request.as_ref().map(|(subject, _)| subject) != open.map(|details| &details.subject) {
+            request = open.map(|details| {
+                let delay = if details.description.is_some() { DETAILS_INTERVAL } else { Duration::ZERO };
+                let subject = details.subject.clone();
+                let response = async move {
+                    tokio::time::sleep(delay).await;
+                    description(&subject, connection).await
+                };
+                (details.subject.clone(), response.boxed_local())
+            });
+        }
+        tokio::select! {
+            changed = watch.changed() => changed.map_err(refused)?,
+            event = events.recv() => match event {
+                Some(Event::Key(key)) if session.press(key).is_break() => return Ok(()),
+                Some(_) => {}
+                None => return Ok(()),
+            },
+            Some(lines) = OptionFuture::from(request.as_mut().map(|(_, response)| response)) => {
+                request = None;
+                if let Some(details) = &mut session.details {
+                    details.description = Some(lines);
+                }
             }
-            if let Some(state) = &state {
-                let mut text = CLEAR.to_vec();
-                TopView { state, screen }.render(&mut text)?;
-                writeln!(text, "\n{KEYS}")?;
-                let mut out = io::stdout().lock();
-                ignore_closed_pipe(out.write_all(&text).and_then(|()| out.flush()))?;
-            }
+            _ = tasks.shutdown().requested() => return Ok(()),
+        }
+        if let Some(state) = watch.state(&session.filter) {
+            session.observe(state);
         }
     }
 }
@@ -78,50 +123,29 @@ fn refused(problem: Problem) -> Failure {
 
 /// Waits until the throughput is known.
 async fn complete_state(watch: &mut ClusterWatch) -> Result<CompleteView, Failure> {
-    let mut state = watch.next().await.map_err(refused)?;
-    for _ in 0..OBSERVATIONS_MAX {
-        if state.overview.pointer("/throughput/recordsIn").is_some_and(Value::is_number) {
-            break;
-        }
-        state = watch.next().await.map_err(refused)?;
-    }
-    Ok(CompleteView(state))
-}
-
-/// Keeps the terminal unbuffered and without echo until this value is dropped.
-struct SingleKeys(Option<Termios>);
-
-impl SingleKeys {
-    /// Has no effect if standard input is not a terminal.
-    fn enable() -> Self {
-        let stdin = io::stdin();
-        let Ok(before) = termios::tcgetattr(stdin.as_fd()) else { return Self(None) };
-        let mut single = before.clone();
-        single.local_flags.remove(LocalFlags::ICANON | LocalFlags::ECHO | LocalFlags::ISIG);
-        let changed = termios::tcsetattr(stdin.as_fd(), SetArg::TCSANOW, &single);
-        Self(changed.is_ok().then_some(before))
-    }
-}
-
-impl Drop for SingleKeys {
-    fn drop(&mut self) {
-        if let Some(before) = &self.0 {
-            // The terminal may be gone.
-            let _ = termios::tcsetattr(io::stdin().as_fd(), SetArg::TCSANOW, before);
+    let mut observations = 0;
+    loop {
+        watch.changed().await.map_err(refused)?;
+        observations += 1;
+        let Some(state) = watch.state("") else { continue };
+        let is_complete = state.overview.pointer("/throughput/recordsIn").is_some_and(Value::is_number);
+        if is_complete || observations > OBSERVATIONS_MAX {
+            return Ok(CompleteView(state));
         }
     }
 }
 
-/// Reads key presses in a background task. The command does not wait for the task on exit.
-fn read_keys(tasks: &Tasks) -> mpsc::Receiver<u8> {
-    let (sender, keys) = mpsc::channel(1);
-    tasks.spawn_blocking(TaskKind::Observer, "top.keys", move |_: StopSignal| {
-        for key in io::stdin().lock().bytes() {
-            let Ok(key) = key else { return };
-            if sender.blocking_send(key).is_err() {
+/// Reads keys and changes of the size in a background task. The channel closes if the terminal is
+/// gone.
+fn read_events(tasks: &Tasks) -> mpsc::Receiver<Event> {
+    let (sender, events) = mpsc::channel(1);
+    tasks.spawn_blocking(TaskKind::Observer, "top.keys", move |stop: StopSignal| {
+        while !stop.is_requested() && !sender.is_closed() {
+            let Ok(is_ready) = event::poll(INPUT_INTERVAL) else { return };
+            if is_ready && !event::read().is_ok_and(|event| sender.blocking_send(event).is_ok()) {
                 return;
             }
         }
     });
-    keys
+    events
 }

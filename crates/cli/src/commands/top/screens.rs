@@ -1,23 +1,28 @@
-//! The screens of `dmq top`. They show the same status messages as the console.
+//! The sentences and tables of each screen. The sentences are the same as in the console.
 
 use std::io::{self, Write};
 
-use console::{ClusterState, ROWS_MAX};
-use explain::text;
+use console::ClusterState;
 use serde::{Serialize, Serializer};
 use serde_json::Value;
+use unicode_width::{UnicodeWidthChar as _, UnicodeWidthStr as _};
 
+use super::{
+    fields::{latency, list, name, number, printable, rate, size, text},
+    trends::Trends,
+};
 use crate::output::{Render, Table, count, highlighted};
-
-/// The keys that open the screens.
-pub(super) const KEYS: &str = "o overview  t topics  g groups  b brokers  r Raft quorum  q quit";
 
 /// The number of topics, groups and problems on the first screen.
 const TOP_ROWS: usize = 5;
 
+/// The number of columns of a trend in a table.
+const TREND_WIDTH: usize = 15;
+
 /// The screens that the user can switch between.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum Screen {
+    #[default]
     Overview,
     Topics,
     Groups,
@@ -25,26 +30,51 @@ pub(super) enum Screen {
     Quorum,
 }
 
-/// One screen.
-pub(super) struct TopView<'a> {
+/// The process or resource that a row describes.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Subject {
+    /// A metadata node, by its URL. A node that has never responded has no id.
+    Node(String),
+    Broker(String),
+    Topic(String),
+    Group(String),
+}
+
+/// A line above the tables.
+pub(super) struct Sentence {
+    pub(super) text: String,
+    pub(super) is_error: bool,
+}
+
+/// A formatted table.
+pub(super) struct Listing {
+    pub(super) header: String,
+    pub(super) rows: Vec<(Subject, String)>,
+    /// A remark below the rows, for example how many were left out.
+    pub(super) footer: Option<String>,
+}
+
+/// Formats the tables of a state.
+pub(super) struct Tables<'a> {
     pub(super) state: &'a ClusterState,
-    pub(super) screen: Screen,
+    /// Adds a column with the recent values of each row.
+    pub(super) trends: Option<&'a Trends>,
+    /// Longer names of topics and groups are shortened, so that their figures stay visible.
+    pub(super) name_width_max: usize,
 }
 
 /// The overview screen as a command result. Its JSON is the same as the console's.
 pub(super) struct CompleteView(pub(super) ClusterState);
 
 impl Screen {
-    pub(super) fn of(key: u8) -> Option<Self> {
-        match key {
-            b'o' => Some(Self::Overview),
-            b't' => Some(Self::Topics),
-            b'g' => Some(Self::Groups),
-            b'b' => Some(Self::Brokers),
-            b'r' => Some(Self::Quorum),
-            _ => None,
-        }
-    }
+    /// All screens, with their keys and titles.
+    pub(super) const ALL: [(Self, char, &str); 5] = [
+        (Self::Overview, 'o', "overview"),
+        (Self::Topics, 't', "topics"),
+        (Self::Groups, 'g', "groups"),
+        (Self::Brokers, 'b', "brokers"),
+        (Self::Quorum, 'r', "Raft quorum"),
+    ];
 
     fn has_problem(self, kind: &str) -> bool {
         match self {
@@ -58,6 +88,72 @@ impl Screen {
             Self::Quorum => kind == "NO_CONTROLLER" || kind.starts_with("METADATA_NODE"),
         }
     }
+
+    /// Returns the headline, a summary, and this screen's problems with their suggested commands.
+    pub(super) fn sentences(self, overview: &Value) -> Vec<Sentence> {
+        let mut sentences = vec![Sentence {
+            text: format!("{}  {}", text(overview, "/clusterId"), text(overview, "/answer/text")),
+            is_error: text(overview, "/answer/severity") == "ERROR",
+        }];
+        let summary = |part: &str| {
+            format!(
+                "{} {}",
+                text(overview, &format!("{part}/text")),
+                text(overview, &format!("{part}/detail"))
+            )
+        };
+        sentences.push(Sentence::plain(match self {
+            Self::Brokers => summary("/brokersSummary"),
+            Self::Quorum => summary("/quorumSummary"),
+            Self::Overview | Self::Topics | Self::Groups => text(overview, "/answer/detail"),
+        }));
+        if self == Self::Quorum
+            && let Some(ms) = number(overview, "/lastElection/gapMs")
+        {
+            sentences.push(Sentence::plain(format!("The last election took {ms:.1} ms.")));
+        }
+        let problems = list(overview, "/problems").iter();
+        for problem in problems.filter(|problem| self.has_problem(&text(problem, "/kind"))).take(TOP_ROWS) {
+            sentences.push(Sentence::of_problem(problem));
+            if self != Self::Overview && !list(problem, "/next").is_empty() {
+                sentences.push(Sentence::plain(format!("    {}", text(problem, "/next/0"))));
+            }
+        }
+        let missing = list(overview, "/missing").iter();
+        sentences.extend(missing.take(TOP_ROWS).map(|part| Sentence::plain(format!("  {}", text(part, "")))));
+        sentences
+    }
+}
+
+impl Sentence {
+    pub(super) fn plain(text: String) -> Self {
+        Self { text, is_error: false }
+    }
+
+    pub(super) fn of_problem(problem: &Value) -> Self {
+        Self {
+            text: format!("  {}", text(problem, "/text")),
+            is_error: text(problem, "/severity") == "ERROR",
+        }
+    }
+}
+
+impl Subject {
+    pub(super) fn of_node(node: &Value) -> Self {
+        Self::Node(name(node, "/url"))
+    }
+
+    pub(super) fn of_broker(broker: &Value) -> Self {
+        Self::Broker(name(broker, "/brokerId"))
+    }
+
+    pub(super) fn of_topic(topic: &Value) -> Self {
+        Self::Topic(name(topic, "/topicName"))
+    }
+
+    pub(super) fn of_group(group: &Value) -> Self {
+        Self::Group(name(group, "/groupId"))
+    }
 }
 
 impl Serialize for CompleteView {
@@ -68,262 +164,160 @@ impl Serialize for CompleteView {
 
 impl Render for CompleteView {
     fn render(&self, out: &mut dyn Write) -> io::Result<()> {
-        TopView { state: &self.0, screen: Screen::Overview }.render(out)
-    }
-}
-
-impl TopView<'_> {
-    pub(super) fn render(&self, out: &mut dyn Write) -> io::Result<()> {
-        let ClusterState { overview, topics, groups } = self.state;
-        self.write_sentences(out)?;
-        writeln!(out)?;
-        match self.screen {
-            Screen::Overview => {
-                processes(overview).write(out)?;
-                writeln!(out)?;
-                group_table(groups, TOP_ROWS).write(out)?;
-                writeln!(out)?;
-                topic_table(topics, TOP_ROWS).write(out)
-            }
-            Screen::Topics => {
-                topic_table(topics, ROWS_MAX).write(out)?;
-                write_rest(number(overview, "/topics/total"), topics.len(), "topic", out)
-            }
-            Screen::Groups => {
-                group_table(groups, ROWS_MAX).write(out)?;
-                write_rest(number(overview, "/groups/total"), groups.len(), "group", out)
-            }
-            Screen::Brokers => broker_table(overview).write(out),
-            Screen::Quorum => node_table(overview).write(out),
+        for Sentence { text, is_error } in Screen::Overview.sentences(&self.0.overview) {
+            writeln!(out, "{}", if is_error { highlighted(text) } else { text })?;
         }
-    }
-
-    /// Writes a plain-language summary, followed by this screen's problems and their suggested
-    /// commands.
-    fn write_sentences(&self, out: &mut dyn Write) -> io::Result<()> {
-        let overview = &self.state.overview;
-        writeln!(out, "{}  {}", text(overview, "/clusterId"), text(overview, "/answer/text"))?;
-        let (headline, detail) = match self.screen {
-            Screen::Brokers => ("/brokersSummary/text", "/brokersSummary/detail"),
-            Screen::Quorum => ("/quorumSummary/text", "/quorumSummary/detail"),
-            Screen::Overview | Screen::Topics | Screen::Groups => ("", "/answer/detail"),
-        };
-        if !headline.is_empty() {
-            write!(out, "{} ", text(overview, headline))?;
-        }
-        writeln!(out, "{}", text(overview, detail))?;
-        if self.screen == Screen::Quorum
-            && let Some(ms) = number(overview, "/lastElection/gapMs")
-        {
-            writeln!(out, "The last election took {ms:.1} ms.")?;
-        }
-        let problems = list(overview, "/problems").iter();
-        let shown = problems.filter(|problem| {
-            let kind = problem.pointer("/kind").and_then(Value::as_str);
-            self.screen.has_problem(kind.unwrap_or_default())
-        });
-        for problem in shown.take(TOP_ROWS) {
-            let sentence = text(problem, "/text");
-            let is_error = text(problem, "/severity") == "ERROR";
-            writeln!(out, "  {}", if is_error { highlighted(sentence) } else { sentence })?;
-            if self.screen != Screen::Overview && !list(problem, "/next").is_empty() {
-                writeln!(out, "    {}", text(problem, "/next/0"))?;
+        let tables = Tables { state: &self.0, trends: None, name_width_max: usize::MAX };
+        for Listing { header, rows, footer } in tables.of(Screen::Overview) {
+            writeln!(out, "\n{header}")?;
+            for line in rows.into_iter().map(|(_, line)| line).chain(footer) {
+                writeln!(out, "{line}")?;
             }
         }
         Ok(())
     }
 }
 
-fn write_rest(total: Option<f64>, shown: usize, noun: &str, out: &mut dyn Write) -> io::Result<()> {
-    match (total.unwrap_or_default() as usize).saturating_sub(shown) {
-        0 => Ok(()),
-        rest => writeln!(out, "and {}", count(rest, &format!("more {noun}"))),
+impl Tables<'_> {
+    /// Returns the tables of a screen from top to bottom.
+    pub(super) fn of(&self, screen: Screen) -> Vec<Listing> {
+        match screen {
+            Screen::Overview => vec![self.processes(), self.groups(TOP_ROWS), self.topics(TOP_ROWS)],
+            Screen::Topics => vec![self.topics(usize::MAX)],
+            Screen::Groups => vec![self.groups(usize::MAX)],
+            Screen::Brokers => vec![self.brokers()],
+            Screen::Quorum => vec![self.nodes()],
+        }
+    }
+
+    fn processes(&self) -> Listing {
+        let dash = || "-".to_owned();
+        let nodes = list(&self.state.overview, "/nodes").iter().map(|node| {
+            (
+                Subject::of_node(node),
+                [text(node, "/nodeId"), node_state(node), dash(), dash(), dash(), dash()],
+            )
+        });
+        let brokers = list(&self.state.overview, "/brokers").iter().map(|broker| {
+            let (id, status) = (text(broker, "/brokerId"), text(broker, "/status"));
+            let (written, logs) = (size(broker, "/bytesIn"), size(broker, "/sizeBytes"));
+            (Subject::of_broker(broker), [id, status, rate(broker), written, latency(broker), logs])
+        });
+        self.listing(["NODE", "STATE", "RECORDS/S", "WRITTEN/S", "P99", "LOGS"], nodes.chain(brokers))
+    }
+
+    fn brokers(&self) -> Listing {
+        let overview = &self.state.overview;
+        let rows = list(overview, "/brokers").iter().map(|broker| {
+            let id = text(broker, "/brokerId");
+            let cells = [
+                id.clone(),
+                text(broker, "/status"),
+                rate(broker),
+                size(broker, "/bytesIn"),
+                size(broker, "/bytesOut"),
+                latency(broker),
+                text(broker, "/leaderPartitions"),
+                can_stop(overview, &format!("broker {id}")),
+            ];
+            (Subject::of_broker(broker), cells)
+        });
+        self.listing(
+            ["BROKER", "STATUS", "RECORDS/S", "WRITTEN/S", "SENT/S", "P99", "LEADS", "CAN STOP"],
+            rows,
+        )
+    }
+
+    fn nodes(&self) -> Listing {
+        let overview = &self.state.overview;
+        let rows = list(overview, "/nodes").iter().map(|node| {
+            let id = text(node, "/nodeId");
+            let advice = can_stop(overview, &format!("metadata node {id}"));
+            let (last, applied) = (text(node, "/lastLogIndex"), text(node, "/lastApplied"));
+            (Subject::of_node(node), [id, node_state(node), text(node, "/term"), last, applied, advice])
+        });
+        let without_trends = Tables { trends: None, ..*self };
+        without_trends.listing(["NODE", "STATE", "TERM", "LAST ENTRY", "APPLIED", "CAN STOP"], rows)
+    }
+
+    fn groups(&self, rows_max: usize) -> Listing {
+        let rows = self.state.groups.iter().take(rows_max).map(|group| {
+            let behind = number(group, "/lagMs").map(|ms| explain::text::duration(ms as u64));
+            let behind = behind.unwrap_or_else(|| "unknown".to_owned());
+            let id = self.shortened(&name(group, "/groupId"));
+            (Subject::of_group(group), [id, behind, text(group, "/lag"), text(group, "/members")])
+        });
+        self.listing(["GROUP", "BEHIND", "LAG", "MEMBERS"], rows).with_total(self.state.group_count, "group")
+    }
+
+    fn topics(&self, rows_max: usize) -> Listing {
+        let rows = self.state.topics.iter().take(rows_max).map(|topic| {
+            let id = self.shortened(&name(topic, "/topicName"));
+            let cells = [id, rate(topic), size(topic, "/sizeBytes"), text(topic, "/underReplicated")];
+            (Subject::of_topic(topic), cells)
+        });
+        let listing = self.listing(["TOPIC", "RECORDS/S", "SIZE", "UNDER-REPLICATED"], rows);
+        listing.with_total(self.state.topic_count, "topic")
+    }
+
+    fn listing<const N: usize>(
+        &self,
+        columns: [&str; N],
+        rows: impl Iterator<Item = (Subject, [String; N])>,
+    ) -> Listing {
+        let mut table = Table::new(columns);
+        let mut subjects = Vec::new();
+        for (subject, cells) in rows {
+            subjects.push(subject);
+            table.row(cells);
+        }
+        if let Some(trends) = self.trends {
+            table.column("TREND", subjects.iter().map(|subject| trends.bars(subject, TREND_WIDTH)));
+        }
+        let mut text = Vec::new();
+        // Writing to memory cannot fail.
+        let _ = table.write(&mut text);
+        let text = String::from_utf8_lossy(&text);
+        let mut lines = text.lines().map(str::to_owned);
+        let header = lines.next().unwrap_or_default();
+        Listing { header, rows: subjects.into_iter().zip(lines).collect(), footer: None }
+    }
+
+    fn shortened(&self, name: &str) -> String {
+        let name = printable(name);
+        if name.width() <= self.name_width_max {
+            return name;
+        }
+        let mut width = 1;
+        let start = name.chars().take_while(|letter| {
+            width += letter.width().unwrap_or_default();
+            width <= self.name_width_max
+        });
+        start.chain(['…']).collect()
     }
 }
 
-/// All metadata nodes and brokers.
-fn processes(overview: &Value) -> Table<6> {
-    let mut table = Table::new(["NODE", "STATE", "RECORDS/S", "WRITTEN/S", "P99", "LOGS"]);
-    let dash = || "-".to_owned();
-    for node in list(overview, "/nodes") {
-        table.row([text(node, "/nodeId"), node_state(node), dash(), dash(), dash(), dash()]);
+impl Listing {
+    fn with_total(self, total: usize, noun: &str) -> Self {
+        let footer = match total.saturating_sub(self.rows.len()) {
+            0 if total == 0 => Some(format!("no {noun}s")),
+            0 => None,
+            rest => Some(format!("and {}", count(rest, &format!("more {noun}")))),
+        };
+        Self { footer, ..self }
     }
-    for broker in list(overview, "/brokers") {
-        table.row([
-            text(broker, "/brokerId"),
-            text(broker, "/status"),
-            rate(broker),
-            size(broker, "/bytesIn"),
-            latency(broker),
-            size(broker, "/sizeBytes"),
-        ]);
-    }
-    table
 }
 
-fn broker_table(overview: &Value) -> Table<9> {
-    let columns =
-        ["BROKER", "STATUS", "RECORDS/S", "WRITTEN/S", "SENT/S", "P99", "LOGS", "LEADS", "CAN STOP"];
-    let mut table = Table::new(columns);
-    for broker in list(overview, "/brokers") {
-        let id = text(broker, "/brokerId");
-        table.row([
-            id.clone(),
-            text(broker, "/status"),
-            rate(broker),
-            size(broker, "/bytesIn"),
-            size(broker, "/bytesOut"),
-            latency(broker),
-            size(broker, "/sizeBytes"),
-            text(broker, "/leaderPartitions"),
-            stop_advice(overview, &format!("broker {id}")),
-        ]);
-    }
-    table
-}
-
-fn node_table(overview: &Value) -> Table<6> {
-    let mut table = Table::new(["NODE", "STATE", "TERM", "LAST ENTRY", "APPLIED", "CAN STOP"]);
-    for node in list(overview, "/nodes") {
-        let id = text(node, "/nodeId");
-        table.row([
-            id.clone(),
-            node_state(node),
-            text(node, "/term"),
-            text(node, "/lastLogIndex"),
-            text(node, "/lastApplied"),
-            stop_advice(overview, &format!("metadata node {id}")),
-        ]);
-    }
-    table
-}
-
-fn group_table(groups: &[Value], rows: usize) -> Table<4> {
-    let mut table = Table::new(["GROUP", "BEHIND", "LAG", "MEMBERS"]);
-    for group in groups.iter().take(rows) {
-        let behind = number(group, "/lagMs").map(|ms| format!("{:.1} s", ms / 1000.0));
-        let behind = behind.unwrap_or_else(|| "unknown".to_owned());
-        table.row([text(group, "/groupId"), behind, text(group, "/lag"), text(group, "/members")]);
-    }
-    table
-}
-
-fn topic_table(topics: &[Value], rows: usize) -> Table<4> {
-    let mut table = Table::new(["TOPIC", "RECORDS/S", "SIZE", "UNDER-REPLICATED"]);
-    for topic in topics.iter().take(rows) {
-        let name = text(topic, "/topicName");
-        table.row([name, rate(topic), size(topic, "/sizeBytes"), text(topic, "/underReplicated")]);
-    }
-    table
-}
-
-fn node_state(node: &Value) -> String {
+pub(super) fn node_state(node: &Value) -> String {
     if node.get("state").is_some() { text(node, "/state") } else { "NO RESPONSE".to_owned() }
 }
 
-/// `yes`, or `no` with the reason.
-fn stop_advice(overview: &Value, process: &str) -> String {
-    let mut checks = list(overview, "/stops").iter();
-    match checks.find(|check| check.get("process").is_some_and(|name| name == process)) {
-        None => "-".to_owned(),
-        Some(check) if check.get("canStop") == Some(&Value::Bool(true)) => "yes".to_owned(),
-        Some(check) => format!("no: {}", text(check, "/reason")),
-    }
+/// Returns the answer to whether a process can be stopped, with its reason.
+pub(super) fn stop_check<'a>(overview: &'a Value, process: &str) -> Option<&'a Value> {
+    list(overview, "/stops").iter().find(|check| check.get("process").is_some_and(|name| name == process))
 }
 
-fn list<'a>(value: &'a Value, path: &str) -> &'a [Value] {
-    value.pointer(path).and_then(Value::as_array).map(Vec::as_slice).unwrap_or_default()
-}
-
-/// Formats a string or a number. Control characters are not printed, because they could corrupt the
-/// terminal.
-fn text(value: &Value, path: &str) -> String {
-    match value.pointer(path) {
-        None | Some(Value::Null) => "-".to_owned(),
-        Some(Value::String(text)) => text.replace(char::is_control, "?"),
-        Some(other) => other.to_string(),
-    }
-}
-
-fn number(value: &Value, path: &str) -> Option<f64> {
-    value.pointer(path)?.as_f64()
-}
-
-fn rate(value: &Value) -> String {
-    number(value, "/recordsIn").map_or_else(|| "-".to_owned(), |records| format!("{records:.0}"))
-}
-
-fn latency(broker: &Value) -> String {
-    number(broker, "/produceP99Ms").map_or_else(|| "-".to_owned(), |ms| format!("{ms:.1} ms"))
-}
-
-fn size(value: &Value, path: &str) -> String {
-    number(value, path).map_or_else(|| "-".to_owned(), |bytes| text::size(bytes as u64))
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    fn shown(screen: Screen) -> String {
-        let topic = json!({"topicName": "a", "recordsIn": 7.0, "sizeBytes": 2048.0});
-        let overview = json!({
-            "clusterId": "shop", "answer": {"text": "Healthy.", "detail": "All replicas are in sync."},
-            "quorumSummary": {"text": "Node 1 is the controller in term 8.", "detail": "1 of 2 respond."},
-            "brokersSummary": {"text": "1 of 1 brokers are online.", "detail": "Do not stop broker 101."},
-            "lastElection": {"term": 8, "leaderId": 1, "since": 1, "gapMs": 14.62},
-            "problems": [
-                {"kind": "GROUP_BEHIND", "severity": "WARNING", "text": "billing is behind",
-                 "next": ["dmq group describe billing"]},
-                {"kind": "METADATA_NODE_MISSING", "severity": "ERROR", "text": "node 2 is missing", "next": []},
-            ],
-            "stops": [{"process": "broker 101", "canStop": false, "reason": "it leads a partition"},
-                      {"process": "metadata node 1", "canStop": true, "reason": ""}],
-            "nodes": [{"nodeId": 1, "state": "LEADER", "term": 8, "lastLogIndex": 40, "lastApplied": 39},
-                      {"nodeId": 2, "error": "refused"}],
-            "brokers": [{"brokerId": 101, "status": "ONLINE", "recordsIn": 12.4, "produceP99Ms": null}],
-            "topics": {"total": 21}, "groups": {"total": 1},
-        });
-        let groups = vec![json!({"groupId": "bil\u{1b}ling", "lagMs": 72_000, "lag": 5, "members": 1})];
-        let state = ClusterState { overview, topics: vec![topic], groups };
-        let mut out = Vec::new();
-        TopView { state: &state, screen }.render(&mut out).unwrap();
-        String::from_utf8(out).unwrap()
-    }
-
-    #[test]
-    fn each_screen_begins_with_its_sentences() {
-        let replicas = "All replicas are in sync.\n";
-        let quorum = "Node 1 is the controller in term 8. 1 of 2 respond.\nThe last election took 14.6 ms.\n  \
-                      node 2 is missing\n\nNODE ";
-        for (key, expected) in [
-            (b'o', format!("{replicas}  billing is behind\n  node 2 is missing\n\nNODE ")),
-            (b't', format!("{replicas}\nTOPIC ")),
-            (b'g', format!("{replicas}  billing is behind\n    dmq group describe billing\n\nGROUP ")),
-            (b'b', "1 of 1 brokers are online. Do not stop broker 101.\n\nBROKER ".to_owned()),
-            (b'r', quorum.to_owned()),
-        ] {
-            let text = shown(Screen::of(key).unwrap());
-            assert!(text.starts_with(&format!("shop  Healthy.\n{expected}")), "{text}");
-        }
-        assert_eq!(Screen::of(b'x'), None);
-    }
-
-    #[test]
-    fn each_screen_has_its_table() {
-        for (screen, lines) in [
-            (Screen::Overview, ["1     LEADER       -", "2     NO RESPONSE  -", "bil?ling  72.0 s"]),
-            (Screen::Topics, ["a      7", "2.0 kB", "and 20 more topics"]),
-            (Screen::Groups, ["bil?ling", "72.0 s", "5"]),
-            (Screen::Brokers, ["101", "ONLINE  12", "no: it leads a partition"]),
-            (Screen::Quorum, ["1     LEADER       8     40          39       yes", "2     NO RESPONSE", "-"]),
-        ] {
-            let text = shown(screen);
-            for line in lines {
-                assert!(text.contains(line), "{line} in {text}");
-            }
-        }
-    }
+pub(super) fn can_stop(overview: &Value, process: &str) -> String {
+    let answer = stop_check(overview, process).and_then(|check| check.get("canStop")?.as_bool());
+    answer.map_or("-", |is_safe| if is_safe { "yes" } else { "no" }).to_owned()
 }

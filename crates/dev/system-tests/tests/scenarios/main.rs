@@ -44,6 +44,7 @@
 //! | `encryption` | encrypted clusters, the change to them, and changed certificates |
 //! | `certificate_secrets` | certificates in Kubernetes Secrets, one for each role |
 //! | `permissions` | each request needs exactly the documented permissions |
+//! | `top` | `dmq top` on a real terminal |
 //! | `transactions` | transactions are atomic while brokers are killed |
 //! | `kafka_connection`, `producing`, `rest`, `shell` | not scenarios: clients of the others |
 //! | `records` | records and streams over REST, through any broker |
@@ -118,6 +119,8 @@ mod standalone;
 mod supervision;
 mod throttle;
 mod tiered_storage;
+#[cfg(target_os = "linux")]
+mod top;
 mod transactions;
 mod up;
 

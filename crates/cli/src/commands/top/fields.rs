@@ -1,0 +1,42 @@
+//! Reads and formats the fields of the console's JSON. Missing values are shown as a dash.
+
+use serde_json::Value;
+
+pub(super) fn list<'a>(value: &'a Value, path: &str) -> &'a [Value] {
+    value.pointer(path).and_then(Value::as_array).map(Vec::as_slice).unwrap_or_default()
+}
+
+/// Returns a name as it is stored, to identify a row or to request its details.
+pub(super) fn name(value: &Value, path: &str) -> String {
+    match value.pointer(path) {
+        None | Some(Value::Null) => "-".to_owned(),
+        Some(Value::String(text)) => text.clone(),
+        Some(other) => other.to_string(),
+    }
+}
+
+/// Formats a string or a number.
+pub(super) fn text(value: &Value, path: &str) -> String {
+    printable(&name(value, path))
+}
+
+/// Replaces control characters, which could corrupt the terminal.
+pub(super) fn printable(text: &str) -> String {
+    text.replace(char::is_control, "?")
+}
+
+pub(super) fn number(value: &Value, path: &str) -> Option<f64> {
+    value.pointer(path)?.as_f64()
+}
+
+pub(super) fn rate(value: &Value) -> String {
+    number(value, "/recordsIn").map_or_else(|| "-".to_owned(), |records| format!("{records:.0}"))
+}
+
+pub(super) fn latency(broker: &Value) -> String {
+    number(broker, "/produceP99Ms").map_or_else(|| "-".to_owned(), |ms| format!("{ms:.1} ms"))
+}
+
+pub(super) fn size(value: &Value, path: &str) -> String {
+    number(value, path).map_or_else(|| "-".to_owned(), |bytes| explain::text::size(bytes as u64))
+}
