@@ -102,7 +102,7 @@ async fn the_command_reaches_only_its_own_cluster_with_the_topics_and_settings()
     project.write("services.json", r#"{"security": {"mode": "required"}}"#);
     let script = r#"set -e
         test "$KAFKA_BOOTSTRAP_SERVERS" = "$DMQ_BOOTSTRAP"
-        echo hello | "$DMQ" produce orders
+        echo hello | "$DMQ" produce orders > /dev/null
         "$DMQ" consume orders --group shop
         "$DMQ" topic create payments --replication-factor 3 -o json > payments.json
         "$DMQ" cluster config -o json > config.json
