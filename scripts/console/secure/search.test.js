@@ -33,7 +33,7 @@ test('the search finds everything that has a name, and reads nothing before it o
   const page = await logIn(ADMIN), urls = [];
   // A real mirror would need a second cluster.
   await page.route('/api/v1/kv/keys?prefix=_mirrors*', route => route.fulfill({ json: { keys: [{ key: '_mirrors/definitions/find-mirror' }] } }));
-  assert.deepEqual(await page.evaluate(() => performance.getEntriesByType('resource').map(it => it.name).filter(url => /users|quotas|kv\/keys|deleted-topics/.test(url) && url.includes('/api/'))), []);
+  assert.deepEqual(await page.evaluate(() => performance.getEntriesByType('resource').map(it => it.name).filter(url => /\/api\/v1\/(metadata\/(users|quotas|deleted-topics)|kv\/keys|settings)/.test(url))), []);
   page.on('request', request => urls.push(request.url()));
   await page.keyboard.press('Control+k');
   for (const [name, kind] of [

@@ -41,7 +41,7 @@ export function auditLog(filter) {
   const url = (/** @type {Record<string, number | undefined>} */ position = {}) => `${AUDIT}${query({ ...filter, ...position })}`;
   /** @type {{entries: Entry[], end: number, older: number | null} | undefined} */ let known;
   let wantsOlder = false;
-  const log = resource(async () => {
+  async function extend() {
     const last = known;
     if (last && wantsOlder && last.older !== null) {
       wantsOlder = false;
@@ -54,7 +54,10 @@ export function auditLog(filter) {
     const all = page.older === null ? [...page.entries, ...last.entries] : page.entries;
     const older = all.length > ENTRIES_MAX ? all[ENTRIES_MAX].offset + 1 : page.older ?? last.older;
     return known = { entries: all.slice(0, ENTRIES_MAX), end: page.end, older };
-  });
+  }
+  // Each request continues the result of the previous one, so they must not overlap.
+  /** @type {Promise<unknown>} */ let previous = Promise.resolve();
+  const log = resource(() => previous = previous.then(extend, extend));
   return Object.assign(log, { url, readOlder() { wantsOlder = true; return log.refresh(); } });
 }
 
@@ -67,11 +70,12 @@ function newestFirst(entries) {
   return interleave([entries.filter(it => it.activity === 'CHANGE'), entries.filter(it => it.activity !== 'CHANGE').sort(byTime)], byTime);
 }
 
-/** Combines the entries that differ only in their time. @param {Entry[]} entries */
-export function combined(entries) {
+/** Combines the refusals and logins that differ only in their time, within periods of this length. @param {Entry[]} entries */
+export function combined(entries, periodMs = Infinity) {
   /** @type {Map<string, Entry>} */ const found = new Map();
   for (const entry of newestFirst(entries)) {
-    const key = JSON.stringify([entry.activity, entry.user, entry.address, entry.message]), newest = found.get(key);
+    const key = JSON.stringify([entry.activity, entry.user, entry.address, entry.message, entry.activity.endsWith('CHANGE') ? entry.offset : Math.floor(entry.time / periodMs)]);
+    const newest = found.get(key);
     found.set(key, newest ? { ...newest, count: newest.count + entry.count } : entry);
   }
   return [...found.values()];
@@ -82,8 +86,9 @@ function actions({ user, missing, address, version }) {
   if (version) return html`<a class="link" href=${`/timeline?version=${version}`}>Details</a>`;
   if (!missing) return nothing;
   const question = { tab: 'why', user: userName(user), operation: word(missing.operation), resource: word(missing.resourceType), name: missing.name, host: address };
+  // An ACL for ANONYMOUS would apply to each client without a login.
   return html`<a class="link" href=${`/permissions${query(question)}`}>Why?</a>
-    <button class="plain link" @click=${() => start(grantMissing(userName(user), missing, address ?? ''))}>Allow…</button>`;
+    ${user === 'User:ANONYMOUS' ? nothing : html`<button class="plain link" @click=${() => start(grantMissing(userName(user), missing, address ?? ''))}>Allow…</button>`}`;
 }
 
 /** @param {Entry[]} entries @param {boolean} hasUsers */
@@ -137,11 +142,11 @@ export function auditPage(search) {
       const period = end ? `in the ${values.period} before ${moment(end)}` : `in the last ${values.period}`;
       const amount = refusals ? count(refusals, 'refusal') : entries.length === 1 ? '1 entry' : `${exact(entries.length)} entries`;
       const headline = entries.length ? capital(`${data?.older == null ? '' : 'at least '}${amount} ${period}.`) : data?.older == null ? `No entries ${period}.` : 'No matches in the latest part of the log.';
-      return html`<section class="answer"><h1>${data ? headline : 'Audit log'}</h1><p>${data || error ? 'Logins and refusals appear within a few seconds. Identical events share an entry.' : 'Loading…'}</p></section>
+      return html`<section class="answer"><h1>${data ? headline : 'Audit log'}</h1><p>${data || error ? 'Logins and refusals appear within a few seconds. Identical ones in the same minute share a row.' : 'Loading…'}</p></section>
         <div class="controls">${control('User', values, 'user', changed, { hint: 'all users' })}${control('Kind', values, 'kind', changed, { options: Object.keys(KINDS) })}
           ${control('Period', values, 'period', changed, { options: Object.keys(PERIODS) })}${control('Until', values, 'until', changed, { hint: 'now, or 12:03' })}</div>
         ${values.until && values.until !== 'now' && !end ? html`<p class="t-warn" role="status">Enter a time such as 12:03 or 2026-12-01 12:03.</p>` : nothing}
-        ${failure(error)}${entryTable(newestFirst(entries), true)}
+        ${failure(error)}${entryTable(combined(entries, 60_000), true)}
         ${data?.older == null ? nothing : html`<p><button @click=${() => log.readOlder()}>Search older entries</button></p>`}`;
     },
   };

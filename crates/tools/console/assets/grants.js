@@ -122,9 +122,9 @@ export function grantMissing(user, missing, host) {
   // The client chooses the name. With other characters, it could stand for several topics.
   const preset = { ...single, ...(resourceType !== 'TOPIC' || /^[\w.-]+$/.test(name) ? activities[`${resourceType} ${operation}`] : {}) };
   const warning = async () => {
-    const { allowed, reason } = await call(`${PERMISSIONS}/why${query({ user, ...missing, host })}`).then(it => ({ ...it, reason: it.acl && it.reason }), () => ({}));
+    const { allowed, reason, acl } = await call(`${PERMISSIONS}/why${query({ user, ...missing, host })}`).catch(() => ({}));
     if (allowed) return html`<p class="dim">The refused operation is allowed by now.</p>`;
-    return reason ? html`<p class="t-warn">A DENY takes precedence: ${reason}. Remove it first.</p>` : nothing;
+    return acl ? html`<p class="t-warn">A DENY takes precedence: ${reason}. Remove it first.</p>` : nothing;
   };
   return grant(preset, { warning, text: preset.activity === UNDECIDED ? 'Clients look up a topic before they use it, so the refusal does not show whether this one produces or consumes.' : undefined });
 }

@@ -166,7 +166,7 @@ export function userPage(name) {
   return {
     title: name, section: '/users', parent: '/users', interval: 2000,
     // The console reads all ACLs to find those of the user.
-    async refresh() { await Promise.all([user.refresh(), log.refresh(), refreshes++ % 8 ? null : rules.refresh()]); },
+    async refresh() { await Promise.all([user.refresh(), log.refresh(), refreshes++ % 8 && rules.data ? null : rules.refresh()]); },
     async reload() { await Promise.all([user.refresh(), rules.refresh()]); },
     command: () => read(`${PERMISSIONS}${query({ user: name })}`, `dmq acl list --for ${shell(name)}`),
     view() {

@@ -19,7 +19,9 @@ const { elections, lanes, messages } = await import('../../assets/elections.js')
 const { eventSource, mergeEvents, rebalanceEvent } = await import('../../assets/events.js');
 const { eventsNear, lastEvent } = await import('../../assets/past.js');
 const { paths } = await import('../../assets/failover.js');
-const { subjectOf } = await import('../../assets/palette.js');
+const { auditLog, combined } = await import('../../assets/audit.js');
+const { limitText } = await import('../../assets/quotas.js');
+const { bestMatches, subjectOf } = await import('../../assets/palette.js');
 const { keyPath, valueJson } = await import('../../assets/keys.js');
 const { timeLeft } = await import('../../assets/moves.js');
 const { heldGroups } = await import('../../assets/transactions.js');
@@ -310,4 +312,35 @@ test('a mirror has caught up only if all lags are known', () => {
 test('a negative local retention is the default', () => {
   assert.equal(localRetention({ 'local.retention.ms': '-2' }), 'default');
   assert.equal(localRetention({ 'local.retention.ms': '21600000', 'local.retention.bytes': '1000000000' }), '6 h or 1 GB');
+});
+
+test('the search puts equal names first, and no kind displaces the others', () => {
+  const topics = Array.from({ length: 50 }, (_, i) => ({ name: `my-orders-${i}`, kind: 'topic' }));
+  const all = [...topics, { name: 'orders-app', kind: 'user' }, { name: 'Orders', kind: 'queue' }, { name: 'Orders', kind: 'queue' }, { name: 'old-orders', kind: 'role' }];
+  const found = bestMatches(all, 'orders').map(it => it.name);
+  assert.deepEqual([found.length, found[0], found[1], found.at(-1)], [13, 'Orders', 'orders-app', 'old-orders']);
+  assert.deepEqual(bestMatches(all, 'user ord'), [{ name: 'orders-app', kind: 'user' }]);
+});
+
+test('quotas are shown without rounding', () => {
+  assert.deepEqual([1e6, 2 ** 20, 1500, 0.5].map(value => limitText({ quota: 'producer_byte_rate', value })), ['1MB/s', '1MiB/s', '1500B/s', '0.5/s']);
+  assert.equal(limitText({ quota: 'connection_creation_rate', value: 1000 }), '1000/s');
+});
+
+test('identical refusals are combined, and changes are not', () => {
+  const entry = (offset, activity, time) => ({ offset, activity, time, count: 2, user: 'User:ann', message: 'x' });
+  const entries = [entry(4, 'CHANGE', 70), entry(3, 'CHANGE', 69), entry(2, 'REQUEST_REFUSED', 61), entry(1, 'REQUEST_REFUSED', 62), entry(0, 'REQUEST_REFUSED', 5)];
+  assert.deepEqual(combined(entries, 60).map(it => [it.offset, it.count]), [[4, 2], [3, 2], [1, 4], [0, 2]]);
+});
+
+test('a refresh of the audit log keeps the older entries that are being read', async t => {
+  const original = globalThis.fetch;
+  t.after(() => { globalThis.fetch = original; });
+  const page = (offset, end, older) => ({ entries: [{ offset }], end, older });
+  const responses = { '': page(5, 6, 5), '?before=5': page(1, 5, null), '?after=6': page(7, 8, null) };
+  globalThis.fetch = async url => ({ ok: true, text: async () => JSON.stringify(responses[new URL(url, 'http://console').search]) });
+  const log = auditLog({});
+  await log.refresh();
+  await Promise.all([log.readOlder(), log.refresh()]);
+  assert.deepEqual(log.data, { entries: [{ offset: 7 }, { offset: 5 }, { offset: 1 }], end: 8, older: null });
 });
