@@ -3,7 +3,7 @@
 import { html, nothing } from './view.js';
 import { ApiError, call, path, query } from './api.js';
 import { app, read, resource } from './state.js';
-import { bytes, count, duration, exact, moment, parseMoment, short } from './format.js';
+import { bytes, count, duration, exact, latency, moment, parseMoment, short } from './format.js';
 import { elections, milliseconds } from './elections.js';
 import { electionEvent, readHistory } from './events.js';
 import { eventTable } from './timeline.js';
@@ -91,7 +91,7 @@ export function percentiles(values) {
 }
 
 /** @type {[string, string, (value: number) => string][]} */
-const MEASURES = [['recordsIn', 'Records written per second', short], ['bytesIn', 'Written per second', bytes], ['bytesOut', 'Read per second', bytes], ['produceP99Ms', 'Produce latency, p99', duration]];
+const MEASURES = [['recordsIn', 'Records written per second', short], ['bytesIn', 'Written per second', bytes], ['bytesOut', 'Read per second', bytes], ['produceP99Ms', 'Produce latency, p99', latency]];
 
 /** @param {any} series */
 const throughput = series => html`<section><div class="head"><h2>Throughput since ${moment(series.from)}</h2><span class="right note wide">averages of 10 s; the console keeps one hour</span></div>
