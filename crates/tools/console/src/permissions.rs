@@ -1,7 +1,10 @@
 //! `/api/v1/permissions`: ACLs as sentences, the ACLs of a grant, and the reason for a decision.
 //! The rules are those of `dmq allow` and `dmq acl`. These routes change nothing.
 
-use std::{net::IpAddr, sync::Arc};
+use std::{
+    net::{IpAddr, Ipv4Addr},
+    sync::Arc,
+};
 
 use access::{
     AclBinding, AclPrincipal, Operation, Permission, ResourceType,
@@ -23,6 +26,9 @@ use crate::{Console, forward::read_json};
 
 /// The maximum number of ACLs in a response.
 const ROWS_MAX: usize = 200;
+
+/// The default address of a client, as in `dmq acl why`.
+const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
 /// Query parameters of `GET /api/v1/permissions`.
 #[derive(Debug, Deserialize)]
@@ -162,7 +168,7 @@ pub(crate) async fn why(
     let AclPrincipal::User(user) = parse_principal(&user).map_err(invalid)? else {
         return Err(invalid("name one user, not a role"));
     };
-    let (name, host) = (resource_name(resource_type, name)?, host.unwrap_or([127, 0, 0, 1].into()));
+    let (name, host) = (resource_name(resource_type, name)?, host.unwrap_or(LOCALHOST));
     let acls: AclList = read_json(&console, &headers, paths::ACLS).await?;
     let users: Vec<UserInfo> = read_json(&console, &headers, paths::USERS).await?;
     Ok(Json(acls.answer(&users, &AccessQuestion { user, operation, resource_type, name, host })))
