@@ -671,7 +671,7 @@ fn a_slow_worker_is_compared_with_the_producers() {
         };
         for _ in 0..15 {
             work().await;
-            sleep_ms(12_000).await;
+            sleep_ms(12_100).await;
         }
         work().await;
         let text = explain().await;
