@@ -98,8 +98,6 @@ async fn run_in_directory(
             started = cluster.start(plan, directory.path()) => started?,
             received = signals.next() => return Ok(exit_code_of_signal(received.signal as i32)),
         };
-        #[cfg(target_os = "linux")]
-        super::memory::unmap_code();
         match command {
             Some(command) => command.run(&addresses, &mut signals, cluster.failure()).await,
             None => run_until_signal(&cluster, &addresses, &mut signals, output).await,

@@ -8,14 +8,11 @@
 //! | [`directory`] | the temporary directory, and those that killed processes have left |
 //! | [`child`] | the user's command and its environment |
 //! | [`signals`] | receives signals, and finds out who sent them |
-//! | `memory` | unmaps the code that only the start needs |
 
 mod child;
 mod cluster;
 mod command;
 mod directory;
-#[cfg(target_os = "linux")]
-mod memory;
 mod settings;
 mod signals;
 
