@@ -207,9 +207,3 @@ export const transferLeadership = nodes => {
     async submit(values) { await call(url, { method: 'POST', body: { nodeId: Number(values.node) } }); return `Node ${values.node} is the controller.`; },
   };
 };
-
-/** Opens the form of an action. @param {Action} action */
-export function start(action) {
-  app.action = action;
-  app.update();
-}

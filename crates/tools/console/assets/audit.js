@@ -2,8 +2,7 @@
 /** The audit log: refusals, changes and logins. */
 import { html, nothing, repeat } from './view.js';
 import { ApiError, call, path, query } from './api.js';
-import { app, read, resource } from './state.js';
-import { start } from './actions.js';
+import { app, openForm, read, resource } from './state.js';
 import { mark } from './charts.js';
 import { capital, count, exact, interleave, moment, parseMoment, shell, utc } from './format.js';
 import { control, grantMissing, readPolicy, securityNote, userName, word } from './grants.js';
@@ -88,7 +87,7 @@ function actions({ user, missing, address, version }) {
   const question = { tab: 'why', user: userName(user), operation: word(missing.operation), resource: word(missing.resourceType), name: missing.name, host: address };
   // An ACL for ANONYMOUS would apply to each client without a login.
   return html`<a class="link" href=${`/permissions${query(question)}`}>Why?</a>
-    ${user === 'User:ANONYMOUS' ? nothing : html`<button class="plain link" @click=${() => start(grantMissing(userName(user), missing, address ?? ''))}>Allow…</button>`}`;
+    ${user === 'User:ANONYMOUS' ? nothing : html`<button class="plain link" @click=${() => openForm(grantMissing(userName(user), missing, address ?? ''))}>Allow…</button>`}`;
 }
 
 /** @param {Entry[]} entries @param {boolean} hasUsers */

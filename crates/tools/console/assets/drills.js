@@ -2,8 +2,7 @@
 /** Drills: break the cluster under load, and check that it keeps its guarantees. */
 import { html, nothing, repeat } from './view.js';
 import { call } from './api.js';
-import { app, change, read, resource } from './state.js';
-import { start } from './actions.js';
+import { app, change, openForm, read, resource } from './state.js';
 import { count, duration, exact, moment } from './format.js';
 import { mark } from './charts.js';
 import { failoverChart } from './failover.js';
@@ -109,7 +108,7 @@ export function drillsPage() {
           return html`<tr class=${run === shown ? 'sel' : ''}><td><button data-row class="plain" @click=${() => { selected = run.id; app.update(); }}>${moment(run.startedAt)}</button></td><td>${run.drill}</td><td><span class="say">${mark(state)}${text}</span></td><td class="num dim wide">${run.times}</td></tr>`;
         })}</tbody></table></section>` : nothing}
         ${available.length ? html`<section><table><thead><tr><th>Drill</th><th class="wide">Description</th><th><span class="hidden">Run</span></th></tr></thead><tbody>${available.map((/** @type {any} */ drill) =>
-          html`<tr><td><b>${drill.name}</b></td><td class="cut dim wide" title=${drill.about}>${drill.about}</td><td class="num"><button data-row aria-label=${`Run ${drill.name}`} ?disabled=${isRunning || Boolean(app.session?.readOnly)} @click=${() => { selected = 0; start(runDrill(drill)); }}>Run…</button></td></tr>`)}</tbody></table></section>`
+          html`<tr><td><b>${drill.name}</b></td><td class="cut dim wide" title=${drill.about}>${drill.about}</td><td class="num"><button data-row aria-label=${`Run ${drill.name}`} ?disabled=${isRunning || Boolean(app.session?.readOnly)} @click=${() => { selected = 0; openForm(runDrill(drill)); }}>Run…</button></td></tr>`)}</tbody></table></section>`
           : html`<section><p class="dim">Only the console of <code>dmq up</code> can run drills on its cluster. Elsewhere, use a temporary cluster:</p><pre class="command">dmq drill run kill-partition-leader --ephemeral</pre></section>`}`;
     },
   };

@@ -2,8 +2,7 @@
 /** The forms that change permissions, and the parts that several pages about access share. The console expands activities as `dmq allow` does. */
 import { html, nothing, repeat } from './view.js';
 import { call, query } from './api.js';
-import { change } from './state.js';
-import { start } from './actions.js';
+import { change, openForm } from './state.js';
 import { mark } from './charts.js';
 import { capital, count, exact } from './format.js';
 
@@ -148,7 +147,7 @@ export function ruleTable({ rows, total }) {
   return html`<table><thead><tr><th>Permission</th><th class="wide">Operation</th><th><span class="hidden">Actions</span></th></tr></thead>
     <tbody>${repeat(rows, it => JSON.stringify(it.acl), it => html`<tr><td class="wrap"><span class="say">${mark(it.acl.permission === 'DENY' ? 'bad' : 'ok')}<span>${it.sentence}</span></span></td>
       <td class="dim wide">${capital(word(it.acl.permission))} ${word(it.acl.operation)}</td>
-      <td class="actions"><button class="plain link" @click=${() => start(removeRule(it))}>Remove…</button></td></tr>`)}</tbody></table>
+      <td class="actions"><button class="plain link" @click=${() => openForm(removeRule(it))}>Remove…</button></td></tr>`)}</tbody></table>
     ${total > rows.length ? html`<p class="faint">and ${exact(total - rows.length)} more</p>` : nothing}`;
 }
 

@@ -2,10 +2,10 @@
 /** One consumer group: why it is behind, and its position in each partition. */
 import { html, nothing, repeat } from './view.js';
 import { call, path, query } from './api.js';
-import { app, atMostEvery, read, resource } from './state.js';
+import { app, atMostEvery, openForm, read, resource } from './state.js';
 import { capital, count, duration, exact, logText, moment, names, ranges, shell, utc } from './format.js';
 import { mark, timeline } from './charts.js';
-import { deleteGroup, resetOffsets, start } from './actions.js';
+import { deleteGroup, resetOffsets } from './actions.js';
 import { rebalanceEvent } from './events.js';
 import { BEHIND_MS, CURRENT_MS } from './groups.js';
 import { choose, trend, TREND_STEP_MS } from './throughput.js';
@@ -130,7 +130,7 @@ function nextSteps({ groupId, explanation }, stuck, outlook) {
   return html`<h2>What happens next</h2><p>${outlook} ${!stuck ? '' : stuck.isSilent ? `The coordinator removes ${stuck.name} when its session times out, and assigns its partitions again.`
     : `If ${stuck.name} does not poll within its max.poll.interval.ms, it leaves the group. The next owner of its partitions begins with the same record.`}</p>
     ${commands.map((/** @type {string} */ command) => html`<pre class="command">${command}</pre>`)}
-    ${skip ? html`<p class="buttons"><button @click=${() => start(skip)}>Skip this record…</button><span class="faint note">Only if the record is the cause: the group never reads it. Stop all members first.</span></p>` : nothing}`;
+    ${skip ? html`<p class="buttons"><button @click=${() => openForm(skip)}>Skip this record…</button><span class="faint note">Only if the record is the cause: the group never reads it. Stop all members first.</span></p>` : nothing}`;
 }
 
 /** @param {any} group @param {any[]} clients @param {Stuck} stuck */
@@ -178,7 +178,7 @@ export function groupPage(name) {
       const clients = connections.data?.clients ?? [], stuck = stuckMember(group, clients, group.measuredAt);
       const age = (app.overview?.time ?? 0) - group.measuredAt;
       const [headline, evidence] = answer(group);
-      return html`<section class="answer"><div class="acts"><button @click=${() => start(resetOffsets(name))}>Reset offsets…</button><button @click=${() => start(deleteGroup(name))}>Delete…</button></div>
+      return html`<section class="answer"><div class="acts"><button @click=${() => openForm(resetOffsets(name))}>Reset offsets…</button><button @click=${() => openForm(deleteGroup(name))}>Delete…</button></div>
           <h1>${headline}</h1><p>${evidence}</p>${error || age > CURRENT_MS ? html`<p class="t-warn" role="status">Not up to date: these values are ${duration(Math.max(0, age))} old. ${capital(error?.message ?? 'the coordinator has not responded since')}.</p>` : nothing}</section>
         <div class="cols two"><div class="stack"><section><h2>${group.explanation?.healthy === false ? 'Why' : 'State'}</h2>
             <ul class="why">${checks(group, stuck).map(([state, text, note]) => html`<li>${mark(state)}<div>${text}<small>${note}</small></div></li>`)}</ul>

@@ -2,10 +2,9 @@
 /** Job queues, and the jobs of one queue. */
 import { html, nothing, repeat } from './view.js';
 import { call, path, query } from './api.js';
-import { app, change, read, resource } from './state.js';
+import { app, change, openForm, read, resource } from './state.js';
 import { capital, count, duration, exact, moment, shell, utc } from './format.js';
 import { mark } from './charts.js';
-import { start } from './actions.js';
 import { addJob, createQueue, createSchedule, deleteSchedule, intervalText } from './enqueue.js';
 import { failure, isRefused, withoutData } from './refusal.js';
 
@@ -43,7 +42,7 @@ export function jobsPage() {
       if (!queues.data) return withoutData('Jobs', queues.error);
       const [behind, evidence = ''] = sentences(all.find(isBehind)?.explanation?.text ?? '');
       const isAnyBehind = all.some(isBehind);
-      return html`<section class="answer"><div class="acts">${all.length ? html`<button @click=${() => start(addJob())}>Add a job…</button>` : nothing}<button @click=${() => start(createQueue())}>Create a queue…</button></div>
+      return html`<section class="answer"><div class="acts">${all.length ? html`<button @click=${() => openForm(addJob())}>Add a job…</button>` : nothing}<button @click=${() => openForm(createQueue())}>Create a queue…</button></div>
           <h1>${isAnyBehind ? behind : dead ? `${count(dead, 'dead job')} in ${count(all.length, 'queue')}.` : count(all.length, 'job queue')}</h1>
           <p>${evidence || 'Workers take jobs from queues. A job is dead when its last attempt has failed. It stays until you run it again or delete it.'}</p></section>${failure(queues.error)}
         ${all.length ? html`<label class="filter"><span class="hidden">Filter by name</span><input data-filter type="search" placeholder="Filter by name" .value=${filter} spellcheck="false"
@@ -112,7 +111,7 @@ function scheduleTable(queue, schedules) {
   if (!schedules.length) return html`<p class="dim">There are no schedules. A schedule adds a job at an interval, or at the times of a cron expression.</p>`;
   const row = (/** @type {any} */ it) => html`<tr><td class="cut" title=${it.name}>${it.name}${it.pauseReason ? ' (paused)' : ''}</td>
     <td class="wrap">${it.cron ? html`<code>${it.cron}</code> ${it.timezone ?? 'UTC'}` : `every ${intervalText(it.everyMs)}`}</td><td class="dim wide" title=${utc(it.nextAt)}>${moment(it.nextAt)}</td>
-    <td class="actions"><button class="plain link" @click=${() => start(deleteSchedule(queue, it.name))}>Delete…</button></td></tr>`;
+    <td class="actions"><button class="plain link" @click=${() => openForm(deleteSchedule(queue, it.name))}>Delete…</button></td></tr>`;
   return html`<table><thead><tr><th>Schedule</th><th>Runs</th><th class="wide">Next job</th><th><span class="hidden">Actions</span></th></tr></thead>
     <tbody>${repeat(schedules.slice(0, ROWS), it => it.name, row)}</tbody></table>${schedules.length > ROWS ? html`<p class="faint">and ${exact(schedules.length - ROWS)} more</p>` : nothing}`;
 }
@@ -130,7 +129,7 @@ export function queuePage(name, search) {
     return { jobs: jobs.map((/** @type {any} */ job) => ({ ...job, text: (JSON.stringify(job.body) ?? '').slice(0, BODY_CHARS) })), hasMore: Boolean(next) };
   });
   const row = (/** @type {any} */ job) => html`<tr><td class="cut" title=${job.id}>${job.id}</td><td class="cut" title=${job.error ?? nothing}>${job.error ? job.error : html`<code>${job.text}</code>`}</td><td class="num wide">${job.attempt ?? 0} of ${job.maxAttempts}</td>
-    <td class="dim wide">${when(job)}</td><td class="num">${state === 'dead' ? html`<button class="plain link" @click=${() => start(redrive(name, job.id))}>Run again…</button> ` : nothing}<button class="plain link" @click=${() => start(cancel(name, job.id))}>Delete…</button></td></tr>`;
+    <td class="dim wide">${when(job)}</td><td class="num">${state === 'dead' ? html`<button class="plain link" @click=${() => openForm(redrive(name, job.id))}>Run again…</button> ` : nothing}<button class="plain link" @click=${() => openForm(cancel(name, job.id))}>Delete…</button></td></tr>`;
   return {
     title: name, section: '/jobs', parent: '/jobs', interval: 2000, refresh: async () => { await Promise.all([queue.refresh(), showsSchedules || list.refresh(), schedules.refresh()]); },
     command: () => (showsSchedules ? read(`${url}/schedules`, `dmq job schedules ${shell(name)}`) : read(`${url}/jobs${query({ state })}`, `dmq job jobs ${shell(name)} --state ${state}`)),
@@ -139,10 +138,10 @@ export function queuePage(name, search) {
       if (!data) return withoutData(name, error);
       const shown = showsSchedules ? schedules : list, outdated = error ?? (isRefused(shown.error) ? null : shown.error);
       const [headline, evidence] = sentences(isBehind(data) ? data.explanation.text : `${name} ${data.paused ? 'is paused' : data.ready ? `has ${count(data.ready, 'waiting job')}` : 'has no waiting jobs'}`);
-      const newSchedule = () => start(createSchedule(name, (schedules.data ?? []).map(it => it.name)));
-      return html`<section class="answer"><div class="acts">${data.deliverTo ? nothing : html`<button @click=${() => start(addJob(name))}>Add a job…</button><button @click=${newSchedule}>Create a schedule…</button>`}
-            ${data.dead ? html`<button @click=${() => start(redrive(name))}>Run dead jobs again…</button>` : nothing}
-            <button @click=${() => start(pause(name, !data.paused))}>${data.paused ? 'Continue…' : 'Pause…'}</button></div>
+      const newSchedule = () => openForm(createSchedule(name, (schedules.data ?? []).map(it => it.name)));
+      return html`<section class="answer"><div class="acts">${data.deliverTo ? nothing : html`<button @click=${() => openForm(addJob(name))}>Add a job…</button><button @click=${newSchedule}>Create a schedule…</button>`}
+            ${data.dead ? html`<button @click=${() => openForm(redrive(name))}>Run dead jobs again…</button>` : nothing}
+            <button @click=${() => openForm(pause(name, !data.paused))}>${data.paused ? 'Continue…' : 'Pause…'}</button></div>
           <h1>${headline}</h1>
           <p>${evidence} ${exact(data.lastMinute.done)} done and ${exact(data.lastMinute.failed)} failed in the last minute. ${count(data.waitingWorkers, 'worker')} without a job. ${data.deliverTo ? `Delivers records to ${data.deliverTo}.` : ''}</p>
           ${data.pauseReason ? warning('The delivery', data.pauseReason) : nothing}

@@ -2,7 +2,7 @@
 /** The keys of the key-value store. */
 import { html, nothing, repeat } from './view.js';
 import { call, query } from './api.js';
-import { app, change, read, resource } from './state.js';
+import { app, change, openForm, read, resource } from './state.js';
 import { bytes, count, duration, exact, shell } from './format.js';
 
 const KEYS = '/api/v1/kv/keys';
@@ -75,8 +75,6 @@ export const add = ({ key }) => {
   };
 };
 
-const start = (/** @type {import('./state.js').Action} */ action) => { app.action = action; app.update(); };
-
 /** @param {Entry} entry */
 const lifetime = ({ session, ttlMs }) => (session ? 'until its session ends' : ttlMs ? `${duration(ttlMs)} after the last write` : '');
 
@@ -97,14 +95,14 @@ export function keysPage(search = new URLSearchParams()) {
     view() {
       const { data, error } = list;
       /** @type {Entry[]} */ const keys = data?.keys ?? [];
-      return html`<section class="answer"><div class="acts"><button @click=${() => start(put())}>Set a key…</button></div>
+      return html`<section class="answer"><div class="acts"><button @click=${() => openForm(put())}>Set a key…</button></div>
           <h1>${data ? `${data.next ? 'More than ' : ''}${count(keys.length, 'key')}${prefix ? ` with “${prefix}”` : ''}` : 'Keys'}</h1>
           <p>${error?.message ?? (data ? `${keys.length ? `Revision ${exact(data.revision)}.` : 'Programs use keys for settings, counters, locks and elections.'}${size()}` : 'Loading…')}</p></section>
         <label class="filter"><span class="hidden">Beginning of the key</span><input data-filter type="search" placeholder="Beginning of the key" .value=${prefix} spellcheck="false"
           @input=${(/** @type {any} */ event) => { prefix = event.target.value; app.update(); list.refresh(); }}></label>
         ${keys.length ? html`<table><thead><tr><th>Key</th><th>Value</th><th class="wide">Lifetime</th><th class="num wide">Revision</th><th><span class="hidden">Actions</span></th></tr></thead>
           <tbody>${repeat(keys, it => it.key, it => html`<tr><td class="cut">${it.key}</td><td class="cut"><code>${it.text}</code></td><td class="dim wide">${lifetime(it)}</td>
-            <td class="num dim wide">${exact(it.revision)}</td><td class="actions">${Number.isInteger(it.value) ? html`<button class="plain link" @click=${() => start(add(it))}>Add…</button> ` : nothing}<button class="plain link" @click=${() => start(put(it))}>Change…</button> <button class="plain link" @click=${() => start(remove(it))}>Delete…</button></td></tr>`)}</tbody></table>` : nothing}`;
+            <td class="num dim wide">${exact(it.revision)}</td><td class="actions">${Number.isInteger(it.value) ? html`<button class="plain link" @click=${() => openForm(add(it))}>Add…</button> ` : nothing}<button class="plain link" @click=${() => openForm(put(it))}>Change…</button> <button class="plain link" @click=${() => openForm(remove(it))}>Delete…</button></td></tr>`)}</tbody></table>` : nothing}`;
     },
   };
 }

@@ -1,9 +1,9 @@
 // @ts-check
 /** The search: pages, actions and everything that has a name. */
 import { html, nothing, render } from './view.js';
-import { app } from './state.js';
+import { app, openForm } from './state.js';
 import { moment, parseMoment } from './format.js';
-import { createTopic, produce, start } from './actions.js';
+import { createTopic, produce } from './actions.js';
 import { addJob, createQueue } from './enqueue.js';
 import { grant } from './grants.js';
 import { drain, rebalance } from './moves.js';
@@ -121,7 +121,7 @@ function show() {
 function run(entry) {
   if (!entry) return;
   dialog?.close();
-  if (entry.action) start(entry.action());
+  if (entry.action) openForm(entry.action());
   else if (entry.path) app.go(entry.path);
 }
 

@@ -2,8 +2,7 @@
 /** All permissions as sentences, and the rule that decides about a request. */
 import { html, nothing } from './view.js';
 import { call, query } from './api.js';
-import { app, read, resource } from './state.js';
-import { start } from './actions.js';
+import { app, openForm, read, resource } from './state.js';
 import { count, names, shell } from './format.js';
 import { OPERATIONS, PERMISSIONS, RESOURCES, constant, control, grant, grantMissing, readPolicy, ruleTable, securityNote, userName } from './grants.js';
 import { failure, withCode, withoutData } from './refusal.js';
@@ -26,7 +25,7 @@ export function permissionsPage(search) {
       const { data, error } = list;
       if (!data) return withoutData(PAGE.title, error);
       const superUsers = data.superUsers.map(userName);
-      return html`<section class="answer"><div class="acts"><button @click=${() => start(grant({}, { remove: true }))}>Remove…</button><button class="main" @click=${() => start(grant())}>Allow or deny…</button></div>
+      return html`<section class="answer"><div class="acts"><button @click=${() => openForm(grant({}, { remove: true }))}>Remove…</button><button class="main" @click=${() => openForm(grant())}>Allow or deny…</button></div>
           <h1>${data.filter ? `${count(data.total, 'ACL')} with “${data.filter}”.` : data.total ? `The cluster has ${count(data.total, 'ACL')}.` : 'The cluster has no ACLs yet.'}</h1>
           <p>Each ACL allows or denies one operation. ${superUsers.length ? `${names(superUsers)} may do everything without them.` : ''}</p></section>
         ${securityNote(data.authorization)}${tabs(false)}${failure(error)}
@@ -64,7 +63,7 @@ function whyPage(search) {
     view() {
       if (!policy.data) return withoutData(PAGE.title, policy.error);
       const data = answer.error ? null : answer.data;
-      return html`<section class="answer" role="status">${data && !data.allowed && !data.acl ? html`<div class="acts"><button class="main" @click=${() => start(grantMissing(values.user, missing(), values.host))}>Allow…</button></div>` : nothing}
+      return html`<section class="answer" role="status">${data && !data.allowed && !data.acl ? html`<div class="acts"><button class="main" @click=${() => openForm(grantMissing(values.user, missing(), values.host))}>Allow…</button></div>` : nothing}
           <h1>${!data ? 'May a user do this?' : data.allowed ? 'Yes, this is allowed.' : 'No, this is refused.'}</h1>
           <p>${data ? html`${data.acl ? 'This ACL decides' : 'The reason'}: ${withCode(data.reason)}.` : 'Describe a request to see the rule that decides about it.'}</p></section>
         ${securityNote(policy.data.authorization)}${tabs(true)}

@@ -1,10 +1,10 @@
 // @ts-check
 /** The metadata nodes and the ends of their logs. */
 import { html, nothing, repeat } from './view.js';
-import { app, read, resource } from './state.js';
+import { app, openForm, read, resource } from './state.js';
 import { exact } from './format.js';
 import { mark } from './charts.js';
-import { start, transferLeadership } from './actions.js';
+import { transferLeadership } from './actions.js';
 import { electionList, milliseconds } from './elections.js';
 import { awaitsVerdict, readHistory } from './events.js';
 import { problemList, stopCell } from './problems.js';
@@ -62,7 +62,7 @@ export function quorumPage(search) {
         // After a transfer, there is no reason.
         return election.reason ? `Node ${leader.nodeId} took over in ${time} after node ${election.former} failed.` : `Node ${leader.nodeId} took over from node ${election.former} in ${time}.`;
       };
-      return html`<section class="answer"><div class="acts">${leader && others.length ? html`<button @click=${() => start(transferLeadership(others))}>Transfer leadership…</button>` : nothing}</div>
+      return html`<section class="answer"><div class="acts">${leader && others.length ? html`<button @click=${() => openForm(transferLeadership(others))}>Transfer leadership…</button>` : nothing}</div>
           <h1>${headline()}</h1>
           <p>${isNew ? `It is the controller in term ${leader.term}. ` : ''}${summary.detail}</p>
           ${problemList(overview.problems.filter((/** @type {any} */ it) => /CONTROLLER|METADATA_NODE/.test(it.kind)))}</section>

@@ -2,8 +2,7 @@
 /** The quotas, and the clients that they throttle. */
 import { html, nothing, repeat } from './view.js';
 import { call } from './api.js';
-import { app, change, read, resource } from './state.js';
-import { start } from './actions.js';
+import { app, change, openForm, read, resource } from './state.js';
 import { mark } from './charts.js';
 import { capital, count, exact, names, shell } from './format.js';
 import { readPolicy } from './grants.js';
@@ -89,7 +88,7 @@ export function quotasPage(search) {
   const list = resource(async () => (await call(QUOTAS)).quotas.flatMap((/** @type {any} */ { entity, limits }) => Object.entries(limits).map(([quota, value]) => ({ entity, quota, value }))));
   const clients = resource(() => call('/api/v1/connections')), policy = resource(readPolicy);
   const row = (/** @type {Limit} */ it) => html`<tr><td class="wrap">${clientsOf(it.entity)}<small class="narrow faint"> ${MEANINGS[it.quota]}</small></td><td class="wide">${MEANINGS[it.quota]} <code class="faint">${it.quota}</code></td><td class="num">${limitText(it)}</td>
-    <td class="actions"><button class="plain link" @click=${() => start(setQuota(it))}>Change…</button> <button class="plain link" @click=${() => start(removeQuota(it))}>Remove…</button></td></tr>`;
+    <td class="actions"><button class="plain link" @click=${() => openForm(setQuota(it))}>Change…</button> <button class="plain link" @click=${() => openForm(removeQuota(it))}>Remove…</button></td></tr>`;
   return {
     title: 'Quotas', section: '/quotas', interval: 3000,
     async refresh() {
@@ -105,7 +104,7 @@ export function quotasPage(search) {
       const who = [...new Set(throttled.map(it => clientsOf(it.entity)))], shown = data.filter(it => clientsOf(it.entity).toLowerCase().includes(filter.toLowerCase()));
       const headline = !data.length ? 'No client has a quota.' : !current ? `The cluster has ${count(data.length, 'quota')}.`
         : who.length ? `${capital(names(who))} ${who.length > 1 ? 'are' : 'is'} throttled.` : 'No client is throttled.';
-      return html`<section class="answer"><div class="acts"><button class="main" @click=${() => start(setQuota())}>Set a quota…</button></div><h1>${headline}</h1>
+      return html`<section class="answer"><div class="acts"><button class="main" @click=${() => openForm(setQuota())}>Set a quota…</button></div><h1>${headline}</h1>
           <p>${data.length ? 'A client counts as throttled if a broker has made it wait in the last 10 s.' : 'A quota keeps one client from slowing down the others.'} Each broker applies the quotas separately.
           ${policy.data?.authorization === 'off' ? html`This cluster requires no login, so clients are the user ANONYMOUS: limit client ids, or start it with <code>dmq up --secure</code>.` : nothing}</p>
           ${throttled.length ? html`<ul class="problems">${throttled.slice(0, 20).map(it => html`<li>${mark('warn')}<span>${capital(clientsOf(it.entity))} waits for the quota of ${MEANINGS[it.quota]} on broker ${names(it.brokers)}.</span></li>`)}</ul>` : nothing}

@@ -2,11 +2,11 @@
 /** The records of a topic: the newest ones, or from a time or an offset. */
 import { html, nothing, repeat } from './view.js';
 import { call, path, query } from './api.js';
-import { app, copy, read, resource } from './state.js';
+import { app, copy, openForm, read, resource } from './state.js';
 import { bytes, count, decode, duration, exact, exactTime, moment, shell, utc } from './format.js';
 import { mark } from './charts.js';
 import { histogram } from './histogram.js';
-import { produce, start } from './actions.js';
+import { produce } from './actions.js';
 import { readersOf } from './readers.js';
 import { filterOf, MATCHES_MAX, newestFirst, partitionOfKey, search as searchTopic } from './search.js';
 
@@ -229,7 +229,7 @@ export function records(topic, search) {
       <h3>Value${value?.isBinary ? ', hexadecimal' : ''}</h3><pre tabindex="0">${text}</pre>${rest > 0 ? html`<p class="dim">and ${exact(rest)} more characters</p>` : nothing}
       ${row.headers?.length ? html`<h3>Headers</h3><table class="pairs"><tbody>${row.headers.map(it => html`<tr><th scope="row">${it.key}</th><td><code>${decode(it.value)?.text ?? 'null'}</code></td></tr>`)}</tbody></table>` : nothing}
       <h3>Written by</h3><p role="status">${origin(row)}</p>${trace.data ? journey(trace.data) : nothing}<h3>Read by</h3>${readerList()}
-      <div class="buttons">${value?.isBinary || key?.isBinary ? nothing : html`<button @click=${() => start(produce(topic, key?.text, value?.text, headerLines(row)))}>Produce again…</button>`}
+      <div class="buttons">${value?.isBinary || key?.isBinary ? nothing : html`<button @click=${() => openForm(produce(topic, key?.text, value?.text, headerLines(row)))}>Produce again…</button>`}
         <button @click=${() => copy(location.origin + link, 'link')}>Copy link</button></div></aside>`;
   };
 

@@ -2,10 +2,10 @@
 /** One topic: records, partitions, groups, settings and history. */
 import { html, nothing } from './view.js';
 import { call, path, query } from './api.js';
-import { read, resource } from './state.js';
+import { openForm, read, resource } from './state.js';
 import { bytes, count, duration, exact, short, shell, time, utc } from './format.js';
 import { mark } from './charts.js';
-import { addPartitions, deleteTopic, produce, start } from './actions.js';
+import { addPartitions, deleteTopic, produce } from './actions.js';
 import { eventTable } from './timeline.js';
 import { readHistory } from './events.js';
 import { changeSetting, settingsTable } from './settings.js';
@@ -62,7 +62,7 @@ export function topicPage(name, search) {
 
   const partitions = () => html`${partitionTable(topic.data.partitions, '', logs.data ?? {})}
     ${logs.data && Object.keys(logs.data).length < topic.data.partitions.length ? html`<p class="dim">Offsets and sizes come from the metrics of the leaders, which require the permission Describe on the cluster and list only the largest partitions.</p>` : nothing}
-    <p class="buttons"><button @click=${() => start(addPartitions(name, topic.data.partitions.length))}>Add partitions…</button></p>`;
+    <p class="buttons"><button @click=${() => openForm(addPartitions(name, topic.data.partitions.length))}>Add partitions…</button></p>`;
   const producers = () => {
     if (!writers.data) return html`<p class="dim">${writers.error?.message ?? 'Loading…'}</p>`;
     const { writers: rows, missingBrokers: missing } = writers.data;
@@ -74,7 +74,7 @@ export function topicPage(name, search) {
   // Inherited values require a permission on the cluster. Without it, the topic's own values remain.
   const ownSettings = () => html`<table class="pairs"><tbody>${Object.entries(topic.data.configs).map(([setting, value]) => html`<tr><th scope="row"><code>${setting}</code></th><td><code>${value}</code></td></tr>`)}</tbody></table>`;
   const settings = () => html`${effective.list.error && !effective.list.data ? ownSettings() : nothing}${effective.view()}
-    <p class="buttons"><button @click=${() => start(changeSetting({ topic: name }))}>Change a setting…</button> <button class="bad" @click=${() => start(deleteTopic(name))}>Delete the topic…</button></p>`;
+    <p class="buttons"><button @click=${() => openForm(changeSetting({ topic: name }))}>Change a setting…</button> <button class="bad" @click=${() => openForm(deleteTopic(name))}>Delete the topic…</button></p>`;
   const content = () => {
     if (tab === 'producers') return producers();
     if (tab === 'groups') return readers.data ? readerTable(readers.data) : html`<p class="dim">${readers.error?.message ?? 'Loading…'}</p>`;
@@ -110,7 +110,7 @@ export function topicPage(name, search) {
       const { data, error } = topic;
       if (!data) return html`<section class="answer"><h1>${name}</h1><p role="status">${error?.message ?? 'Loading…'}</p></section>`;
       const { offline, lacking } = defects(data.partitions);
-      return html`<section class="answer"><div class="acts"><button @click=${() => start(produce(name))}>Produce a record…</button></div><h1>${headline()}</h1>
+      return html`<section class="answer"><div class="acts"><button @click=${() => openForm(produce(name))}>Produce a record…</button></div><h1>${headline()}</h1>
           <p>${row.data?.recordsIn ? `${count(data.partitions.length, 'partition')}, replication` : 'Replication'} factor ${data.replicationFactor}${row.data?.sizeBytes ? `, ${row.data.isPartial ? 'at least ' : ''}${bytes(row.data.sizeBytes)}` : ''}${
             row.data?.groupCount ? `, ${count(row.data.groupCount, 'consumer group')}` : ''}.${offline ? html` <span class="t-bad">${count(offline, 'partition')} without a leader.</span>` : nothing}${
             lacking ? html` <span class="t-warn">Replicas are missing from ${count(lacking, 'partition')}.</span>` : nothing}</p>

@@ -2,10 +2,10 @@
 /** All topics. */
 import { html, nothing } from './view.js';
 import { call, path } from './api.js';
-import { app, atMostEvery, resource } from './state.js';
+import { app, atMostEvery, openForm, resource } from './state.js';
 import { bytes, count, duration, exact, short } from './format.js';
 import { mark, spark } from './charts.js';
-import { createTopic, start } from './actions.js';
+import { createTopic } from './actions.js';
 import { lagCell } from './groups.js';
 import { listPage } from './lists.js';
 import { partialNote, trends } from './throughput.js';
@@ -69,7 +69,7 @@ export function topicsPage() {
       if (app.overview?.answer) refreshDefaults();
     },
     key: topic => topic.topicName, row,
-    buttons: () => html`<button @click=${() => start(createTopic())}>Create a topic…</button>`,
+    buttons: () => html`<button @click=${() => openForm(createTopic())}>Create a topic…</button>`,
     empty: () => html`<p class="dim">A topic stores records in partitions. The first record that you produce creates one.</p>`,
   });
 }

@@ -2,8 +2,7 @@
 /** Users with their passwords, API tokens and roles. No command and no URL contains a secret. */
 import { html, nothing, repeat } from './view.js';
 import { ApiError, call, path, query } from './api.js';
-import { app, change, copy, read, resource } from './state.js';
-import { start } from './actions.js';
+import { app, change, copy, openForm, read, resource } from './state.js';
 import { auditLog, combined, entryTable, hasNoLog, refusalsIn } from './audit.js';
 import { count, duration, exact, moment, names, shell, utc } from './format.js';
 import { PERMISSIONS, grant, readPolicy, ruleTable, securityNote, userName } from './grants.js';
@@ -130,7 +129,7 @@ export function usersPage(search) {
       const { data, error } = list;
       if (!data) return withoutData('Users', error);
       const shown = data.filter(user => [userName(user.name), ...rolesOf(user)].some(it => it.toLowerCase().includes(filter.toLowerCase())));
-      return html`<section class="answer"><div class="acts"><button class="main" @click=${() => start(setPassword())}>Add a user…</button></div>
+      return html`<section class="answer"><div class="acts"><button class="main" @click=${() => openForm(setPassword())}>Add a user…</button></div>
           <h1>${data.length ? `The cluster has ${count(data.length, 'user')}.` : 'The cluster has no users yet.'}</h1>
           <p>Give each application its own user. Users of certificates or of an identity provider appear here only with a password, a token or a role.</p></section>
         ${securityNote(policy.data?.authorization)}${failure(error)}
@@ -144,7 +143,7 @@ export function usersPage(search) {
 
 /** @param {string} title @param {unknown} right @param {unknown} content */
 const part = (title, right, content) => html`<section><div class="head"><h2>${title}</h2><span class="right">${right}</span></div>${content}</section>`;
-const opener = (/** @type {string} */ label, /** @type {() => Action} */ action) => html`<button class="plain link" @click=${() => start(action())}>${label}</button>`;
+const opener = (/** @type {string} */ label, /** @type {() => Action} */ action) => html`<button class="plain link" @click=${() => openForm(action())}>${label}</button>`;
 const none = (/** @type {string} */ text) => html`<p class="dim">${text}</p>`;
 
 /** @param {string} name @returns {import('./state.js').Page} */
@@ -176,8 +175,8 @@ export function userPage(name) {
       const logins = [data.credentials.length ? 'a password' : '', data.tokens.length ? count(data.tokens.length, 'token') : ''].filter(Boolean);
       const permissions = list.superUsers.includes(`User:${name}`) ? `${name} is a super user and may do everything.`
         : list.total === 1 && allowed ? `${list.rows[0].sentence}.` : list.total ? `${count(list.total, 'ACL')} ${list.total === 1 ? 'applies' : 'apply'} to ${name}.` : `${name} has no permissions yet.`;
-      return html`<section class="answer"><div class="acts"><button @click=${() => start(setPassword(name))}>Set password…</button>
-          ${logins.length || roles.length ? html`<button class="bad" @click=${() => start(deleteUser(name))}>Delete…</button>` : nothing}<button class="main" @click=${() => start(grant({ user: name }))}>Allow or deny…</button></div>
+      return html`<section class="answer"><div class="acts"><button @click=${() => openForm(setPassword(name))}>Set password…</button>
+          ${logins.length || roles.length ? html`<button class="bad" @click=${() => openForm(deleteUser(name))}>Delete…</button>` : nothing}<button class="main" @click=${() => openForm(grant({ user: name }))}>Allow or deny…</button></div>
           <h1>${permissions}</h1><p>${logins.length ? `Logs in with ${logins.join(' or ')}.` : 'Has no password and no token, and can log in only with a certificate or an identity provider.'}
           ${roles.length ? `Has the role${roles.length > 1 ? 's' : ''} ${names(roles)}.` : ''} ${refused ? html`<span class="t-warn">${count(refused, 'recent refusal')}.</span>` : nothing}</p></section>
         ${securityNote(list.authorization)}${failure(user.error ?? rules.error)}
