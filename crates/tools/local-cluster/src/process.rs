@@ -247,10 +247,21 @@ impl Process {
 
     /// Sends SIGSTOP. The process keeps its sockets but does nothing.
     ///
+    /// On Linux, this blocks until all its threads have stopped. They keep running until one of
+    /// them handles the signal, which takes a while on a busy machine.
+    ///
     /// # Errors
     /// Returns an error if it is not running.
     pub fn pause(&self) -> Result<(), ProcessError> {
-        self.signal(Signal::SIGSTOP)
+        self.signal(Signal::SIGSTOP)?;
+        #[cfg(target_os = "linux")]
+        {
+            use nix::sys::wait::{Id, WaitPidFlag, waitid};
+            // `WNOWAIT` leaves an exit status for `wait_for_exit`.
+            let events = WaitPidFlag::WSTOPPED | WaitPidFlag::WEXITED | WaitPidFlag::WNOWAIT;
+            waitid(Id::Pid(self.running_pid()?), events).map_err(|errno| self.system_error(errno))?;
+        }
+        Ok(())
     }
 
     /// Sends SIGCONT.
@@ -266,11 +277,17 @@ impl Process {
     /// # Errors
     /// Returns an error if it is not running.
     pub fn signal(&self, signal: Signal) -> Result<(), ProcessError> {
-        let not_running = || ProcessError::NotRunning { name: self.member.name.clone() };
-        // Until its exit status is read, the process id cannot be reused by another process.
-        let pid = self.pid().and_then(|pid| i32::try_from(pid).ok()).ok_or_else(not_running)?;
-        kill(Pid::from_raw(pid), signal)
-            .map_err(|errno| ProcessError::System { name: self.member.name.clone(), source: errno.into() })
+        kill(self.running_pid()?, signal).map_err(|errno| self.system_error(errno))
+    }
+
+    /// Until the exit status is read, the id cannot be reused by another process.
+    fn running_pid(&self) -> Result<Pid, ProcessError> {
+        let pid = self.pid().and_then(|pid| i32::try_from(pid).ok()).map(Pid::from_raw);
+        pid.ok_or_else(|| ProcessError::NotRunning { name: self.member.name.clone() })
+    }
+
+    fn system_error(&self, errno: nix::Error) -> ProcessError {
+        ProcessError::System { name: self.member.name.clone(), source: errno.into() }
     }
 
     /// Waits until the process has exited. Cancel-safe.
@@ -404,6 +421,21 @@ mod tests {
         process.resume().unwrap();
         let status = process.terminate(Duration::from_secs(10)).await.unwrap();
         assert_eq!(describe_exit(status), "SIGTERM");
+    }
+
+    #[cfg(target_os = "linux")]
+    #[tokio::test]
+    async fn a_process_has_stopped_when_pause_returns() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut process = sleeper(directory.path());
+        let pid = process.start().await.unwrap();
+        for _ in 0..200 {
+            process.pause().unwrap();
+            let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
+            assert!(status.contains("T (stopped)"), "{status}");
+            process.resume().unwrap();
+        }
+        process.kill().await.unwrap();
     }
 
     #[tokio::test]
