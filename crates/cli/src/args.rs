@@ -260,11 +260,13 @@ impl CommandLine {
                 Ok(()) => ExitCode::SUCCESS,
                 Err(failure) => failure.report(),
             },
-            command => match runtime::executor::block_on(WORKER_THREADS, command.run_with_tips(&self.connection)) {
-                Ok(Ok(())) => ExitCode::SUCCESS,
-                Ok(Err(failure)) => failure.report(),
-                Err(error) => Failure::failed(format!("cannot start the runtime: {error}")).report(),
-            },
+            command => {
+                match runtime::executor::block_on(WORKER_THREADS, command.run_with_tips(&self.connection)) {
+                    Ok(Ok(())) => ExitCode::SUCCESS,
+                    Ok(Err(failure)) => failure.report(),
+                    Err(error) => Failure::failed(format!("cannot start the runtime: {error}")).report(),
+                }
+            }
         }
     }
 }

@@ -112,8 +112,7 @@ fn parse_key(text: &str) -> Result<QuotaKey, String> {
 }
 
 fn parse_limit(text: &str) -> Result<(QuotaKey, QuotaValue), String> {
-    let (name, value) =
-        text.split_once('=').ok_or("expected NAME=VALUE, as in producer_byte_rate=1MB/s")?;
+    let (name, value) = text.split_once('=').ok_or("expected NAME=VALUE, as in producer_byte_rate=1MB/s")?;
     let key = parse_key(name)?;
     Ok((key, parse_quota(key, value)?))
 }

@@ -6,4 +6,6 @@ pub(crate) mod deleted;
 mod replicas;
 pub(crate) mod trim;
 
-pub(crate) use command::{TopicCommand, count_topics, describe_topic, parse_setting, topics_table, warn_about_min_insync_replicas};
+pub(crate) use command::{
+    TopicCommand, count_topics, describe_topic, parse_setting, topics_table, warn_about_min_insync_replicas,
+};
