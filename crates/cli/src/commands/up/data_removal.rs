@@ -21,10 +21,13 @@ use crate::{
     services::SERVICES_FILE,
 };
 
+/// The file in the directory of a broker that names its cluster.
+const IDENTITY_FILE: &str = "meta.properties";
+
 /// For each role: the start of the name of its directory, a file that identifies the directory,
 /// and the file that a running process keeps locked.
 const ROLES: [(&str, &str, &str); 2] =
-    [("broker-", "meta.properties", ".lock"), ("metadata-", "raft.db", "raft.db.lock")];
+    [("broker-", IDENTITY_FILE, ".lock"), ("metadata-", "raft.db", "raft.db.lock")];
 
 /// Deletes the data of the stopped cluster in `directory`. Deletes nothing if a part of the data
 /// is elsewhere, because the rest could not be used without it.
@@ -42,6 +45,11 @@ pub(super) fn delete_data(directory: &Path) -> Result<(), Failure> {
     let own = find_process_directories(directory).map_err(failed)?;
     if let Some(location) = find_other_location(&config, &own) {
         let message = format!("the cluster also keeps data in {location}; nothing was deleted");
+        return Err(Failure::new(Exit::Refused, message));
+    }
+    if let Some((path, id)) = find_other_cluster(&config, &own) {
+        let (path, own_id) = (relative(path).display().to_string(), &config.cluster_id);
+        let message = format!("{path} belongs to cluster `{id}`, not to `{own_id}`; nothing was deleted");
         return Err(Failure::new(Exit::Refused, message));
     }
     own.iter().try_for_each(fs::remove_dir_all).map_err(failed)?;
@@ -83,6 +91,15 @@ fn find_process_directories(directory: &Path) -> io::Result<Vec<PathBuf>> {
         found.push(path);
     }
     Ok(found)
+}
+
+/// Returns the directory of a broker of another cluster, and the id of that cluster.
+fn find_other_cluster<'a>(config: &ClusterConfig, directories: &'a [PathBuf]) -> Option<(&'a Path, String)> {
+    directories.iter().find_map(|directory| {
+        let identity = fs::read_to_string(directory.join(IDENTITY_FILE)).ok()?;
+        let id = identity.lines().find_map(|line| line.strip_prefix("cluster.id="))?;
+        (id != config.cluster_id.0).then(|| (directory.as_path(), id.to_owned()))
+    })
 }
 
 /// Returns a location with data of the cluster that is not in one of the directories `own`.

@@ -34,10 +34,17 @@ pub(crate) struct DownCommand {
 impl DownCommand {
     pub(crate) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         let directory = if self.data_dir.is_none() && connection.has_cluster_option() {
+            // Projects share the default ports, so another one may be running at these addresses.
+            if self.delete_data {
+                return Err(Failure::usage(
+                    "--delete-data needs a directory, because another cluster can have the same addresses; \
+                     use --data-dir instead of --context, --services or --metadata",
+                ));
+            }
             connection.nodes()?;
             match UpCluster::find_connected(connection) {
                 Some(cluster) => cluster.control.directory().to_owned(),
-                None => return self.report_unmanaged(connection).await,
+                None => return report_unmanaged(connection).await,
             }
         } else {
             find_cluster_directory(self.data_dir.as_deref())?
@@ -61,24 +68,21 @@ impl DownCommand {
         }
         Ok(())
     }
+}
 
-    /// Handles a selected cluster that no `dmq up` runs. It is an error unless it has stopped.
-    async fn report_unmanaged(&self, connection: &ConnectionArgs) -> Result<(), Failure> {
-        for address in connection.nodes()?.iter().filter_map(|url| Endpoint::parse_url(url)) {
-            let connected = timeout(CONNECT_TIMEOUT, TcpStream::connect((address.host(), address.port())));
-            if matches!(connected.await, Ok(Ok(_))) {
-                return Err(Failure::failed(format!(
-                    "the cluster at {address} is not run by one of your `dmq up` processes on this \
+/// Handles a selected cluster that no `dmq up` runs. It is an error unless it has stopped.
+async fn report_unmanaged(connection: &ConnectionArgs) -> Result<(), Failure> {
+    for address in connection.nodes()?.iter().filter_map(|url| Endpoint::parse_url(url)) {
+        let connected = timeout(CONNECT_TIMEOUT, TcpStream::connect((address.host(), address.port())));
+        if matches!(connected.await, Ok(Ok(_))) {
+            return Err(Failure::failed(format!(
+                "the cluster at {address} is not run by one of your `dmq up` processes on this \
                      machine; stop its brokers and then its metadata nodes with SIGTERM"
-                )));
-            }
+            )));
         }
-        if self.delete_data {
-            return Err(Failure::usage("the cluster is not running; give its directory with --data-dir"));
-        }
-        say!("The cluster is not running.");
-        Ok(())
     }
+    say!("The cluster is not running.");
+    Ok(())
 }
 
 fn report_stopped(directory: &Path, connection: &ConnectionArgs) {
