@@ -11,6 +11,10 @@ use settings::group_config::ERRORS_DEADLETTERQUEUE_TOPIC_NAME;
 
 use crate::Permissions;
 
+/// Prefixes of the keys that only administrators write. A mirror runs with a broker's permissions,
+/// and the record of a drill marks the failures of brokers as intended in the history.
+const PROTECTED_KEYS: [&str; 2] = [MIRROR_KEYS, "drill/runs/"];
+
 impl<S: Sync> FromRequestParts<S> for Permissions {
     type Rejection = StatusCode;
 
@@ -62,9 +66,9 @@ impl Permissions {
     /// # Errors
     /// Returns PERMISSION_DENIED, whether or not the key exists.
     pub fn require_key(&self, operation: Operation, key: &str) -> Result<(), Problem> {
-        // A mirror runs with a broker's permissions and outlives `report` mode, so always enforce
-        // this.
-        if operation == Operation::Write && key.starts_with(MIRROR_KEYS) && !self.may_change_access() {
+        // These keys outlive `report` mode, so always enforce this.
+        let is_protected = PROTECTED_KEYS.iter().any(|prefix| key.starts_with(prefix));
+        if operation == Operation::Write && is_protected && !self.may_change_access() {
             return Err(self.denied(Operation::Alter, ResourceType::Cluster, CLUSTER_NAME));
         }
         if self.allow(operation, ResourceType::Key, key) {

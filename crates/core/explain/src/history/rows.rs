@@ -1,7 +1,8 @@
 //! Folds changes into rows: one for each incident, drill or benchmark.
 //!
 //! A drill absorbs only the changes of its own topics and groups, and the cluster's reactions to
-//! its faults. All other changes during a drill keep their rows.
+//! its faults. All other changes during a drill keep their rows. Any user can imitate the names of
+//! these topics, so a row never contains the changes of two users.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -76,6 +77,12 @@ impl Change {
         ["broker:", "controller:"].iter().any(|prefix| self.row.author.starts_with(prefix))
     }
 
+    /// The author without its address. `None` for an automatic change.
+    fn user(&self) -> Option<&str> {
+        let author = self.row.author.as_str();
+        (!self.is_automatic()).then(|| author.rsplit_once(" at ").map_or(author, |(user, _)| user))
+    }
+
     /// Whether this is housekeeping, or an automatic change of partitions that keep a leader.
     pub(super) fn is_minor(&self) -> bool {
         let Sentence { is_routine, state, .. } = self.row.sentence;
@@ -146,6 +153,8 @@ impl<'a> Folder<'a> {
         } else {
             self.incident_group(change)
         };
+        let is_foreign = self.groups.get(position).is_some_and(|group| !group.admits(change));
+        let position = if is_foreign && cause.is_none() { self.incident_group(change) } else { position };
         if change.broker.is_some() {
             self.last_cause = Some((change, position));
         }
@@ -180,7 +189,7 @@ impl<'a> Folder<'a> {
     fn run_group(&mut self, change: &Change, workload: Workload, tag: &'a str) -> usize {
         let continues = |position: &usize| {
             let group = self.groups.get(*position).filter(|group| group.workload == Some(workload));
-            group.is_some_and(|group| group.gap_ms(change) <= RUN_GAP_MS)
+            group.is_some_and(|group| group.gap_ms(change) <= RUN_GAP_MS && group.admits(change))
         };
         let known = self.run_groups.get(tag).copied().or_else(|| self.last_run.filter(continues));
         let position = known.unwrap_or_else(|| self.open(Some(workload)));
@@ -214,6 +223,12 @@ impl<'a> Folder<'a> {
 impl<'a> Group<'a> {
     pub(super) fn of(change: &'a Change) -> Self {
         Self { changes: vec![change], ..Self::default() }
+    }
+
+    /// Returns false if this is the drill or the benchmark of another user.
+    fn admits(&self, change: &Change) -> bool {
+        let (Some(_), Some(user)) = (self.workload, change.user()) else { return true };
+        self.changes.iter().find_map(|it| it.user()).is_none_or(|owner| owner == user)
     }
 
     fn gap_ms(&self, next: &Change) -> u64 {

@@ -220,11 +220,38 @@ fn a_long_benchmark_does_not_push_a_failure_out_of_the_result() {
 }
 
 #[test]
+fn a_workload_does_not_absorb_the_changes_of_another_user() {
+    let by = |author: &str, topic| HistoryEntry { author: author.to_owned(), ..retention(topic) };
+    for (topic, imitation) in [
+        ("drill-e8e6dbe9-3-4", "drill-e8e6dbe9-3-5"),
+        ("bench-1798682689080-1", "bench-1798682689080-2"),
+        ("bench-1798682689080-1", "bench-1798682689081-1"),
+    ] {
+        let mut events = Events::default();
+        events.command(1_001, [retention(topic)]);
+        events.command(1_002, [by("User:alice at 10.0.0.8 via broker 3", topic)]);
+        events.command(1_003, [by("User:eve at 10.0.0.7", imitation)]);
+        let rows = events.read(HistoryQuery::default(), FOLDED, &[drill()]).events;
+        let authors: Vec<&str> = rows.iter().map(|row| row.author.as_str()).collect();
+        assert_eq!(authors, ["User:eve at 10.0.0.7", ALICE], "{imitation}");
+        assert!(rows[0].sentence.text.contains(imitation));
+    }
+}
+
+#[test]
 fn only_generated_names_belong_to_a_workload() {
     assert_eq!(Workload::of("drill-e8e6dbe9-3-4"), Some((Workload::Drill, "drill-e8e6dbe9")));
     let name = "bench-groups-d756e958728943138c60ffcf0937b6ff";
     assert_eq!(Workload::of(&format!("{name}.dead")), Some((Workload::Benchmark, name)));
-    for name in ["drill", "drill-results", "bench-20261231", "my-drill-e8e6dbe9", ""] {
+    for name in [
+        "drill",
+        "drill-results",
+        "bench-20261231",
+        "my-drill-e8e6dbe9",
+        "",
+        "drill-20261231",
+        "drill-data-20261231",
+    ] {
         assert_eq!(Workload::of(name), None, "{name}");
     }
 }

@@ -24,15 +24,19 @@ impl Workload {
     /// Recognizes a generated name: `drill-` or `bench-`, followed by a random or time-based tag.
     /// Also returns the name up to the end of the tag, which identifies the run.
     pub fn of(name: &str) -> Option<(Self, &str)> {
-        let (workload, tag_lengths) = match name.split_once('-')?.0 {
-            "drill" => (Self::Drill, [8, 32]),
-            "bench" => (Self::Benchmark, [13, 32]),
+        let (tool, rest) = name.split_once('-')?;
+        // A date also has 8 digits, so a drill's short tag needs the two numbers after it.
+        let is_numbered = rest.split('-').skip(1).map(|part| part.parse::<u64>().is_ok()).eq([true, true]);
+        let (workload, short_length) = match tool {
+            "drill" => (Self::Drill, is_numbered.then_some(8)),
+            "bench" => (Self::Benchmark, Some(13)),
             _ => return None,
         };
         let mut end = 0;
-        for part in name.split(['-', '.']) {
+        for (position, part) in name.split(['-', '.']).enumerate() {
             end += part.len();
-            if tag_lengths.contains(&part.len()) && part.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+            let has_length = part.len() == 32 || (position == 1 && Some(part.len()) == short_length);
+            if has_length && part.bytes().all(|byte| byte.is_ascii_hexdigit()) {
                 return Some((workload, name.get(..end)?));
             }
             end += 1;
@@ -66,7 +70,7 @@ pub struct DrillRecord {
 }
 
 impl DrillRecord {
-    /// The prefix of the keys of all records.
+    /// The prefix of the keys of all records. Only administrators can write them.
     pub const KEYS: &str = "drill/runs/";
 
     /// How long a record is kept, in ms.

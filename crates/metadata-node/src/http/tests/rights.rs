@@ -230,7 +230,7 @@ async fn an_empty_batch_needs_a_permission() {
 
 /// Brokers copy the topics that these keys name, with all permissions.
 #[tokio::test]
-async fn only_administrators_write_the_keys_of_mirrors() {
+async fn only_administrators_write_the_keys_of_mirrors_and_drills() {
     let node = node_with_a_user().await;
     let router = secure_router(&node, AuthorizationMode::Enforce);
     let allow = async |resource_type: &str, name: &str, operation: &str| {
@@ -249,6 +249,7 @@ async fn only_administrators_write_the_keys_of_mirrors() {
     allow("KEY", "*", "WRITE").await;
     assert_eq!(put("app").await, StatusCode::OK);
     assert_eq!(put("_mirrors/definitions/old").await, StatusCode::FORBIDDEN);
+    assert_eq!(put("drill/runs/1").await, StatusCode::FORBIDDEN);
     assert_eq!(put("%5Fmirrors/definitions/old").await, StatusCode::FORBIDDEN);
     let batch = json!({"do": [{"put": {"key": "_mirrors/definitions/old", "value": 1}}]});
     assert_eq!(write(Request::post("/api/v1/kv/batch"), batch).await, StatusCode::FORBIDDEN);
@@ -264,6 +265,7 @@ async fn only_administrators_write_the_keys_of_mirrors() {
     allow("CLUSTER", "kafka-cluster", "ALTER").await;
     assert_eq!(restore().await, StatusCode::OK);
     assert_eq!(put("_mirrors/definitions/old").await, StatusCode::OK);
+    assert_eq!(put("drill/runs/1").await, StatusCode::OK);
 }
 
 #[tokio::test]
