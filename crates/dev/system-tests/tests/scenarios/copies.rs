@@ -174,6 +174,7 @@ async fn an_incomplete_copy_names_exactly_the_rest() {
     produce(&shell, "large", &lines).await;
     let error = refused(&shell, "topic copy large small", 1).await;
     assert!(error.contains("MESSAGE_TOO_LARGE") && error.contains("copied 1 record to `small`"), "{error}");
+    assert!(error.contains("of `small`, or add --compression zstd"), "{error}");
     assert_eq!(command_for_the_rest(&error), "topic copy large small --resume 0:1-5");
     run(&shell, &words("topic copy large packed --compression zstd")).await;
     run(&shell, &words("topic copy packed unpacked")).await;

@@ -6,7 +6,9 @@ use clap::{Args, ValueEnum as _};
 use common::TopicName;
 use explain::text::shell_word;
 use itertools::Itertools as _;
-use kafka_client::{Cluster, IsolationLevel, Producer, ProducerOptions, cluster::TopicMetadata};
+use kafka_client::{
+    Cluster, ErrorCode, IsolationLevel, ProduceError, Producer, ProducerOptions, cluster::TopicMetadata,
+};
 use runtime::{Tasks, clock};
 use settings::Quantity;
 
@@ -165,6 +167,12 @@ impl CopyArgs {
     /// Adds what the target has, and the command that copies the rest.
     fn explain_rest(&self, failure: Failure, ledger: &Ledger, summary: &CopySummary) -> Failure {
         let mut lines = vec![failure.message.clone()];
+        if matches!(ledger.error, Some(ProduceError::Refused { code: ErrorCode::MESSAGE_TOO_LARGE, .. })) {
+            // The source may have accepted the record only because its producer compressed it.
+            let or =
+                if self.compression == CompressionArg::None { ", or add --compression zstd" } else { "" };
+            lines.push(format!("raise `max.message.bytes` of `{}`{or}", self.target));
+        }
         lines.push(format!("copied {} to `{}`", count(ledger.records(), "record"), self.target));
         if ledger.after_failure > 0 {
             let records = count(ledger.after_failure, "record");
