@@ -11,7 +11,7 @@ mod similar;
 use std::iter;
 
 use clap::{
-    Parser as _,
+    CommandFactory as _, Parser as _,
     error::{ContextKind, ContextValue, ErrorKind},
 };
 
@@ -53,6 +53,12 @@ const SAME_OPTIONS: [(&str, &[&str]); 2] = [
 /// `dmq group reset --to`.
 const RESET_POSITIONS: [(&str, &str); 3] =
     [("--to", ""), ("--to-offset", "offset="), ("--shift-by", "shift=")];
+
+/// Options that other tools use to limit a reset to topics.
+const TOPIC_OPTIONS: [&str; 3] = ["--topic", "--topics", "-t"];
+
+/// Options that other tools use to limit a reset to partitions.
+const PARTITION_OPTIONS: [&str; 3] = ["--partition", "--partitions", "-p"];
 
 /// Options that a suggested command keeps if it accepts them.
 const KEPT_OPTIONS: [&str; 5] = ["--since", "--limit", "--watch", "--follow", "--dry-run"];
@@ -161,8 +167,11 @@ fn find_command(words: &[&str]) -> Option<String> {
     if let Some(command) = correct(words) {
         return Some(command);
     }
-    let (command, rest) =
-        COMMANDS.iter().find_map(|(pattern, command)| Some((*command, remove_pattern(words, pattern)?)))?;
+    let (command, rest) = COMMANDS.iter().find_map(|(pattern, command)| {
+        let rest = remove_pattern(words, pattern)?;
+        let needs_name = command.contains("TOPIC") || command.contains("GROUP");
+        (!needs_name || !starts_with_verb(words, &rest)).then_some((*command, rest))
+    })?;
     if let Some(completed) = append_args(command, &rest) {
         return Some(completed);
     }
@@ -175,6 +184,13 @@ fn find_command(words: &[&str]) -> Option<String> {
     let command = command.split(' ').map(fill).collect::<Vec<_>>().join(" ");
     let completed = complete(&command, words).filter(|completed| is_valid(completed));
     Some(keep_options(completed.unwrap_or(command), &rest))
+}
+
+/// Whether `rest` starts with a verb of `dmq`, which is not a name: `topic config a --delete b`.
+fn starts_with_verb(words: &[&str], rest: &[&str]) -> bool {
+    let [noun, verb, ..] = words else { return false };
+    rest.first() == Some(verb)
+        && CommandLine::command().find_subcommand(noun).is_some_and(|it| it.find_subcommand(verb).is_some())
 }
 
 /// Appends the [`KEPT_OPTIONS`] that the user passed, if the command accepts them.
@@ -232,9 +248,11 @@ fn complete(command: &str, words: &[&str]) -> Option<String> {
     if command.starts_with("dmq group reset ") {
         let (reset, _) = command.split_once(" --to ")?;
         let position = find_reset_position(words)?;
-        let topic = value(&"--topic").map(|topic| format!(" --topic {topic}")).unwrap_or_default();
-        let execute = if words.contains(&"--execute") { " --execute" } else { "" };
-        return Some(format!("{reset} --to {position}{topic}{execute}"));
+        let scope = find_reset_scope(words);
+        // A dropped option may have limited the reset, so the suggestion then only shows the plan.
+        let is_exact = words.iter().all(|word| !word.starts_with('-') || is_reset_option(word));
+        let execute = if is_exact && words.contains(&"--execute") { " --execute" } else { "" };
+        return Some(format!("{reset} --to {position}{scope}{execute}"));
     }
     if command.starts_with("dmq topic reassign ") {
         let (partition, _) = command.split_once('=')?;
@@ -255,6 +273,42 @@ fn complete(command: &str, words: &[&str]) -> Option<String> {
     Some(format!("{config} --config {}", settings.replace(',', " --config ")))
 }
 
+/// Returns the `--topic` options that select the same partitions as the user's options.
+fn find_reset_scope(words: &[&str]) -> String {
+    let values = |options: &[&str]| -> Vec<&str> {
+        let starts = (0..words.len()).filter_map(|at| words.get(at..));
+        let starts =
+            starts.filter(|rest| rest.first().is_some_and(|word| options.contains(&option_name(word))));
+        starts.filter_map(|rest| option_value(rest, option_name(rest.first()?))).collect()
+    };
+    let partitions = values(&PARTITION_OPTIONS).join(",");
+    let mut topics: Vec<&str> = Vec::new();
+    for value in values(&TOPIC_OPTIONS) {
+        // In `orders:0,2`, the commas separate partitions.
+        topics.extend(value.split(|char| char == ',' && !value.contains(':')));
+    }
+    if topics.is_empty() && !partitions.is_empty() {
+        topics.push("TOPIC");
+    }
+    let colon = if partitions.is_empty() { "" } else { ":" };
+    topics.iter().fold(String::new(), |scope, topic| format!("{scope} --topic {topic}{colon}{partitions}"))
+}
+
+/// Whether the suggestion for a reset accounts for this option. `-5` and `-1d` are values.
+fn is_reset_option(word: &str) -> bool {
+    let name = option_name(word);
+    let known = ["--execute", "--group", "--reset-offsets", "--bootstrap-server", "--by-duration"];
+    [&known[..], &TOPIC_OPTIONS, &PARTITION_OPTIONS].concat().contains(&name)
+        || matches!(name, "--to-datetime" | "--to-earliest" | "--to-latest")
+        || RESET_POSITIONS.iter().any(|(option, _)| *option == name)
+        || name.trim_start_matches('-').starts_with(|char: char| char.is_ascii_digit())
+}
+
+/// Returns `--to` for `--to=5m`.
+fn option_name(word: &str) -> &str {
+    word.split_once('=').map_or(word, |(name, _)| name)
+}
+
 fn find_reset_position(words: &[&str]) -> Option<String> {
     if let Some(time) = option_value(words, "--to-datetime") {
         // Kafka's script reads a time without a time zone as UTC.
@@ -264,6 +318,12 @@ fn find_reset_position(words: &[&str]) -> Option<String> {
     if let Some(duration) = option_value(words, "--by-duration") {
         // `PT15M` is an ISO 8601 duration.
         return Some(duration.trim_start_matches(['P', 'T']).to_ascii_lowercase());
+    }
+    // In `rpk`, larger numbers are timestamps.
+    let is_offset = |value: &&str| value.parse::<u32>().is_ok_and(|number| number < 1_000_000_000);
+    if let Some(offset) = ["--to", "--offset"].iter().find_map(|it| option_value(words, it).filter(is_offset))
+    {
+        return Some(format!("offset={offset}"));
     }
     let with_value = RESET_POSITIONS
         .iter()

@@ -22,6 +22,9 @@ const DELETE_DATA: &str = "`dmq down --delete-data` stops the cluster of this di
 const WAIT: &str = "`dmq up --detach` returns when the cluster is ready; to wait for another cluster, use \
                     `until dmq cluster status; do sleep 1; done`";
 
+const DEV_TOPICS: &str = "Kafka producers create missing topics; to create them first, list them in a file: \
+                          `dmq dev --file cluster.yaml`";
+
 const LOG_IN: &str = "add `--user NAME --password-file FILE` to a command, or set DMQ_USER and DMQ_PASSWORD";
 
 /// Returns the advice for these arguments of `dmq`, if there is any.
@@ -40,6 +43,7 @@ pub(super) fn find_advice(words: &[&str]) -> Option<String> {
         | ["cluster" | "container", "clean" | "reset" | "destroy" | "purge" | "delete"] => DELETE_DATA,
         ["wait" | "ready", ..] | ["cluster", "wait" | "ready", ..] => WAIT,
         ["health" | "status", ..] | ["cluster", "status" | "health", ..] if has(&["--wait"]) => WAIT,
+        ["dev", ..] if has(&["--topic", "--topics"]) => DEV_TOPICS,
         ["login", ..] => LOG_IN,
         [
             "init" | "deploy" | "install" | "provision" | "setup" | "kafka-storage.sh" | "kafka-storage",
@@ -58,6 +62,20 @@ fn advise_with_names(words: &[&str]) -> Option<String> {
         ["topic", "rename" | "mv", old, new] if is_name(old) && is_name(new) => format!(
             "a topic cannot be renamed; copy it with `dmq topic copy {old} {new}`, and then delete `{old}`"
         ),
+        ["group", "create" | "add", group, "--from", source] if is_name(group) && is_name(source) => {
+            format!("use `dmq group copy {source} {group}`")
+        }
+        ["group", "describe", group, "--wait", ..] if is_name(group) => {
+            format!("use `dmq group wait {group}`")
+        }
+        ["topic", "partition-for" | "partition-of" | "locate", topic, key] if is_name(topic) => {
+            format!("`dmq consume {topic} --key {} --json` shows the partition of a key", shell_word(key))
+        }
+        ["produce", topic, ..]
+            if is_name(topic) && value(&["--format", "--input-format"]) == Some("json") =>
+        {
+            format!("use `dmq produce {topic} --json`")
+        }
         ["group", "create" | "add", group] if is_name(group) => {
             format!("a group is created by its first member: `dmq consume TOPIC --group {group}`")
         }

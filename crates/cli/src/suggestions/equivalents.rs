@@ -217,6 +217,7 @@ pub(super) const COMMANDS: &[(&str, &str)] = &[
     ("brokers|nodes|servers", "dmq broker list"),
     ("controllers|quorum|members", "dmq raft status"),
     ("bootstrap|endpoints|env|url|urls", "dmq broker list"),
+    ("topic consumers|groups NAME", "dmq group list --topic TOPIC"),
     ("topic consumers|groups", "dmq group list"),
     ("users", "dmq user list"),
     ("acls|permissions", "dmq acl list"),
@@ -234,5 +235,5 @@ pub(super) const COMMANDS: &[(&str, &str)] = &[
     ("describe|show", "dmq topic describe TOPIC"),
     ("create|new", "dmq topic create TOPIC"),
     ("delete|rm", "dmq topic delete TOPIC"),
-    ("start|run|server|dev", "dmq up"),
+    ("start|run|server", "dmq up"),
 ];

@@ -57,6 +57,8 @@ const OPTIONS: &[(&str, &str, &str)] = &[
     ("topic delete", "--force|-f", ""),
     ("topic rm", "--force|-f", ""),
     ("topic create", "--compact|--compacted", "--config cleanup.policy=compact"),
+    ("topic copy", "--create", ""),
+    ("topic config", "--delete", "--reset"),
     ("consume", "--headers|--print-headers|--keys|--print-key|--print-keys|-J", "-o json"),
     ("consume", "--latest|--new", "--from latest --follow"),
     ("consume", "--exit|-e|--earliest", ""),

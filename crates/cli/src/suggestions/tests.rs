@@ -166,6 +166,19 @@ const SUGGESTED: &[(&str, &str)] = &[
     ("cluster config set log.retention.hours 48", "dmq cluster config --config log.retention.ms=48h"),
     ("topic config orders set retention.hours 48", "dmq topic config orders --config retention.ms=48h"),
     ("group seek billing --to -1d", "dmq group reset billing --to -1d"),
+    (
+        "group seek g1 --topic orders --partition 1 --to 8 --execute",
+        "dmq group reset g1 --to offset=8 --topic orders:1 --execute",
+    ),
+    (
+        "group reset g1 --to latest --topics a,b --execute",
+        "dmq group reset g1 --to latest --topic a --topic b --execute",
+    ),
+    ("group reset g1 --to latest --only a --execute", "dmq group reset g1 --to latest"),
+    ("topic config orders --delete retention.ms", "dmq topic config orders --reset retention.ms"),
+    ("topic copy a b --create", "dmq topic copy a b"),
+    ("topic consumers orders", "dmq group list --topic orders"),
+    ("produce orders --format json", "dmq produce orders --json"),
     ("kafka-cluster.sh unregister --id 103", "dmq broker remove 103"),
     (
         "acl create --allow-principal User:alice --operation Read --topic orders",
@@ -294,6 +307,7 @@ fn advice_replaces_commands_that_dmq_does_not_need() {
         ("broker stop 101", "SIGTERM"),
         ("stop broker-101", "SIGTERM"),
         ("down -v", "`dmq down --delete-data`"),
+        ("dev --topic orders", "`dmq dev --file cluster.yaml`"),
         ("up --name test", "--data-dir NAME"),
         ("cluster status --wait", "`dmq up --detach`"),
         ("topic rename a b", "`dmq topic copy a b`"),
@@ -307,6 +321,14 @@ fn advice_replaces_commands_that_dmq_does_not_need() {
     ] {
         let error = parse(guess).unwrap_err();
         assert!(error.contains(advice), "{guess}: {error}");
+    }
+}
+
+#[test]
+fn verbs_are_not_taken_for_names() {
+    for guess in ["topic trim orders --delete", "group describe g1 --delete"] {
+        let error = parse(guess).unwrap_err();
+        assert!(!error.contains("delete trim") && !error.contains("delete describe"), "{guess}: {error}");
     }
 }
 

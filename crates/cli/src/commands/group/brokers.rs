@@ -81,11 +81,16 @@ impl Brokers {
         &self,
         timeout: Duration,
     ) -> Result<Vec<GroupListEntry>, Failure> {
-        api::all_groups(
-            GroupsQuery::FIRST_WITH_LAG,
-            |call| async move { self.call(&call.timeout(timeout)).await },
-        )
-        .await
+        self.query_groups(GroupsQuery::FIRST_WITH_LAG, timeout).await
+    }
+
+    /// Returns the groups of all pages from `first` on.
+    pub(super) async fn query_groups(
+        &self,
+        first: GroupsQuery,
+        timeout: Duration,
+    ) -> Result<Vec<GroupListEntry>, Failure> {
+        api::all_groups(first, |call| async move { self.call(&call.timeout(timeout)).await }).await
     }
 
     /// Requests a response that is not JSON.

@@ -1,13 +1,15 @@
 //! Arguments and execution of `dmq group`.
 
 use clap::{Args, Subcommand};
-use http_api::groups::{GroupListEntry, ResetGroupRequest, ResetTo, ResetTopic};
+use http_api::groups::{GroupListEntry, GroupsQuery, ResetGroupRequest, ResetTo, ResetTopic};
 use metadata_client::api;
 
 use super::{
     brokers::Brokers,
+    copy::CopyArgs,
     dead::DeadCommand,
     render::{GroupList, GroupView, ResetView},
+    wait::wait_for_group,
 };
 use crate::{
     commands::shared::{
@@ -31,6 +33,9 @@ pub(crate) enum GroupCommand {
         /// List only groups whose id starts with this text
         #[arg(long, default_value = "", hide_default_value = true)]
         prefix: String,
+        /// List only groups that read this topic; checks at most 100 topics of each group
+        #[arg(long, short)]
+        topic: Option<String>,
         #[command(flatten)]
         watch: WatchArgs,
     },
@@ -50,6 +55,14 @@ pub(crate) enum GroupCommand {
     },
     /// Reset the offsets of a group that has no members; without `--execute`, only show the plan
     Reset(ResetArgs),
+    /// Give a group the offsets of another one; without `--execute`, only show the plan
+    #[command(alias = "clone")]
+    Copy(CopyArgs),
+    /// Wait until a group has processed all records of its topics, at most for --timeout
+    Wait {
+        /// ID of the group
+        group: String,
+    },
     /// List dead letters, the records that a share group does not deliver again, or send them back
     #[command(subcommand)]
     Dead(DeadCommand),
@@ -85,10 +98,10 @@ impl GroupCommand {
                 warn_if_misspelled(NameKind::Group, &group, connection).await;
                 Ok(())
             }
-            Self::List { prefix, watch } => {
+            Self::List { prefix, topic, watch } => {
                 let mut brokers = None;
                 let fetch = async || {
-                    let groups = list_groups(&mut brokers, connection).await?;
+                    let groups = list_groups(&mut brokers, connection, topic.as_deref()).await?;
                     Ok::<_, Failure>(GroupList::new(groups, &prefix))
                 };
                 watch.emit(connection.output, fetch).await
@@ -99,6 +112,8 @@ impl GroupCommand {
                 watch.emit(connection.output, fetch).await
             }
             Self::Reset(args) => args.run(connection).await,
+            Self::Copy(args) => args.run(connection).await,
+            Self::Wait { group } => wait_for_group(&group, connection).await,
             Self::Dead(command) => command.run(connection).await,
             Self::Delete { group } => {
                 let call = api::delete_group(&group).timeout(connection.retry_time());
@@ -143,13 +158,16 @@ pub(in crate::commands) async fn describe_group(
 async fn list_groups(
     brokers: &mut Option<Brokers>,
     connection: &ConnectionArgs,
+    topic: Option<&str>,
 ) -> Result<Vec<GroupListEntry>, Failure> {
     let online = match brokers.take() {
         Some(online) => online,
         None => Brokers::find(connection).await?,
     };
+    let query = GroupsQuery { topics: topic.is_some(), ..GroupsQuery::FIRST_WITH_LAG };
     // The broker queries the leaders of many partitions, so the usual timeout is too short.
-    let groups = online.list_groups(connection.retry_time()).await?;
+    let mut groups = online.query_groups(query, connection.retry_time()).await?;
+    groups.retain(|group| topic.is_none_or(|topic| group.topics.iter().any(|it| it.topic == topic)));
     *brokers = Some(online);
     Ok(groups)
 }

@@ -3,8 +3,10 @@
 
 mod brokers;
 mod command;
+mod copy;
 mod dead;
 mod render;
+mod wait;
 
 pub(super) use brokers::Brokers;
 pub(crate) use command::GroupCommand;
