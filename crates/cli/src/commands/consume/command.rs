@@ -64,6 +64,9 @@ pub(crate) struct ConsumeCommand {
     /// Print only records with this key, starting with the partition that producers use by default
     #[arg(long, value_name = "KEY", short_alias = 'k')]
     key: Option<String>,
+    /// Print only the last record of each key that is not deleted, as after compaction
+    #[arg(long, aliases = ["compact", "compacted"], conflicts_with_all = ["tail", "count", "follow", "group"])]
+    latest_per_key: bool,
     #[command(flatten)]
     filter: FilterArgs,
     /// Read as a member of this consumer group, and commit the offsets
@@ -123,6 +126,7 @@ impl ConsumeCommand {
             filter: self.filter.to_filter(self.key.as_deref()),
             count: self.count,
             tail: self.tail.map(usize::from),
+            latest_per_key: self.latest_per_key,
         };
         let mut printer = Printer::new(format, selection);
         let result = match &self.group {
@@ -170,6 +174,7 @@ impl ConsumeCommand {
             (None, Some(count)) => reader.read_tail(starts, &ends, count.into(), printer).await?,
             (None, None) => reader.read(&starts, Some(&ends), printer).await?,
         }
+        printer.print_latest()?;
         printer.print_tail()?;
         if self.follow { reader.read(&ends, None, printer).await } else { Ok(()) }
     }

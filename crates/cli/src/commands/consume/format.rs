@@ -60,6 +60,9 @@ impl FromStr for Template {
     /// size, `%s` value, `%S` value size, `%h` headers, `%%`. Escapes: `\n`, `\r`, `\t`, `\0`,
     /// `\\`.
     fn from_str(text: &str) -> Result<Self, String> {
+        if !text.is_empty() && text.chars().all(char::is_alphabetic) {
+            return Err("expected a template such as '%k %s\\n'; for JSON, use --json".to_owned());
+        }
         let mut parts: Vec<Part> = Vec::new();
         let mut chars = text.chars();
         while let Some(char) = chars.next() {
@@ -196,6 +199,7 @@ mod tests {
     fn templates_use_kcats_placeholders() {
         assert_eq!(format("%t-%p@%o %T [%k] %s\\t%S%%\\n", &record()), "t-3@7 5 [] v%k\t3%\n");
         assert!("%x".parse::<Template>().is_err());
+        assert!("json".parse::<Template>().unwrap_err().contains("--json"));
         assert!("100%".parse::<Template>().is_err());
         assert!("\\x".parse::<Template>().is_err());
     }

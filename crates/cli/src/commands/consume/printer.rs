@@ -1,6 +1,9 @@
 //! Filters records and prints them.
 
-use std::io::{self, BufWriter, StdoutLock, Write as _};
+use std::{
+    collections::BTreeMap,
+    io::{self, BufWriter, StdoutLock, Write as _},
+};
 
 use common::{Offset, PartitionId};
 use kafka_client::{ConsumeError, FetchedRecords, Record};
@@ -37,7 +40,12 @@ pub(super) struct Selection {
     pub(super) count: Option<u64>,
     /// Print only this many of the most recent records.
     pub(super) tail: Option<usize>,
+    /// Print only the last record of each key.
+    pub(super) latest_per_key: bool,
 }
+
+/// The text of the last record of each key. Like compaction, it treats each partition separately.
+type LatestRecords = BTreeMap<(Vec<u8>, PartitionId), Vec<u8>>;
 
 /// Prints the selected records to standard output.
 pub(super) struct Printer<'a> {
@@ -48,6 +56,8 @@ pub(super) struct Printer<'a> {
     left: Option<u64>,
     /// Keeps the last records until [`print_tail`](Self::print_tail).
     tail: Option<Tail>,
+    /// Keeps the records until [`print_latest`](Self::print_latest).
+    latest: Option<LatestRecords>,
     has_found: bool,
     has_rejected: bool,
 }
@@ -55,7 +65,7 @@ pub(super) struct Printer<'a> {
 impl<'a> Printer<'a> {
     /// Creates a printer. It locks standard output.
     pub(super) fn new(format: RecordFormat<'a>, selection: Selection) -> Self {
-        let Selection { filter, count, tail } = selection;
+        let Selection { filter, count, tail, latest_per_key } = selection;
         let out = BufWriter::with_capacity(BUFFER_BYTES, io::stdout().lock());
         Self {
             out,
@@ -63,6 +73,7 @@ impl<'a> Printer<'a> {
             filter,
             left: count,
             tail: tail.map(Tail::new),
+            latest: latest_per_key.then(BTreeMap::new),
             has_found: false,
             has_rejected: false,
         }
@@ -112,11 +123,22 @@ impl<'a> Printer<'a> {
     }
 
     fn select(&mut self, partition: PartitionId, record: &Record<'_>) -> io::Result<()> {
+        // A record replaces the previous one of its key, even if the filter rejects it.
+        if let (Some(latest), Some(key)) = (&mut self.latest, record.key) {
+            latest.remove(&(key.to_vec(), partition));
+        }
         if !self.filter.selects(record) {
             self.has_rejected = true;
             return Ok(());
         }
         self.has_found = true;
+        if let Some(latest) = &mut self.latest {
+            if let (Some(key), Some(_)) = (record.key, record.value) {
+                let text = latest.entry((key.to_vec(), partition)).or_default();
+                self.format.write(text, partition, record)?;
+            }
+            return Ok(());
+        }
         if let Some(tail) = &mut self.tail {
             let mut text = Vec::new();
             self.format.write(&mut text, partition, record)?;
@@ -125,6 +147,11 @@ impl<'a> Printer<'a> {
         }
         self.left = self.left.map(|left| left.saturating_sub(1));
         self.format.write(&mut self.out, partition, record)
+    }
+
+    /// Prints the last record of each key, sorted by key.
+    pub(super) fn print_latest(&mut self) -> io::Result<()> {
+        self.latest.take().unwrap_or_default().values().try_for_each(|text| self.out.write_all(text))
     }
 
     /// Prints the buffered last records. Subsequent records are printed as they arrive.

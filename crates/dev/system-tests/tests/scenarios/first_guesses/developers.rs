@@ -33,7 +33,7 @@ pub(super) const JOBS: &[Job] = &[
         &["topic create NEW --min-isr 2", "topic alter OLD -c min.insync.replicas=2"],
     ),
     show("see whether a topic exists", "NEXT OFFSET", &["topic exists orders", "count orders"]),
-    show("see who reads a topic", "shop", &["topic consumers orders"]),
+    show("see who reads a topic", "shop", &["topic consumers orders", "group list --topic orders"]),
     show("list the topics as JSON", "topicName", &["topic list --json"]),
     change_after(
         &["topic create NEW", "produce NEW"],
@@ -53,6 +53,28 @@ pub(super) const JOBS: &[Job] = &[
     show("look at a few records", "19.90", &["peek orders", "head orders -n 2", "consume orders -e"]),
     show("see the headers of records", "\"offset\":", &["consume orders --headers", "consume orders --json"]),
     show("start a group", "19.90", &["group create NEW"]),
+    change_after(
+        &["topic create NEW", "produce NEW -k :", "produce NEW -k :"],
+        "see the current value of each key",
+        ("", "[1]"),
+        &["consume NEW --latest-per-key --format [%o]", "consume NEW --compact --format [%o]"],
+    ),
+    // Groups
+    show(
+        "wait until a group has caught up",
+        "processed all",
+        &["group wait shop", "group describe shop --wait"],
+    ),
+    change(
+        "start a group at the offsets of another one",
+        ("group describe NEW", ", 0 records behind"),
+        &["group copy shop NEW --execute"],
+    ),
+    change(
+        "skip a record that a consumer cannot process",
+        ("group describe IDLE", ", 59 records behind"),
+        &["group seek IDLE --topic orders --partition 0 --to 1 --execute"],
+    ),
     // Permissions
     change(
         "let an application write",
