@@ -6,6 +6,7 @@ use std::{
     time::Duration,
 };
 
+use explain::text::shell_word;
 use http_api::logs::LogLevel;
 use local_cluster::{
     LocalCluster, OutputLine,
@@ -17,7 +18,10 @@ use serde::Serialize;
 use settings::services_json::SecurityMode;
 
 use super::{console::LocalConsole, detach::is_detached, plan::ClusterPlan, up_cluster::down_command};
-use crate::output::{Render, Table, count, or_dash, say};
+use crate::{
+    output::{Render, Table, count, or_dash, say},
+    services::{CLUSTER_DIRECTORY, SERVICES_FILE},
+};
 
 /// The endpoints of a cluster.
 #[derive(Serialize)]
@@ -99,10 +103,16 @@ impl UpView {
             Some(directory) => format!("curl -K {}", directory.join(CURL_FILE).display()),
             None => "curl".to_owned(),
         };
+        // Commands find only the cluster in the working directory by themselves.
+        let services = if self.directory == Path::new(CLUSTER_DIRECTORY) {
+            String::new()
+        } else {
+            format!(" --services {}", shell_word(&self.directory.join(SERVICES_FILE).to_string_lossy()))
+        };
         let mut examples = vec![
-            "dmq topic create orders".to_owned(),
-            "echo hello | dmq produce orders".to_owned(),
-            "dmq consume orders".to_owned(),
+            format!("dmq topic create orders{services}"),
+            format!("echo hello | dmq produce orders{services}"),
+            format!("dmq consume orders{services}"),
             format!("{curl} -s '{url}/api/v1/topics/orders/partitions/0/records?offset=0'"),
         ];
         if let Some(directory) = &self.security {
@@ -246,6 +256,25 @@ mod tests {
             assert_eq!(LineFormatter::warnings_only().shows(&line), is_shown, "{line:?}");
             assert!(LineFormatter::new().shows(&line));
         }
+    }
+
+    #[test]
+    fn examples_name_a_cluster_outside_the_working_directory() {
+        let first_example = |directory: &str| {
+            let view = UpView {
+                cluster_id: String::new(),
+                ready_ms: 0,
+                console: None,
+                metadata_nodes: Vec::new(),
+                brokers: Vec::new(),
+                directory: directory.into(),
+                ephemeral: false,
+                security: None,
+            };
+            view.examples().remove(0)
+        };
+        assert_eq!(first_example(CLUSTER_DIRECTORY), "dmq topic create orders");
+        assert_eq!(first_example("/a"), format!("dmq topic create orders --services /a/{SERVICES_FILE}"));
     }
 
     #[test]
