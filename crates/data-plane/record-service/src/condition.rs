@@ -55,6 +55,11 @@ struct Number {
 impl Condition {
     /// Parses a condition. An error is a sentence fragment whose subject is the condition.
     pub fn parse(text: &str) -> Result<Self, String> {
+        if is_compound(text) {
+            return Err("cannot be joined with another one by `and` or `or`; put a text that contains \
+                        these words in double quotes"
+                .to_owned());
+        }
         let no_operator = || "needs one of the operators =, !=, <, <=, > and >=".to_owned();
         let at = text.find(['=', '!', '<', '>']).ok_or_else(no_operator)?;
         let (subject, rest) = text.split_at(at);
@@ -113,6 +118,17 @@ impl Condition {
             Constant::Text(constant) => Some(text.cmp(constant.as_str())),
         }
     }
+}
+
+/// Whether a second condition follows. It would silently become part of the first one's constant.
+fn is_compound(text: &str) -> bool {
+    [" and ", " AND ", " or ", " OR ", "&&", "||"].iter().any(|joint| {
+        text.match_indices(joint).any(|(at, _)| {
+            let (before, after) = text.split_at(at);
+            let is_quoted = before.matches('"').count() % 2 == 1;
+            !is_quoted && after.contains(['=', '<', '>'])
+        })
+    })
 }
 
 impl Number {
@@ -205,6 +221,16 @@ mod tests {
     fn invalid_conditions_are_refused() {
         for text in ["", "value", "value!1", "value==1", "total>1", "header=1", "value.1.2.3.4.5.6.7.8.9=1"] {
             assert!(Condition::parse(text).is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn joined_conditions_are_refused() {
+        for text in ["value.n>1 and value.n<4", r#"value.a="x" OR value.a="y""#, "key=a&&value.n=1"] {
+            assert!(Condition::parse(text).unwrap_err().contains("cannot be joined"), "{text}");
+        }
+        for text in ["value.title=war and peace", r#"value.query="a=1 and b=2""#] {
+            assert!(Condition::parse(text).is_ok(), "{text}");
         }
     }
 }

@@ -52,42 +52,11 @@ impl Filter {
 }
 
 fn parse_condition(text: &str) -> Result<(String, Condition), String> {
-    if is_compound(text) {
-        return Err("conditions cannot be joined with `and` or `or`; repeat --where to require several, or \
-                    put a text in double quotes"
-            .to_owned());
-    }
     let condition = Condition::parse(text).map_err(|reason| {
         format!(
-            "the condition {reason}, as in --where 'value.total>100' (the shell needs the quotes); to find \
-             a text, use --grep"
+            "the condition {reason}. An example is --where 'value.total>100' (the shell needs the quotes). \
+             Repeat --where to require several conditions, and use --grep to find a text"
         )
     })?;
     Ok((text.to_owned(), condition))
-}
-
-/// Whether a second condition follows. It would silently become part of the first one's constant.
-fn is_compound(text: &str) -> bool {
-    [" and ", " AND ", " or ", " OR ", "&&", "||"].iter().any(|joint| {
-        text.match_indices(joint).any(|(at, _)| {
-            let (before, after) = text.split_at(at);
-            let is_quoted = before.matches('"').count() % 2 == 1;
-            !is_quoted && after.contains(['=', '<', '>'])
-        })
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn joined_conditions_are_refused() {
-        for text in ["value.n>1 and value.n<4", r#"value.a="x" OR value.a="y""#, "key=a&&value.n=1"] {
-            assert!(parse_condition(text).unwrap_err().contains("repeat --where"), "{text}");
-        }
-        for text in ["value.title=war and peace", r#"value.query="a=1 and b=2""#] {
-            assert!(parse_condition(text).is_ok(), "{text}");
-        }
-    }
 }
