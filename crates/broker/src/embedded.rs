@@ -38,7 +38,7 @@ impl EmbeddedBroker {
         tasks: &'a Tasks,
     ) -> BoxFuture<'a, Result<Self, StartError>> {
         Box::pin(async move {
-            let settings = Settings { shortens_fetches: true, ..Settings::new(config, &options(id, set))? };
+            let settings = Settings { is_dev_cluster: true, ..Settings::new(config, &options(id, set))? };
             mirrors::start(&settings, tasks, http_client(&settings));
             let (broker, services) = Broker::start_with_services(settings, tasks).await?;
             Ok(Self { broker, services, tasks: tasks.clone() })

@@ -107,8 +107,8 @@ pub struct Settings {
     pub file_shares: FileShares,
     /// Encryption of all connections.
     pub security: SecurityConfig,
-    /// See [`KafkaSettings::shortens_fetches`].
-    pub shortens_fetches: bool,
+    /// See [`KafkaSettings::is_dev_cluster`].
+    pub is_dev_cluster: bool,
 }
 
 /// The reason why the settings are invalid.
@@ -207,7 +207,7 @@ impl Settings {
             config: BrokerConfig::parse(options.set.iter().map(String::as_str))?,
             file_shares: FileShares::of(open_files::limit()),
             security: config.security.clone(),
-            shortens_fetches: false,
+            is_dev_cluster: false,
         })
     }
 
@@ -304,7 +304,7 @@ impl Settings {
             open_connections_max: self.file_shares.kafka_connections,
             security: self.security.clone(),
             listeners: self.listeners.clone(),
-            shortens_fetches: self.shortens_fetches,
+            is_dev_cluster: self.is_dev_cluster,
         }
     }
 

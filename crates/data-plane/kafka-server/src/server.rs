@@ -49,8 +49,9 @@ pub struct KafkaSettings {
     /// Permissions, and the mapping from certificates to user names.
     pub security: SecurityConfig,
     pub listeners: Vec<ListenerEntry>,
-    /// Whether short long polls end early, for the tests of applications.
-    pub shortens_fetches: bool,
+    /// Whether `dmq dev` runs this broker. Short long polls then end early, and each new topic gets
+    /// one replica.
+    pub is_dev_cluster: bool,
 }
 
 /// The services of a broker that the API handlers call. The REST API uses the same ones.

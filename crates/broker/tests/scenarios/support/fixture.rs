@@ -72,7 +72,7 @@ impl BrokerFixture {
             config: cluster_link::broker_config::BrokerConfig::default(),
             file_shares: runtime::open_files::FileShares::of(10_000),
             security: settings::services_json::SecurityConfig::default(),
-            shortens_fetches: false,
+            is_dev_cluster: false,
         }
     }
 

@@ -265,9 +265,11 @@ fn partition_and_replica_count(server: &Server, new_topic: &NewTopic) -> (i32, i
         let replicas = server.config.get(broker_config::DEFAULT_REPLICATION_FACTOR);
         i16::try_from(replicas).unwrap_or(i16::MAX).min(replicas_max)
     };
+    let replicas = new_topic.replication_factor.unwrap_or_else(default_replicas);
     (
         new_topic.partitions.unwrap_or_else(|| server.config.get(broker_config::NUM_PARTITIONS)),
-        new_topic.replication_factor.unwrap_or_else(default_replicas),
+        // The metadata node does the same, but does not see requests that only validate.
+        if server.settings.is_dev_cluster { replicas.min(1) } else { replicas },
     )
 }
 

@@ -280,7 +280,7 @@ impl Fetch {
     /// Reads the partitions until there are enough bytes or the timeout expires. The result has the
     /// partitions of `request`, to which idle partitions are added when they change.
     async fn read_until_enough(&self, request: &mut FetchRequest, session: &FetchContext) -> FetchResult {
-        let wait = wait_of(request, self.context.server.settings.shortens_fetches);
+        let wait = wait_of(request, self.context.server.settings.is_dev_cluster);
         let deadline = self.context.arrived + wait;
         let bytes_min = usize::try_from(request.min_bytes).unwrap_or(0);
         let result = self.read_partitions(request).await;
