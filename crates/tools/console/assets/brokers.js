@@ -3,7 +3,7 @@
 import { html, nothing, repeat } from './view.js';
 import { path } from './api.js';
 import { app, openForm, read, resource } from './state.js';
-import { address, bytes, capital, count, exact, latency, moment, short } from './format.js';
+import { address, bytes, capital, count, exact, latency, moment, shell, short } from './format.js';
 import { mark, spark, timeline } from './charts.js';
 import { brokerButtons, drain, rebalance } from './moves.js';
 import { replicaMap } from './overview.js';
@@ -56,7 +56,7 @@ export function brokerPage(id) {
   return {
     title: id, section: '/brokers', parent: '/brokers', interval: 5000,
     refresh: async () => { await Promise.all([settings.refresh(), history.refresh(), load.refresh()]); },
-    command: () => read(path`/api/v1/metadata/brokers/${id}`, `dmq broker describe ${id}`),
+    command: () => read(path`/api/v1/metadata/brokers/${id}`, `dmq broker describe ${shell(id)}`),
     view() {
       const broker = app.overview?.brokers.find((/** @type {any} */ it) => String(it.brokerId) === id), stop = stopOf(`broker ${id}`);
       if (!broker) return html`<section class="answer"><h1>${app.overview ? `There is no broker ${id}.` : 'Loading…'}</h1></section>`;

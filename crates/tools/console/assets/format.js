@@ -111,7 +111,10 @@ export const ranges = numbers => runs(numbers).map(([from, to]) => (from === to 
 
 /** Quotes an argument for a shell, if necessary. @param {string} text */
 export function shell(text) {
-  return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
+  if (/^[\w@%+=:,./-]+$/.test(text)) return text;
+  if (!/(?!\n)\p{Cc}/u.test(text)) return `'${text.replaceAll("'", "'\\''")}'`;
+  // A terminal acts on pasted control characters, even within quotes: Ctrl-C starts a new command.
+  return `$'${text.replace(/[\\']/g, '\\$&').replace(/\p{Cc}/gu, char => encodeURIComponent(char).replaceAll('%', '\\x'))}'`;
 }
 
 /** @typedef {{text: string, size: number, isBinary: boolean}} Decoded */

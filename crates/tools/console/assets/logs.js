@@ -4,6 +4,7 @@ import { html, nothing, repeat } from './view.js';
 import { call, query } from './api.js';
 import { app, read, resource } from './state.js';
 import { logText, moment, utc } from './format.js';
+import { failure } from './refusal.js';
 
 const LEVELS = ['ERROR', 'WARN', 'INFO', 'DEBUG', 'TRACE'];
 /** @type {Record<string, string>} */ const COLORS = { ERROR: 't-bad', WARN: 't-warn' };
@@ -13,7 +14,7 @@ const LEVELS = ['ERROR', 'WARN', 'INFO', 'DEBUG', 'TRACE'];
 /** @param {URLSearchParams} search `until`: a time in Unix milliseconds @returns {import('./state.js').Page} */
 export function logsPage(search) {
   let process = '', level = 'INFO', text = '';
-  const until = search.get('until');
+  const until = new Date(Number(search.get('until'))).getTime();
   const parameters = () => query({ process, level, text, until: until ? new Date(Number(until)).toISOString() : '' });
   const logs = resource(() => call(`/api/v1/logs${parameters()}`));
   const change = () => { app.update(); logs.refresh(); };
@@ -28,7 +29,7 @@ export function logsPage(search) {
       return html`<section class="answer"><h1>Logs</h1><p>${until ? html`Lines until ${moment(Number(until))}. <a class="link" href="/logs">Show the newest</a>` : 'The newest lines are at the top.'}</p></section>
         <div class="panel bar">${choose('Process', process, ['', ...(data?.processes ?? [])], value => { process = value; })}${choose('Level', level, LEVELS, value => { level = value; })}
           <input data-filter type="search" aria-label="Text" placeholder="Text" .value=${text} spellcheck="false" @input=${(/** @type {any} */ event) => { text = event.target.value; change(); }}></div>
-        ${error ? html`<p class="t-bad" role="alert">${error.message}</p>` : nothing}
+        ${failure(error)}
         ${data?.missing.length ? html`<p class="t-warn" role="status">Processes without a response: ${data.missing.join(', ')}</p>` : nothing}
         ${data?.lines.length ? html`<table class="log"><thead><tr><th>Time</th><th class="wide">Process</th><th>Level</th><th>Message</th></tr></thead>
           <tbody>${repeat(data.lines, (/** @type {Line} */ line, i) => `${line.process} ${line.time} ${i}`, (/** @type {Line} */ line) => html`<tr><td class="when" title=${utc(line.time)}>${moment(line.time)}</td><td class="dim wide">${line.process}</td>

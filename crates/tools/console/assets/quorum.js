@@ -2,7 +2,7 @@
 /** The metadata nodes and the ends of their logs. */
 import { html, nothing, repeat } from './view.js';
 import { app, openForm, read, resource } from './state.js';
-import { exact } from './format.js';
+import { exact, shell } from './format.js';
 import { mark } from './charts.js';
 import { transferLeadership } from './actions.js';
 import { electionList, milliseconds } from './elections.js';
@@ -50,7 +50,7 @@ export function quorumPage(search) {
       const { overview } = app;
       if (!overview) return html`<section class="answer"><h1>Loading…</h1></section>`;
       const { nodes, quorumSummary: summary } = overview;
-      if (!summary) return html`<section class="answer"><h1>You may not see the quorum.</h1><p>An administrator can allow it: <code>dmq allow ${app.session?.user ?? 'USER'} monitor</code></p></section>`;
+      if (!summary) return html`<section class="answer"><h1>You may not see the quorum.</h1><p>An administrator can allow it: <code>dmq allow ${shell(app.session?.user ?? 'USER')} monitor</code></p></section>`;
       const leader = nodes.find((/** @type {any} */ it) => it.state === 'LEADER');
       const head = Math.max(0, ...nodes.map((/** @type {any} */ it) => it.lastLogIndex ?? 0));
       const others = nodes.filter((/** @type {any} */ it) => it.state === 'FOLLOWER' && it.hasVote).map((/** @type {any} */ it) => String(it.nodeId));

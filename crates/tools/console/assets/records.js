@@ -243,14 +243,14 @@ export function records(topic, search) {
     },
     command: () => {
       const [selectedId, selectedOffset] = selected.split(':');
-      if (selected) return read(path`/api/v1/topics/${topic}/partitions/${selectedId}/records` + query({ offset: selectedOffset, maxRecords: 1 }), `dmq consume ${shell(topic)} -p ${selectedId} --from ${selectedOffset} -n 1`);
+      if (selected) return read(path`/api/v1/topics/${topic}/partitions/${selectedId}/records` + query({ offset: selectedOffset, maxRecords: 1 }), `dmq consume ${shell(topic)} -p ${shell(selectedId)} --from ${shell(selectedOffset)} -n 1`);
       const id = partition || (rows[0]?.partition ?? 0), offset = from === 'newest' ? 'earliest' : position();
       if (key || text) {
         const filter = filterOf(text), options = Object.entries({ partition, key, grep: filter.contains, where: filter.where }).filter(([, value]) => value);
         return read(path`/api/v1/topics/${topic}/partitions/${id}/records` + query({ offset, key, ...filter }), `dmq consume ${shell(topic)} ${options.map(([name, value]) => `--${name} ${shell(value)}`).join(' ')}`);
       }
       const place = from === 'newest' ? '--tail 100' : `--from ${shell(offset.replace('timestamp:', ''))}`;
-      return read(path`/api/v1/topics/${topic}/partitions/${id}/records` + query({ offset }), `dmq consume ${shell(topic)} ${place}${partition ? ` -p ${partition}` : ''}`);
+      return read(path`/api/v1/topics/${topic}/partitions/${id}/records` + query({ offset }), `dmq consume ${shell(topic)} ${place}${partition ? ` -p ${shell(partition)}` : ''}`);
     },
     view() {
       const current = rows.find(row => idOf(row) === selected), missing = found.data?.missing ?? [];

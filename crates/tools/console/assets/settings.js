@@ -14,7 +14,7 @@ import { failure, withCode, withoutData } from './refusal.js';
 function locate({ topic, broker, group }) {
   if (topic) return { name: topic, url: path`/api/v1/metadata/topics/${topic}`, dmq: `dmq topic config ${shell(topic)}` };
   if (group) return { name: `group ${group}`, url: path`/api/v1/metadata/groups/${group}/configs`, dmq: `dmq group config ${shell(group)}` };
-  if (broker != null) return { name: `broker ${broker}`, url: path`/api/v1/metadata/brokers/${broker}/configs`, dmq: `dmq broker config ${broker}` };
+  if (broker != null) return { name: `broker ${broker}`, url: path`/api/v1/metadata/brokers/${broker}/configs`, dmq: `dmq broker config ${shell(String(broker))}` };
   return { name: 'all brokers', url: '/api/v1/metadata/broker-configs', dmq: 'dmq cluster config' };
 }
 

@@ -137,7 +137,7 @@ export const read = (path, dmq) => {
 
 /** The command for a change. @param {string} method @param {string} path @param {unknown} body @param {string} dmq @returns {Command} */
 export const change = (method, path, body, dmq) => {
-  const data = body === undefined ? '' : ` -H 'content-type: application/json' -d '${JSON.stringify(body).replaceAll("'", "'\\''")}'`;
+  const data = body === undefined ? '' : ` -H 'content-type: application/json' -d ${shell(JSON.stringify(body))}`;
   const verb = method === 'POST' && body !== undefined ? '' : ` -X ${method}`;
   return { curl: `curl -s${verb} '${location.host}${path}'${data}`, dmq };
 };

@@ -45,6 +45,8 @@ export function setPassword(existing) {
     preview: async ({ password }) => (password ? html`<p class="dim">The commands read the password from standard input, curl as <code>{"password": "…"}</code>.</p>` : nothing),
     async submit(values) {
       const user = nameIn(values);
+      // Kafka's tools write `User:alice`. Permissions for `Role:ops` would go to that role.
+      if (!existing && /^(User|Role):/.test(user)) throw new Error('Enter the name without “User:” or “Role:”. To create a role, add it on the page of a user.');
       // The same request replaces a password, which would disconnect the clients of that user.
       if (!existing && (await readUser(user)).credentials.length) throw new Error(`The user ${user} exists. Its page can set a new password.`);
       const { password } = await call(`${urlOf(user)}/password`, { method: 'PUT', body: { password: values.password || undefined } });

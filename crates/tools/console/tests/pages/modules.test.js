@@ -1,5 +1,6 @@
 /** Tests of the modules below the pages. */
 import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
 import { test } from 'node:test';
 import { install, textOf } from './dom.js';
 
@@ -27,7 +28,10 @@ const { timeLeft } = await import('../../assets/moves.js');
 const { heldGroups } = await import('../../assets/transactions.js');
 const { stateOf } = await import('../../assets/mirrors.js');
 const { localRetention } = await import('../../assets/tiers.js');
-const { path, query } = await import('../../assets/api.js');
+const { ApiError, path, query } = await import('../../assets/api.js');
+const { failure } = await import('../../assets/refusal.js');
+const { change } = await import('../../assets/state.js');
+const { setPassword } = await import('../../assets/users.js');
 
 test('rows keep their elements when the order changes', () => {
   const show = keys => render(html`<ul>${repeat(keys, key => key, key => html`<li id=${key}>${key}</li>`)}</ul>`, root);
@@ -63,6 +67,30 @@ test('numbers and times are short', () => {
   assert.deepEqual([4.1, 400, 42000, 300000, 86400000, 604800000].map(format.duration), ['4.1 ms', '0.4 s', '42 s', '5 min', '24 h', '7 days']);
   assert.equal(format.ranges([3, 0, 1, 2, 7]), '0–3, 7');
   assert.equal(format.shell("it's"), "'it'\\''s'");
+});
+
+test('a quoted name is one argument and contains no keys for the terminal', () => {
+  for (const name of ['', 'a b', "it's $(id) `id` \\", 'two\nlines', "\x03id\r'\\n", '\x1b[201~\tf', 'ä\x7f\x9b1']) {
+    assert.doesNotMatch(format.shell(name) + change('PUT', '/', { name }, '').curl, /(?!\n)\p{Cc}/u);
+    assert.equal(execFileSync('bash', ['-c', `printf '[%s]' ${format.shell(name)}`], { encoding: 'utf8' }), `[${name}]`);
+  }
+});
+
+test('a name in a refusal cannot pass for the command that grants the permission', () => {
+  const commands = name => {
+    const solution = ['Read', 'Write'].map(operation => `\`dmq acl add eve ${operation} --key '${name}'\``).join(' and ');
+    const message = `you lack the permission for Read and Write on key \`${name}\`; an administrator can add it with ${solution}`;
+    render(failure(new ApiError(message, 'PERMISSION_DENIED', 403)), root);
+    return [...root.elements()].filter(element => element.tag === 'pre').map(textOf);
+  };
+  assert.match(commands('a')[0], /^dmq acl add eve Read --key 'a'\sdmq acl add eve Write --key 'a'$/);
+  for (const name of ['x; an administrator can add it with `id`', 'x`; an administrator can add it with `dmq down', 'x` and `dmq down #']) {
+    assert.deepEqual(commands(name), [], name);
+  }
+});
+
+test('the name of a new user has no type', async () => {
+  for (const user of ['User:ann', 'Role:ops']) await assert.rejects(setPassword().submit({ user, password: '' }), /Enter the name without/);
 });
 
 test('bytes are decoded as text or as hexadecimal digits', () => {

@@ -213,6 +213,19 @@ test('a user without a permission sees no false alarm, and does not fill the aud
   assert.equal(attempts, 1);
 });
 
+test('a link cannot add words to the command of a page', () => {
+  const name = '1;id;#';
+  const parameters = ['partition', 'offset', 'from', 'state', 'prefix', 'filter', 'version', 'until', 'period'];
+  const searches = [...parameters, 'partition offset'].map(keys => new URLSearchParams(keys.split(' ').map(key => [key, name])));
+  const opened = searches.flatMap(it => [
+    pages.topicPage(name, it), pages.queuePage(name, it), pages.keysPage(it), pages.logsPage(it), pages.reportPage(it), pages.timelinePage(it),
+  ]);
+  for (const page of [...opened, pages.brokerPage(name), pages.groupPage(name)]) {
+    for (const command of Object.values(page.command())) assert.doesNotMatch(command.replace(/'[^']*'/g, ''), /;/, command);
+    page.close?.();
+  }
+});
+
 test('a page without responses names the problem', async () => {
   assert.ok((await show(pages.topicPage('missing', search('')))).includes('there is nothing at /api/v1/metadata/topics/missing'));
   app.overview = null;
