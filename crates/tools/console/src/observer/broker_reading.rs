@@ -84,7 +84,7 @@ struct BrokerSlot {
 pub(super) struct Reader {
     pub(super) upstream: Upstream,
     pub(super) login: Login,
-    /// Whether the user may see the metrics.
+    /// Whether the user may see the metrics. The details of the readiness need the same permission.
     pub(super) has_metrics: bool,
 }
 
@@ -162,12 +162,20 @@ impl Reader {
     async fn read(&self, url: &str) -> BrokerResponse {
         let read_at = Instant::now();
         let counters = async { (self.read_counters(url).await, read_at.elapsed()) };
-        let (readiness, (counters, duration)) =
-            join(survey::readiness(&self.upstream.as_user(&self.login), url, READ_TIMEOUT), counters).await;
+        let (readiness, (counters, duration)) = join(self.read_readiness(url), counters).await;
         if readiness.is_err() {
             self.upstream.avoid_broker(url);
         }
         BrokerResponse { read_at, readiness, counters, duration }
+    }
+
+    async fn read_readiness(&self, url: &str) -> Result<Readiness, String> {
+        if self.has_metrics {
+            return survey::readiness(&self.upstream.as_user(&self.login), url, READ_TIMEOUT).await;
+        }
+        // The broker would refuse the details, and write each refusal to the audit log.
+        let response = self.upstream.fetch(&self.login, url, paths::READYZ, None, READ_TIMEOUT).await;
+        response.map_err(|error| error.to_string())?.json().map_err(|error| error.to_string())
     }
 
     async fn read_counters(&self, url: &str) -> Result<Arc<BrokerCounters>, NoCounters> {
@@ -216,6 +224,26 @@ mod tests {
     fn a_refusal_applies_only_to_its_user() {
         let refusal = response(Duration::ZERO, NoCounters::Refused(login("bob"), StatusCode::FORBIDDEN));
         assert!(refusal.applies_to(&login("bob")) && !refusal.applies_to(&login("alice")));
+    }
+
+    #[tokio::test]
+    async fn a_user_without_the_permission_sends_only_public_requests() {
+        let tasks = Tasks::new();
+        let requests = Arc::new(Mutex::new(Vec::new()));
+        let received = Arc::clone(&requests);
+        let respond = move |request: Request| {
+            received.lock().unwrap().push(request.uri().to_string());
+            async { r#"{"ready":true}"# }
+        };
+        let listener = runtime::listen::bind("127.0.0.1", 0).await.unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        let router = Router::new().fallback(respond);
+        http_server::serve(&tasks, listener, router, HttpLimits::default(), KnownHosts::default());
+
+        let upstream = Upstream::new(Vec::new(), None);
+        let response = Reader { upstream, login: login("eve"), has_metrics: false }.read(&url).await;
+        assert!(response.readiness.unwrap().ready);
+        assert_eq!(*requests.lock().unwrap(), [paths::READYZ]);
     }
 
     #[tokio::test]

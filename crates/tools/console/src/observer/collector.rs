@@ -296,7 +296,7 @@ impl Collector {
     /// `may_describe` indicates whether the metadata nodes let the user see the cluster state. The
     /// metrics require the same permission.
     async fn read_brokers(&mut self, online: &[BrokerUrl], may_describe: bool, patience: Duration) -> bool {
-        let has_metrics = !self.metrics_refusal.is_recent();
+        let has_metrics = !self.metrics_refusal.is_recent() && !self.quorum_refusal.is_recent();
         let reader = Reader { upstream: self.upstream.clone(), login: self.login.clone(), has_metrics };
         let readings = if may_describe && has_metrics { &self.shared_readings } else { &self.own_readings };
         // The throughput is unknown until the second response.
