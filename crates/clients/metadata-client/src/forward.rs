@@ -49,7 +49,7 @@ impl ForwardRequest {
 /// Sends requests on behalf of other users and reuses connections. Cheap to clone; clones share the
 /// connections.
 ///
-/// Unlike [`HttpClient`](crate::HttpClient), it never adds this process's credentials. The caller
+/// Unlike [`HttpClient`], it never adds this process's credentials. The caller
 /// enforces the timeout.
 #[derive(Debug, Clone)]
 pub struct ForwardClient {
