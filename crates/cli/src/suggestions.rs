@@ -5,7 +5,10 @@ mod advice;
 mod cluster_options;
 mod corrections;
 mod equivalents;
+mod options;
+mod records;
 mod rewrites;
+mod search;
 mod similar;
 
 use std::iter;
@@ -14,6 +17,7 @@ use clap::{
     CommandFactory as _, Parser as _,
     error::{ContextKind, ContextValue, ErrorKind},
 };
+use settings::SettingFamily;
 
 pub(crate) use self::cluster_options::keep_cluster;
 use self::{
@@ -21,7 +25,8 @@ use self::{
     cluster_options::METADATA_PLACEHOLDER,
     corrections::{correct, correct_format, correct_hosts, correct_offset, correct_password, correct_search},
     equivalents::COMMANDS,
-    rewrites::{add_noun, rewrite},
+    rewrites::{add_noun, repeat_for_names, rewrite},
+    search::add_search_results,
     similar::remove_dissimilar,
 };
 use crate::{args::CommandLine, commands::produce::separator_in_format};
@@ -51,8 +56,13 @@ const SAME_OPTIONS: [(&str, &[&str]); 2] = [
 
 /// Options that other tools use for a group's new position, each with the equivalent prefix for
 /// `dmq group reset --to`.
-const RESET_POSITIONS: [(&str, &str); 3] =
-    [("--to", ""), ("--to-offset", "offset="), ("--shift-by", "shift=")];
+const RESET_POSITIONS: [(&str, &str); 5] = [
+    ("--to", ""),
+    ("--to-timestamp", "time="),
+    ("--shift", "shift="),
+    ("--to-offset", "offset="),
+    ("--shift-by", "shift="),
+];
 
 /// Options that other tools use to limit a reset to topics.
 const TOPIC_OPTIONS: [&str; 3] = ["--topic", "--topics", "-t"];
@@ -89,12 +99,15 @@ pub(crate) fn suggest_command(mut error: clap::Error, args: &[String]) -> clap::
         ErrorKind::InvalidSubcommand | ErrorKind::UnknownArgument => find_tips(&words),
         // Without an address, the user wants to know the health of the cluster.
         ErrorKind::MissingRequiredArgument if words.first() == Some(&"health") => find_tips(&words),
-        ErrorKind::InvalidValue => correct_offset(&words).map(tip).into_iter().collect(),
+        ErrorKind::InvalidValue | ErrorKind::ValueValidation => correct_value(&words).into_iter().collect(),
         _ => Vec::new(),
     };
     if tips.is_empty() {
         remove_dissimilar(&mut error);
         remove_value_tip(&mut error, &words);
+        if matches!(error.kind(), ErrorKind::InvalidSubcommand | ErrorKind::UnknownArgument) {
+            add_search_results(&mut error, &words, args);
+        }
         return error;
     }
     // Drop the parser's suggestions, which only look similar: `log` for `lag`, or `--output` for
@@ -134,6 +147,17 @@ fn tip(command: String) -> String {
     format!("use `{command}`")
 }
 
+/// Returns the tip for a command whose options exist, but have a value that the parser refuses.
+fn correct_value(words: &[&str]) -> Option<String> {
+    match words {
+        ["allow", ..] => find_advice(words),
+        ["group", "reset", ..] if option_value(words, "--to").is_some_and(|to| to.parse::<u32>().is_ok()) => {
+            find_command(words).filter(|command| command.contains("offset=")).map(tip)
+        }
+        _ => rewrite(words).or_else(|| correct_offset(words)).map(tip),
+    }
+}
+
 fn find_tips(words: &[&str]) -> Vec<String> {
     if let Some(command) = correct_hosts(words).filter(|command| is_valid(command)) {
         return vec![tip(command)];
@@ -144,7 +168,8 @@ fn find_tips(words: &[&str]) -> Vec<String> {
     if let Some(command) = correct_format(words).or_else(|| correct_search(words)) {
         return vec![tip(command)];
     }
-    let Some(command) = rewrite(words).or_else(|| find_command(words)) else {
+    let Some(command) = rewrite(words).or_else(|| repeat_for_names(words)).or_else(|| find_command(words))
+    else {
         return add_noun(words).into_iter().map(tip).collect();
     };
     let more = MORE_TIPS.iter().filter(|(start, _)| command.starts_with(start));
@@ -246,12 +271,14 @@ fn complete(command: &str, words: &[&str]) -> Option<String> {
         return Some(format!("{command} --key-separator {separator}"));
     }
     if command.starts_with("dmq group reset ") {
-        let (reset, _) = command.split_once(" --to ")?;
-        let position = find_reset_position(words)?;
+        let (reset, example) = command.split_once(" --to ")?;
+        let typed = find_relative_position(words).or_else(|| find_reset_position(words));
+        let position = typed.as_deref().unwrap_or(example);
         let scope = find_reset_scope(words);
         // A dropped option may have limited the reset, so the suggestion then only shows the plan.
         let is_exact = words.iter().all(|word| !word.starts_with('-') || is_reset_option(word));
-        let execute = if is_exact && words.contains(&"--execute") { " --execute" } else { "" };
+        let execute =
+            if is_exact && typed.is_some() && words.contains(&"--execute") { " --execute" } else { "" };
         return Some(format!("{reset} --to {position}{scope}{execute}"));
     }
     if command.starts_with("dmq topic reassign ") {
@@ -259,17 +286,36 @@ fn complete(command: &str, words: &[&str]) -> Option<String> {
         let brokers = ["--brokers", "--replicas"].iter().find_map(value)?;
         return Some(format!("{partition}={brokers}"));
     }
+    let partitions = PARTITION_OPTIONS.iter().find_map(value);
+    let partitions = partitions.map(|ids| format!(" --partition {ids}")).unwrap_or_default();
+    if let Some(trim) = command.strip_suffix(" --before now") {
+        let time = ["--before", "--older-than"].iter().find_map(value).unwrap_or("now");
+        return Some(format!("{trim} --before {time}{partitions}"));
+    }
     if let Some((trim, _)) = command.split_once(" --before-offset ") {
-        let offset = ["--offset", "-o"].iter().find_map(value)?;
-        let partitions = ["--partitions", "-p"].iter().find_map(value);
-        let partitions = partitions.map(|ids| format!(" --partition {ids}")).unwrap_or_default();
+        let offset = ["--offset", "-o", "--before", "--before-offset"].iter().find_map(value)?;
         return Some(format!("{trim} --before-offset {offset}{partitions}"));
     }
     if let Some((alter, _)) = command.split_once(" --partitions ") {
         return Some(format!("{alter} --partitions {}", value(&"--partitions")?));
     }
+    complete_settings(command, words)
+}
+
+/// Replaces the example of a setting with the settings that the user named.
+fn complete_settings(command: &str, words: &[&str]) -> Option<String> {
+    let value = |option: &&str| option_value(words, option);
+    if let Some((config, _)) = command.split_once(" --reset ") {
+        let names = ["--delete-config", "--delete"].iter().find_map(value)?;
+        return Some(format!("{config} --reset {}", names.replace(',', " --reset ")));
+    }
     let (config, _) = command.split_once(" --config ")?;
-    let settings = ["--add-config", "--set"].iter().find_map(value)?;
+    let settings = match (["--add-config", "--set"].iter().find_map(value), words) {
+        (Some(settings), _) => settings.to_owned(),
+        (None, [.., setting]) if setting.contains('=') && !setting.starts_with('-') => (*setting).to_owned(),
+        (None, [.., name, new]) if SettingFamily::Topic.setting(name).is_some() => format!("{name}={new}"),
+        _ => return None,
+    };
     Some(format!("{config} --config {}", settings.replace(',', " --config ")))
 }
 
@@ -299,7 +345,7 @@ fn is_reset_option(word: &str) -> bool {
     let name = option_name(word);
     let known = ["--execute", "--group", "--reset-offsets", "--bootstrap-server", "--by-duration"];
     [&known[..], &TOPIC_OPTIONS, &PARTITION_OPTIONS].concat().contains(&name)
-        || matches!(name, "--to-datetime" | "--to-earliest" | "--to-latest")
+        || matches!(name, "--to-datetime" | "--to-earliest" | "--to-latest" | "--all-topics")
         || RESET_POSITIONS.iter().any(|(option, _)| *option == name)
         || name.trim_start_matches('-').starts_with(|char: char| char.is_ascii_digit())
 }
@@ -307,6 +353,21 @@ fn is_reset_option(word: &str) -> bool {
 /// Returns `--to` for `--to=5m`.
 fn option_name(word: &str) -> &str {
     word.split_once('=').map_or(word, |(name, _)| name)
+}
+
+/// Returns the position for `group skip` and `group rewind`, which move in opposite directions.
+fn find_relative_position(words: &[&str]) -> Option<String> {
+    let verb = *words.get(1)?;
+    if let ("skip", Some(skipped)) = (verb, option_value(words, "--offset")) {
+        return Some(format!("offset={}", skipped.parse::<u64>().ok()?.saturating_add(1)));
+    }
+    let distance = ["--by", "--count", "-n", "--since"].iter().find_map(|it| option_value(words, it))?;
+    match (verb, distance.parse::<u32>()) {
+        ("skip", Ok(records)) => Some(format!("shift={records}")),
+        ("rewind", Ok(records)) => Some(format!("shift=-{records}")),
+        ("rewind" | "replay", Err(_)) => Some(distance.to_owned()),
+        _ => None,
+    }
 }
 
 fn find_reset_position(words: &[&str]) -> Option<String> {

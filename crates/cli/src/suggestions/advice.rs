@@ -2,7 +2,7 @@
 
 use explain::text::shell_word;
 
-use super::{is_name, option_value};
+use super::{is_name, option_value, records::advise_on_records};
 
 const STOP_BROKER: &str = "stop the process of the broker with SIGTERM; to remove the broker, \
                            first move its replicas with `dmq broker drain BROKER`";
@@ -25,6 +25,8 @@ const WAIT: &str = "`dmq up --detach` returns when the cluster is ready; to wait
 const DEV_TOPICS: &str = "Kafka producers create missing topics; to create them first, list them in a file: \
                           `dmq dev --file cluster.yaml`";
 
+const CLIENT_CONFIG: &str = "set `bootstrap.servers` to the Kafka addresses that `dmq broker list` shows";
+
 const LOG_IN: &str = "add `--user NAME --password-file FILE` to a command, or set DMQ_USER and DMQ_PASSWORD";
 
 /// Returns the advice for these arguments of `dmq`, if there is any.
@@ -41,6 +43,7 @@ pub(super) fn find_advice(words: &[&str]) -> Option<String> {
         ["down", ..] if has(&["-v", "--volumes", "--purge", "--clean", "--delete", "--rm"]) => DELETE_DATA,
         ["clean" | "reset" | "destroy" | "purge" | "wipe"]
         | ["cluster" | "container", "clean" | "reset" | "destroy" | "purge" | "delete"] => DELETE_DATA,
+        ["wait", "group", ..] => return None,
         ["wait" | "ready", ..] | ["cluster", "wait" | "ready", ..] => WAIT,
         ["health" | "status", ..] | ["cluster", "status" | "health", ..] if has(&["--wait"]) => WAIT,
         ["dev", ..] if has(&["--topic", "--topics"]) => DEV_TOPICS,
@@ -68,9 +71,6 @@ fn advise_with_names(words: &[&str]) -> Option<String> {
         ["group", "describe", group, "--wait", ..] if is_name(group) => {
             format!("use `dmq group wait {group}`")
         }
-        ["topic", "partition-for" | "partition-of" | "locate", topic, key] if is_name(topic) => {
-            format!("`dmq consume {topic} --key {} --json` shows the partition of a key", shell_word(key))
-        }
         ["produce", topic, ..]
             if is_name(topic) && value(&["--format", "--input-format"]) == Some("json") =>
         {
@@ -92,32 +92,76 @@ fn advise_with_names(words: &[&str]) -> Option<String> {
         ["kv", "cas", ..] => {
             "use `dmq kv put KEY VALUE --if-revision N`; `dmq kv get KEY -o json` shows N".into()
         }
-        ["produce", topic, ..] if is_name(topic) => return advise_to_pipe(topic, words),
-        _ => return None,
+        _ => return advise_on_alternatives(words),
     };
     Some(advice)
 }
 
-/// Returns the pipe for a record that is given as arguments.
-fn advise_to_pipe(topic: &str, words: &[&str]) -> Option<String> {
-    let key = option_value(words, "--key");
-    let is_tombstone = words.iter().any(|word| matches!(*word, "--tombstone" | "-Z"));
-    let value = match words {
-        [_, _, "--key", _, value] | [_, _, value, "--key", _] if !value.starts_with('-') => Some(*value),
-        _ => ["--value", "--message", "-m", "--data"].iter().find_map(|option| option_value(words, option)),
-    };
-    if value.is_some_and(|value| std::path::Path::new(value).is_file()) {
-        return None;
-    }
-    let (line, option) = match (key, value) {
-        (_, None) if !is_tombstone => return None,
-        (None, Some(value)) => (value.to_owned(), ""),
-        (key, value) => {
-            (serde_json::json!({"key": key.unwrap_or("KEY"), "value": value}).to_string(), " --json")
+/// Returns advice for tasks that `dmq` does differently, or not at all.
+fn advise_on_alternatives(words: &[&str]) -> Option<String> {
+    let advice = match *words {
+        ["topic", "recreate" | "reset", topic, ..] if is_name(topic) => {
+            format!("`dmq topic trim {topic} --before now` empties the topic and keeps its settings")
         }
+        ["topic", "add-partitions", topic, "--num" | "-n", number] if is_name(topic) && is_name(number) => {
+            format!("use `dmq topic alter {topic} --add-partitions {number}`")
+        }
+        ["topic", "compact", topic, ..] if is_name(topic) => format!(
+            "`dmq consume {topic} --latest-per-key` shows the result of a compaction; brokers compact \
+             topics with `cleanup.policy=compact` in the background"
+        ),
+        ["topic", "set-retention" | "retention", topic, limit] if is_name(topic) && is_name(limit) => {
+            format!("use `dmq topic alter {topic} --retention {limit}`")
+        }
+        ["topic", "retention", topic]
+        | ["topic", "config", topic, "get" | "--get", _]
+        | ["topic", "config", "get", topic, ..]
+            if is_name(topic) =>
+        {
+            format!("use `dmq topic config {topic}`")
+        }
+        ["group", "delete-offsets" | "offset-delete" | "delete-offset", group, ..] if is_name(group) => {
+            format!(
+                "`kafka-consumer-groups.sh --delete-offsets` deletes the offsets of one topic; \
+                 `dmq group reset {group} --help` explains how to move them"
+            )
+        }
+        ["group", "create" | "add", group, "--topic" | "-t", topic, ref rest @ ..]
+            if is_name(group) && is_name(topic) =>
+        {
+            let position =
+                ["--from", "--to", "--offset"].iter().find_map(|option| option_value(rest, option));
+            let position = shell_word(position.unwrap_or("earliest"));
+            format!("use `dmq group reset {group} --topic {topic} --to {position}`")
+        }
+        ["topic", "describe", topic, "--config" | "--configs" | "--settings"] if is_name(topic) => {
+            format!("use `dmq topic config {topic}`")
+        }
+        ["group", "wait", group, "--lag" | "--max-lag" | "--until-lag", "0"] if is_name(group) => {
+            format!("use `dmq group wait {group}`")
+        }
+        ["job", "add", queue, .., "--max-attempts" | "--attempts", number] if is_name(queue) => {
+            format!(
+                "the limit applies to a queue: `dmq job queue {queue} --max-attempts {}`",
+                shell_word(number)
+            )
+        }
+        ["job", "add", queue, .., "--retries" | "--max-retries", number] if is_name(queue) => {
+            let attempts = number.parse::<u16>().ok()?.saturating_add(1);
+            format!("the limit applies to a queue: `dmq job queue {queue} --max-attempts {attempts}`")
+        }
+        ["kv", "decr" | "dec" | "decrement", key] => format!("use `dmq kv add {} -1`", shell_word(key)),
+        ["allow", user, "read,write" | "produce,consume" | "readwrite" | "read-write" | "rw", topic] => {
+            let (user, topic) = (shell_word(user), shell_word(topic));
+            format!("use `dmq allow {user} produce {topic} && dmq allow {user} consume {topic}`")
+        }
+        ["client-config" | "client" | "connection-string" | "bootstrap-servers", ..]
+        | [
+            "config" | "cluster" | "context",
+            "client" | "client-config" | "bootstrap" | "bootstrap-servers" | "env",
+            ..,
+        ] => CLIENT_CONFIG.to_owned(),
+        _ => return advise_on_records(words),
     };
-    Some(format!(
-        "records come from standard input: `echo {} | dmq produce {topic}{option}`",
-        shell_word(&line)
-    ))
+    Some(advice)
 }

@@ -48,6 +48,15 @@ pub(crate) fn keep_cluster(text: &str, args: &[String]) -> String {
 }
 
 fn add_cluster(command: &str, args: &[&str]) -> String {
+    // A sequence of commands connects several times. After `--`, the operators belong to a program.
+    for operator in [" && ", " & "] {
+        if let Some((first, second)) = command.split_once(&format!("{operator}dmq "))
+            && !first.contains(" -- ")
+            && first.matches('\'').count() % 2 == 0
+        {
+            return [add_cluster(first, args), add_cluster(&format!("dmq {second}"), args)].join(operator);
+        }
+    }
     let (start, end) = command.split_at(command.find(" -- ").unwrap_or(command.len()));
     let words: Vec<&str> = start.split(' ').collect();
     let mut extended = start.to_owned();

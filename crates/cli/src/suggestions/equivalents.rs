@@ -125,6 +125,8 @@ pub(super) const COMMANDS: &[(&str, &str)] = &[
     ("cluster config export", "dmq cluster export"),
     ("cluster config import", "dmq cluster apply FILE"),
     ("group seek|rewind|reset-offsets", "dmq group reset GROUP --to earliest"),
+    ("group commit|set-offset|set-offsets", "dmq group reset GROUP --to offset=0"),
+    ("group skip", "dmq group reset GROUP --to shift=1"),
     ("group reset", "dmq group reset GROUP --to time=yesterday"),
     ("group lag|offsets|members NAME", "dmq group describe GROUP"),
     ("group lag|offsets|status", "dmq group list"),

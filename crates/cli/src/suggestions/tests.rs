@@ -213,6 +213,45 @@ const SUGGESTED: &[(&str, &str)] = &[
     ("broker add --id 105", "dmq broker add"),
 ];
 
+/// Guesses of application developers, and the command in the error. Each row tests one rule.
+const REWRITTEN: &[(&str, &str)] = &[
+    ("topic create a --num-partitions=3 --rf 1", "dmq topic create a --partitions 3 --replication-factor 1"),
+    ("topic create a --cleanup-policy compact", "dmq topic create a --config cleanup.policy=compact"),
+    ("topic alter-config a --delete segment.ms", "dmq topic config a --reset segment.ms"),
+    ("topic add-partitions a --num 2", "dmq topic alter a --add-partitions 2"),
+    ("topic list ord*", "dmq topic list --prefix ord"),
+    ("group list --regex ^shop.*", "dmq group list --prefix shop"),
+    ("topic create a b -p 2", "dmq topic create a -p 2 && dmq topic create b -p 2"),
+    ("--context test topic rm a b", "dmq topic rm a --context test && dmq topic rm b --context test"),
+    ("consume a b -f", "dmq consume a -f & dmq consume b -f"),
+    ("consume -C -t a -p 0 -o 7 -c 1 -e", "dmq consume a -p 0 --from 7 --count 1"),
+    ("consume a --print-keys --show-timestamps -n 2", "dmq consume a -o json -n 2"),
+    ("consume a --header trace=1", "dmq consume a --where header.trace=1"),
+    ("consume a --isolation-level read_committed", "dmq consume a --read-committed"),
+    ("consume a --isolation-level=read_uncommitted", "dmq consume a"),
+    ("consume a -n 1 --timeout-ms 5000", "dmq consume a -n 1 --wait 5000ms"),
+    ("consume a --count", "dmq consume a --count-only"),
+    ("topic export a --since 1h", "dmq consume a --json --since 1h"),
+    ("topic import a saved.json", "dmq produce a --json --file saved.json"),
+    ("produce a --headers b=1,c=2 -z gzip", "dmq produce a --header b=1 --header c=2 --compression gzip"),
+    ("produce a -K: -Z", "dmq produce a --empty-as-null -K:"),
+    ("produce a --count 5 --rate 2", "seq 5 | dmq produce a --rate 2"),
+    ("produce a -m hello -p 1 -H b=1", "echo hello | dmq produce a -p 1 -H b=1"),
+    ("group skip g --topic a --partition 1 --offset 7", "dmq group reset g --to offset=8 --topic a:1"),
+    ("group rewind g --by 10m", "dmq group reset g --to 10m"),
+    ("group commit g --topic a --partition 1 --execute", "dmq group reset g --to offset=0 --topic a:1"),
+    ("group reset g --to 8 --topic a:1", "dmq group reset g --to offset=8 --topic a:1"),
+    ("tail a -n 3", "dmq consume a --tail 3"),
+    ("consume a -o 2:5", "dmq consume a --from 2 --to 5"),
+    ("consume a --fields key -n 1", "dmq consume a -n 1 -o json"),
+    ("topic create a --compression zstd", "dmq topic create a --config compression.type=zstd"),
+    ("topic delete-records a --partition 0 --before 3", "dmq topic trim a --before-offset 3 --partition 0"),
+    ("topic truncate a --partition 0", "dmq topic trim a --before now --partition 0"),
+    ("topic set a cleanup.policy=compact", "dmq topic config a --config cleanup.policy=compact"),
+    ("kv ttl a", "dmq kv get a -o json"),
+    ("kv set a 1 --nx", "dmq kv put a 1 --if-revision 0"),
+];
+
 /// Options of other tools that `dmq` accepts.
 const ACCEPTED: &[&str] = &[
     "topic alter orders --set retention.ms=5",
@@ -267,6 +306,37 @@ fn errors_contain_the_command_and_the_name() {
     for (guess, command) in SUGGESTED {
         let error = parse(guess).expect_err(guess);
         assert!(error.contains(&format!("tip: use `{command}`")), "{guess}: {error}");
+    }
+}
+
+#[test]
+fn rewritten_commands_keep_all_options() {
+    for (guess, command) in REWRITTEN {
+        let error = parse(guess).expect_err(guess);
+        assert!(error.contains(&format!("`{command}`")), "{guess}: {error}");
+    }
+}
+
+#[test]
+fn tips_never_omit_what_limits_a_deletion() {
+    for guess in [
+        "group delete g --topic a",
+        "topic delete a 0",
+        "topic delete a --partition 0",
+        "kv delete --prefix a",
+    ] {
+        let error = parse(guess).unwrap_err();
+        assert!(!error.contains("tip: use `"), "{guess}: {error}");
+    }
+}
+
+#[test]
+fn help_texts_are_searched_for_unknown_words() {
+    for (guess, result) in
+        [("group members-of g", "`dmq group describe --help`"), ("consume a --aborted", "`--read-committed`")]
+    {
+        let error = parse(guess).unwrap_err();
+        assert!(error.contains(result), "{guess}: {error}");
     }
 }
 

@@ -1,7 +1,9 @@
 //! Arguments of `dmq consume`, and the ranges of offsets that it reads.
 
+use std::time::Duration;
+
 use clap::Args;
-use common::PartitionId;
+use common::{Offset, PartitionId};
 use explain::text::shell_word;
 use kafka_client::{
     Cluster, IsolationLevel, OffsetSpec, StartAt, cluster::TopicMetadata, producer::partition_of_key,
@@ -13,9 +15,10 @@ use super::{
     group::ReadingGroup,
     position::Position,
     printer::{Printer, Selection, Stop},
-    reader::{Offsets, Reader, non_empty, select_partitions},
+    reader::{Offsets, Reader, non_empty, read_for, select_partitions},
 };
 use crate::{
+    commands::shared::time::parse_timeout,
     connection::ConnectionArgs,
     exit::Failure,
     kafka::{BootstrapArgs, find_topic},
@@ -24,6 +27,9 @@ use crate::{
 
 /// The largest value of `--tail`. The last records of each partition are kept in memory.
 const TAIL_MAX: i64 = 10_000;
+
+/// An offset of at least this size is probably a timestamp in Unix milliseconds.
+const TIMESTAMP_MIN: i64 = 1_000_000_000_000;
 
 /// Write the records of a topic to standard output, up to the current end
 ///
@@ -58,8 +64,14 @@ pub(crate) struct ConsumeCommand {
     /// Keep printing new records until Ctrl-C
     #[arg(long, short)]
     follow: bool,
-    /// Read only this partition; can be repeated
-    #[arg(long, short, value_name = "ID")]
+    /// Also print new records, at most for this time; with -n, fail if fewer records arrive
+    #[arg(long, value_name = "TIME", value_parser = parse_timeout, conflicts_with_all = ["to", "latest_per_key"])]
+    wait: Option<Duration>,
+    /// Print only the number of records
+    #[arg(long, conflicts_with_all = ["tail", "count", "follow", "group", "latest_per_key"])]
+    count_only: bool,
+    /// Read only these partitions; can be repeated
+    #[arg(long, short, value_name = "ID", value_delimiter = ',')]
     partition: Vec<i32>,
     /// Print only records with this key, starting with the partition that producers use by default
     #[arg(long, value_name = "KEY", short_alias = 'k')]
@@ -93,7 +105,14 @@ pub(crate) struct ConsumeCommand {
 }
 
 impl ConsumeCommand {
-    pub(crate) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
+    pub(crate) async fn run(mut self, connection: &ConnectionArgs) -> Result<(), Failure> {
+        let has_timeout =
+            std::env::args_os().any(|arg| arg.to_string_lossy().split('=').next() == Some("--timeout"));
+        if has_timeout && self.wait.is_none() && (self.follow || self.count.is_some()) {
+            let time = connection.timeout;
+            say!("--timeout limits only retries; to wait for records at most this long, use --wait {time:?}");
+        }
+        self.follow |= self.wait.is_some();
         self.print_records(connection).await.map_err(|failure| self.explain_denial(failure))
     }
 
@@ -127,6 +146,7 @@ impl ConsumeCommand {
             count: self.count,
             tail: self.tail.map(usize::from),
             latest_per_key: self.latest_per_key,
+            count_only: self.count_only,
         };
         let mut printer = Printer::new(format, selection);
         let result = match &self.group {
@@ -136,7 +156,14 @@ impl ConsumeCommand {
         if result.is_ok() && self.filter.is_set() && printer.has_rejected_all() {
             say!("no record of `{}` in this range matches", self.topic);
         }
-        printer.finish(result)
+        let is_full = printer.is_full();
+        printer.finish(result)?;
+        match (self.wait, self.count) {
+            (Some(wait), Some(expected)) if !is_full => {
+                Err(Failure::failed(format!("did not receive {} within {wait:?}", count(expected, "record"))))
+            }
+            _ => Ok(()),
+        }
     }
 
     async fn read_partitions(
@@ -147,11 +174,12 @@ impl ConsumeCommand {
     ) -> Result<(), Stop> {
         let partitions = select_partitions(topic, &self.partition)?;
         let reader = Reader { cluster, topic: &self.topic, isolation_level: self.isolation_level() };
+        let partition_count = topic.partitions.len();
         // The end is read first, so that records written during the command are excluded.
         let ends = reader.offsets_at(&partitions, self.to.unwrap_or(Position::END)).await?;
         let starts = reader.offsets_at(&partitions, self.from).await?;
         if self.follow && self.tail.is_none() && self.key.is_none() {
-            return reader.read(&starts, None, printer).await;
+            return read_for(self.wait, reader.read(&starts, None, printer)).await;
         }
         if !self.follow && non_empty(&starts, &ends).is_empty() {
             let topic = &self.topic;
@@ -162,6 +190,10 @@ impl ConsumeCommand {
                     "`{topic}` has no records in this range; `dmq topic describe {topic}` shows its offsets"
                 );
             }
+            if let Position::At(StartAt::Offset(Offset(number @ TIMESTAMP_MIN..))) = self.from {
+                say!("a number is an offset; for Unix milliseconds, use --from time={number}");
+            }
+            self.name_partition_of_key(partition_count);
             return Ok(());
         }
         match (&self.key, self.tail) {
@@ -169,6 +201,7 @@ impl ConsumeCommand {
                 search(reader, key, topic, starts, &ends, printer).await?;
                 if !printer.has_found() && !self.filter.is_set() {
                     say!("`{}` has no record with the key `{key}` in this range", self.topic);
+                    self.name_partition_of_key(partition_count);
                 }
             }
             (None, Some(count)) => reader.read_tail(starts, &ends, count.into(), printer).await?,
@@ -176,7 +209,16 @@ impl ConsumeCommand {
         }
         printer.print_latest()?;
         printer.print_tail()?;
-        if self.follow { reader.read(&ends, None, printer).await } else { Ok(()) }
+        if self.follow { read_for(self.wait, reader.read(&ends, None, printer)).await } else { Ok(()) }
+    }
+
+    /// Reports where `--key` belongs, for a key that was not found.
+    fn name_partition_of_key(&self, partitions: usize) {
+        if let Some(partition) =
+            self.key.as_ref().and_then(|key| partition_of_key(key.as_bytes(), partitions))
+        {
+            say!("by default, producers write this key to partition {partition}");
+        }
     }
 
     async fn read_as_member(
@@ -200,7 +242,9 @@ impl ConsumeCommand {
             let ends = place(OffsetSpec::Latest).await?;
             Some(non_empty(&place(OffsetSpec::Earliest).await?, &ends))
         };
-        ReadingGroup { cluster, topic: &self.topic, id, from, ends, isolation_level }.read(printer).await
+        ReadingGroup { cluster, topic: &self.topic, id, from, ends, isolation_level, wait: self.wait }
+            .read(printer)
+            .await
     }
 
     fn isolation_level(&self) -> IsolationLevel {

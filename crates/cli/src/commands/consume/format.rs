@@ -60,7 +60,8 @@ impl FromStr for Template {
     /// size, `%s` value, `%S` value size, `%h` headers, `%%`. Escapes: `\n`, `\r`, `\t`, `\0`,
     /// `\\`.
     fn from_str(text: &str) -> Result<Self, String> {
-        if !text.is_empty() && text.chars().all(char::is_alphabetic) {
+        // `{{.Key}}` is a template of Go.
+        if text.contains("{{.") || (!text.is_empty() && text.chars().all(char::is_alphabetic)) {
             return Err("expected a template such as '%k %s\\n'; for JSON, use --json".to_owned());
         }
         let mut parts: Vec<Part> = Vec::new();

@@ -14,7 +14,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 use super::{
     pipe::OutputPipe,
     printer::{Printer, Stop},
-    reader::Offsets,
+    reader::{Offsets, read_for},
 };
 use crate::{
     exit::Failure,
@@ -40,6 +40,8 @@ pub(super) struct ReadingGroup<'a> {
     /// Where to stop in each partition that has records. `None` to continue with new records.
     pub(super) ends: Option<Offsets>,
     pub(super) isolation_level: IsolationLevel,
+    /// The time after which to stop.
+    pub(super) wait: Option<Duration>,
 }
 
 impl ReadingGroup<'_> {
@@ -52,7 +54,7 @@ impl ReadingGroup<'_> {
             say!("group `{}` has already processed all records of `{}`", self.id, self.topic);
             return Ok(());
         }
-        let tasks = Tasks::new();
+        let (tasks, wait) = (Tasks::new(), self.wait);
         runtime::shutdown::watch_signals(&tasks).map_err(Failure::from)?;
         let options = GroupOptions::new(self.id, [self.topic.to_owned()], GroupProtocol::Consumer);
         let reading = ConsumerOptions { isolation_level: self.isolation_level, ..ConsumerOptions::default() };
@@ -66,7 +68,7 @@ impl ReadingGroup<'_> {
             idle_intervals: 0,
         };
         let result = tokio::select! {
-            result = member.read(printer) => result,
+            result = read_for(wait, member.read(printer)) => result,
             _ = tasks.shutdown().requested() => Ok(()),
         };
         let finished = member.finish().await.map_err(Stop::Failed);

@@ -19,6 +19,21 @@ pub(crate) enum Position {
 impl Position {
     /// The position after the last record.
     pub(crate) const END: Self = Self::At(StartAt::Listed(OffsetSpec::Latest));
+
+    /// Whether this position is after `other`, as far as that is known without a broker.
+    pub(crate) fn is_after(self, other: Self) -> bool {
+        use StartAt::{Listed, Offset};
+        match (self, other) {
+            (Self::At(Offset(this)), Self::At(Offset(other))) => this > other,
+            (
+                Self::At(Listed(OffsetSpec::Timestamp(this))),
+                Self::At(Listed(OffsetSpec::Timestamp(other))),
+            ) => this > other,
+            (Self::BeforeEnd(this), Self::BeforeEnd(other)) => this < other,
+            (_, Self::At(Listed(OffsetSpec::Earliest))) => self != other,
+            _ => self == Self::END && self != other,
+        }
+    }
 }
 
 impl FromStr for Position {
@@ -29,9 +44,15 @@ impl FromStr for Position {
     fn from_str(text: &str) -> Result<Self, String> {
         let listed = |spec| Ok(Self::At(StartAt::Listed(spec)));
         match text {
-            "earliest" | "beginning" | "start" => return listed(OffsetSpec::Earliest),
-            "latest" | "end" => return listed(OffsetSpec::Latest),
+            "earliest" | "beginning" | "start" | "oldest" => return listed(OffsetSpec::Earliest),
+            "latest" | "end" | "newest" => return listed(OffsetSpec::Latest),
             _ => {}
+        }
+        // `s@` and `e@` are from `kcat`, and `@` is from `rpk`.
+        if let Some(time) = ["time=", "s@", "e@", "@"].iter().find_map(|prefix| text.strip_prefix(prefix)) {
+            let time_ms = time.parse().ok().filter(|time_ms| *time_ms >= 0).or_else(|| parse_time_ms(time));
+            let invalid = || format!("expected Unix milliseconds or a time: {TIME_FORMS}");
+            return listed(OffsetSpec::Timestamp(time_ms.ok_or_else(invalid)?));
         }
         match text.parse::<i64>() {
             Ok(offset @ 0..) => return Ok(Self::At(StartAt::Offset(Offset(offset)))),
@@ -50,13 +71,25 @@ mod tests {
     use super::*;
 
     #[test]
+    fn reversed_ranges_are_recognized() {
+        let position = |text: &str| text.parse::<Position>().unwrap();
+        for (early, late) in [("5", "10"), ("2h", "1h"), ("-10", "-5"), ("earliest", "5"), ("1h", "latest")] {
+            assert!(position(late).is_after(position(early)), "{early} {late}");
+            assert!(!position(early).is_after(position(late)), "{early} {late}");
+        }
+        assert!(!position("5").is_after(position("5")));
+    }
+
+    #[test]
     fn positions_are_words_offsets_or_times() {
         let position = |text: &str| text.parse::<Position>();
         assert_eq!(position("earliest"), Ok(Position::At(StartAt::Listed(OffsetSpec::Earliest))));
         assert_eq!(position("42"), Ok(Position::At(StartAt::Offset(Offset(42)))));
         assert_eq!(position("-10"), Ok(Position::BeforeEnd(10)));
         let time = Ok(Position::At(StartAt::Listed(OffsetSpec::Timestamp(951_827_696_789))));
-        assert_eq!(position("2000-02-29T12:34:56.789Z"), time);
+        for text in ["2000-02-29T12:34:56.789Z", "time=951827696789", "s@951827696789", "@951827696789"] {
+            assert_eq!(position(text), time, "{text}");
+        }
         for time in ["15m", "-15m", "yesterday", "2026-12-01T10:00"] {
             let position = position(time);
             assert!(

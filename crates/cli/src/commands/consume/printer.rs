@@ -42,6 +42,8 @@ pub(super) struct Selection {
     pub(super) tail: Option<usize>,
     /// Print only the last record of each key.
     pub(super) latest_per_key: bool,
+    /// Print only the number of records.
+    pub(super) count_only: bool,
 }
 
 /// The text of the last record of each key. Like compaction, it treats each partition separately.
@@ -58,6 +60,8 @@ pub(super) struct Printer<'a> {
     tail: Option<Tail>,
     /// Keeps the records until [`print_latest`](Self::print_latest).
     latest: Option<LatestRecords>,
+    /// The number of selected records, if only this number is printed.
+    counted: Option<u64>,
     has_found: bool,
     has_rejected: bool,
 }
@@ -65,7 +69,7 @@ pub(super) struct Printer<'a> {
 impl<'a> Printer<'a> {
     /// Creates a printer. It locks standard output.
     pub(super) fn new(format: RecordFormat<'a>, selection: Selection) -> Self {
-        let Selection { filter, count, tail, latest_per_key } = selection;
+        let Selection { filter, count, tail, latest_per_key, count_only } = selection;
         let out = BufWriter::with_capacity(BUFFER_BYTES, io::stdout().lock());
         Self {
             out,
@@ -74,6 +78,7 @@ impl<'a> Printer<'a> {
             left: count,
             tail: tail.map(Tail::new),
             latest: latest_per_key.then(BTreeMap::new),
+            counted: count_only.then_some(0),
             has_found: false,
             has_rejected: false,
         }
@@ -132,6 +137,10 @@ impl<'a> Printer<'a> {
             return Ok(());
         }
         self.has_found = true;
+        if let Some(counted) = &mut self.counted {
+            *counted += 1;
+            return Ok(());
+        }
         if let Some(latest) = &mut self.latest {
             if let (Some(key), Some(_)) = (record.key, record.value) {
                 let text = latest.entry((key.to_vec(), partition)).or_default();
@@ -170,7 +179,10 @@ impl<'a> Printer<'a> {
     /// Flushes buffered output and returns the result of the command.
     pub(super) fn finish(mut self, result: Result<(), Stop>) -> Result<(), Failure> {
         let written = match result {
-            Ok(()) => self.out.flush(),
+            Ok(()) => {
+                let counted = self.counted.map_or(Ok(()), |counted| writeln!(self.out, "{counted}"));
+                counted.and_then(|()| self.out.flush())
+            }
             Err(Stop::Output(error)) => Err(error),
             Err(Stop::Failed(failure)) => {
                 // Records that were read before the error are still printed.

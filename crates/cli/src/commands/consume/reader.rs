@@ -1,6 +1,6 @@
 //! Reads partitions from start to end offsets.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
 use common::{Offset, PartitionId};
 use futures_util::FutureExt as _;
@@ -140,6 +140,17 @@ impl Reader<'_> {
             distance = distance.saturating_mul(TAIL_GROWTH);
         }
         Ok(())
+    }
+}
+
+/// Ends `reading` without an error after `wait`.
+pub(super) async fn read_for(
+    wait: Option<Duration>,
+    reading: impl Future<Output = Result<(), Stop>>,
+) -> Result<(), Stop> {
+    match wait {
+        Some(wait) => tokio::time::timeout(wait, reading).await.unwrap_or(Ok(())),
+        None => reading.await,
     }
 }
 

@@ -176,8 +176,8 @@ fn parse_target(text: &str) -> Result<ResetTo, String> {
     let number =
         |text: &str| text.parse::<i64>().map_err(|error| format!("invalid number `{text}`: {error}"));
     match text.split_once('=') {
-        None if matches!(text, "earliest" | "beginning" | "start") => Ok(ResetTo::Earliest),
-        None if matches!(text, "latest" | "end") => Ok(ResetTo::Latest),
+        None if matches!(text, "earliest" | "beginning" | "start" | "oldest") => Ok(ResetTo::Earliest),
+        None if matches!(text, "latest" | "end" | "newest") => Ok(ResetTo::Latest),
         Some(("time", time)) => {
             let time_ms = time.parse().ok().or_else(|| parse_time_ms(time));
             let invalid = || format!("`{time}`: expected Unix milliseconds or a time: {TIME_FORMS}");

@@ -25,7 +25,7 @@ use super::{
     placement::{Rotation, repartition},
 };
 use crate::{
-    commands::shared::time::parse_timeout,
+    commands::shared::time::{parse_time, parse_timeout},
     connection::ConnectionArgs,
     exit::{Exit, Failure},
     kafka::{AcksArg, BootstrapArgs, CompressionArg, find_topic},
@@ -64,10 +64,23 @@ pub(crate) struct ProduceCommand {
     /// Separator between key and value [default: the whole line is the value]
     #[arg(long, short, short_alias = 'K', value_name = "TEXT", conflicts_with = "json")]
     key_separator: Option<String>,
+    /// Key for all records
+    #[arg(long, value_name = "KEY", conflicts_with_all = ["json", "key", "key_separator"])]
+    fixed_key: Option<String>,
     /// Read JSON lines: {"key", "value", "headers", "partition", "timestamp"}; only `value` is
     /// required
     #[arg(long)]
     json: bool,
+    /// Write the whole input as one record, including line feeds; it can be binary
+    #[arg(long)]
+    whole_file: bool,
+    /// Write an empty value as null: a tombstone, which deletes its key in a compacted topic
+    #[arg(long)]
+    empty_as_null: bool,
+    /// Timestamp for records without one: Unix milliseconds, 15m (ago) or 2026-12-01T10:00
+    /// [default: now]
+    #[arg(long, value_name = "TIME", value_parser = parse_timestamp)]
+    timestamp: Option<i64>,
     /// Header for every record; can be repeated
     #[arg(long = "header", short = 'H', value_name = "NAME=VALUE", value_parser = parse_header)]
     headers: Vec<(String, String)>,
@@ -177,15 +190,16 @@ impl ProduceCommand {
             key_field: self.key.clone(),
         };
         let name = input.name();
-        let mut lines = input.read_lines();
+        let mut lines = input.read_lines(self.whole_file);
         let begun = Instant::now();
         let mut number = 0_u64;
         while let Some(line) = lines.recv().await {
             number += 1;
-            let parsed = line
+            let mut parsed = line
                 .map_err(|error| format!("cannot read {name}: {error}"))
-                .and_then(|line| options.parse(&line).map_err(|error| format!("line {number}: {error}")))
+                .and_then(|line| options.parse(&line).map_err(|error| self.explain_line(number, &error)))
                 .map_err(Failure::failed)?;
+            parsed.key = parsed.key.or_else(|| self.fixed_key.clone().map(String::into_bytes));
             if let Some(rate) = self.rate {
                 let due = Duration::from_secs_f64((number - 1) as f64 / f64::from(rate));
                 tokio::time::sleep_until(begun + due).await;
@@ -195,13 +209,22 @@ impl ProduceCommand {
                 message: format!("line {number}: {}", failure.message),
                 ..failure
             })?;
-            deliveries.pending.push_back(delivery);
+            deliveries.pending.push_back((number, delivery));
             deliveries.collect_results();
             if deliveries.failed > 0 {
                 break;
             }
         }
         Ok(())
+    }
+
+    /// Describes an invalid line. In other tools, `--key` and `-k` are the key itself.
+    fn explain_line(&self, number: u64, error: &str) -> String {
+        let separator = self.key_separator.as_ref().filter(|text| text.contains(char::is_alphanumeric));
+        let key = self.key.as_ref().or(separator).filter(|_| number == 1);
+        let advice =
+            key.map(|key| format!("\n     if this is the key itself, use --fixed-key {}", shell_word(key)));
+        format!("line {number}: {error}{}", advice.unwrap_or_default())
     }
 
     /// Returns `None` to let the producer choose the partition by the key.
@@ -236,9 +259,9 @@ impl ProduceCommand {
         let headers: Vec<RecordHeader<'_>> =
             common.chain(own).map(|(key, value)| RecordHeader { key: key.as_bytes(), value }).collect();
         let record = NewRecord {
-            timestamp_ms: parsed.timestamp_ms.unwrap_or_else(clock::timestamp_ms),
+            timestamp_ms: parsed.timestamp_ms.or(self.timestamp).unwrap_or_else(clock::timestamp_ms),
             key: parsed.key.as_deref(),
-            value: parsed.value.as_deref(),
+            value: parsed.value.as_deref().filter(|value| !(self.empty_as_null && value.is_empty())),
             headers: &headers,
         };
         Ok(producer.send(&self.topic, partition, &record).await?)
@@ -321,11 +344,11 @@ impl Input {
     }
 
     /// Reads the lines on a separate thread, because a pipe may block it indefinitely.
-    fn read_lines(self) -> mpsc::Receiver<io::Result<Vec<u8>>> {
+    fn read_lines(self, is_one_record: bool) -> mpsc::Receiver<io::Result<Vec<u8>>> {
         let (lines, receiver) = mpsc::channel(LINES_AHEAD);
         let read = blocking::run(move || match self {
-            Self::File(_, file) => send_lines(&mut BufReader::new(file), &lines),
-            Self::Stdin => send_lines(&mut io::stdin().lock(), &lines),
+            Self::File(_, file) => send_lines(&mut BufReader::new(file), is_one_record, &lines),
+            Self::Stdin => send_lines(&mut io::stdin().lock(), is_one_record, &lines),
         });
         // The thread continues after its handle is dropped.
         drop(read);
@@ -333,13 +356,25 @@ impl Input {
     }
 }
 
-fn send_lines(input: &mut impl BufRead, lines: &mpsc::Sender<io::Result<Vec<u8>>>) {
+fn send_lines(input: &mut impl BufRead, is_one_record: bool, lines: &mpsc::Sender<io::Result<Vec<u8>>>) {
+    if is_one_record {
+        let _ = lines.blocking_send(read_all(input));
+        return;
+    }
     while let Some(line) = read_line(input).transpose() {
         let failed = line.is_err();
         if lines.blocking_send(line).is_err() || failed {
             return;
         }
     }
+}
+
+fn read_all(input: &mut impl BufRead) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    if input.take(LINE_BYTES_MAX).read_to_end(&mut bytes)? as u64 == LINE_BYTES_MAX {
+        return Err(io::Error::new(io::ErrorKind::InvalidData, "the input is longer than 64 MiB"));
+    }
+    Ok(bytes)
 }
 
 /// Reads the next line without its line terminator. The last line may have no line feed.
@@ -360,8 +395,13 @@ fn read_line(input: &mut impl BufRead) -> io::Result<Option<Vec<u8>>> {
     Ok(Some(line))
 }
 
+fn parse_timestamp(text: &str) -> Result<i64, String> {
+    text.parse().ok().filter(|time_ms| *time_ms >= 0).map_or_else(|| parse_time(text), Ok)
+}
+
+/// Parses `NAME=VALUE`, or `NAME:VALUE` as in `rpk`.
 fn parse_header(text: &str) -> Result<(String, String), String> {
-    match text.split_once('=') {
+    match text.split_once('=').or_else(|| text.split_once(':')) {
         Some((name, value)) if !name.is_empty() => Ok((name.to_owned(), value.to_owned())),
         _ => Err("expected NAME=VALUE".to_owned()),
     }
@@ -370,12 +410,13 @@ fn parse_header(text: &str) -> Result<(String, String), String> {
 /// The results of all records.
 #[derive(Default)]
 struct Deliveries {
-    pending: VecDeque<Delivery>,
+    /// The records without a result, each with the number of its line.
+    pending: VecDeque<(u64, Delivery)>,
     written: BTreeMap<PartitionId, PartitionSummary>,
     /// Number of records that were refused or have an unknown result.
     failed: usize,
-    /// The first error. An unknown result takes precedence over a refusal.
-    first_failure: Option<ProduceError>,
+    /// The first error and its line. An unknown result takes precedence over a refusal.
+    first_failure: Option<(u64, ProduceError)>,
 }
 
 /// A summary of the records written to a partition.
@@ -391,7 +432,9 @@ struct PartitionSummary {
 impl Deliveries {
     /// Collects the known results, in the order in which the records were sent.
     fn collect_results(&mut self) {
-        while let Some(outcome) = self.pending.front().and_then(Delivery::try_acked) {
+        while let Some((line, outcome)) =
+            self.pending.front().and_then(|(line, it)| Some((*line, it.try_acked()?)))
+        {
             self.pending.pop_front();
             match outcome {
                 Ok(ack) => self.count(ack),
@@ -400,9 +443,9 @@ impl Deliveries {
                     let takes_precedence = self
                         .first_failure
                         .as_ref()
-                        .is_none_or(|first| error.is_unknown() && !first.is_unknown());
+                        .is_none_or(|(_, first)| error.is_unknown() && !first.is_unknown());
                     if takes_precedence {
-                        self.first_failure = Some(error);
+                        self.first_failure = Some((line, error));
                     }
                 }
             }
@@ -410,8 +453,12 @@ impl Deliveries {
     }
 
     fn failure(self) -> Result<(), Failure> {
-        let Some(error) = self.first_failure else { return Ok(()) };
+        let Some((line, error)) = self.first_failure else { return Ok(()) };
         let mut failure = Failure::from(error);
+        // A missing permission applies to all lines.
+        if failure.denied.is_none() {
+            failure.message = format!("line {line}: {}", failure.message);
+        }
         if self.failed > 1 {
             failure.message = format!(
                 "{} records were refused or have an unknown result; {}",
@@ -469,6 +516,13 @@ impl Render for Summary {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn headers_have_an_equals_sign_or_a_colon() {
+        assert_eq!(parse_header("url=http://a"), Ok(("url".to_owned(), "http://a".to_owned())));
+        assert_eq!(parse_header("trace:abc"), Ok(("trace".to_owned(), "abc".to_owned())));
+        assert!(parse_header("trace").is_err());
+    }
 
     #[test]
     fn lines_may_end_with_crlf_lf_or_nothing() {

@@ -13,8 +13,11 @@ use explain::text;
 use http_api::{
     AlterTopicRequest, BrokerInfo, CreateTopicRequest, ErrorCode, TopicInfo, storage::TierStatus,
 };
-use kafka_client::{Address, Cluster, ClusterOptions, OffsetSpec, TopicPartition};
+use kafka_client::{
+    Address, Cluster, ClusterOptions, OffsetSpec, TopicPartition, disk_usage::partition_sizes,
+};
 use metadata_client::{MetadataClient, api};
+use replica_mover::DiskReader;
 use serde::Serialize;
 use settings::{SettingFamily, parse_duration_ms, parse_size_bytes};
 
@@ -55,6 +58,12 @@ pub(crate) enum TopicCommand {
         /// Also list internal topics, such as `__consumer_offsets`
         #[arg(long, short, aliases = ["internal", "include-internal"], short_alias = 'i')]
         all: bool,
+        /// Add the size on disk of one replica of all partitions to the table
+        #[arg(long)]
+        size: bool,
+        /// Print only the names in the table, one on each line
+        #[arg(long, conflicts_with = "size")]
+        names: bool,
         #[command(flatten)]
         watch: WatchArgs,
     },
@@ -72,6 +81,9 @@ pub(crate) enum TopicCommand {
         /// New number of partitions; it can only increase
         #[arg(long, short)]
         partitions: Option<i64>,
+        /// Number of partitions to add
+        #[arg(long, value_name = "N", conflicts_with = "partitions", value_parser = clap::value_parser!(u16).range(1..))]
+        add_partitions: Option<u16>,
         /// Retention: a time such as 7d, a size per partition such as 10GiB, or forever
         #[arg(long, alias = "max-age", value_name = "TIME|SIZE", value_parser = parse_retention)]
         retention: Option<Retention>,
@@ -158,7 +170,7 @@ impl TopicCommand {
             Self::Producers(args) => args.run(connection).await,
             Self::Create(args) => args.run(&client()?, connection).await,
             Self::Config { name, change } => change.run(ConfigOwner::Topic(name), connection).await,
-            Self::List { prefix, all, watch } => {
+            Self::List { prefix, all, size, names, watch } => {
                 let client = client()?;
                 let shows_internal = all || prefix.starts_with("__");
                 let fetch = async || {
@@ -168,12 +180,17 @@ impl TopicCommand {
                     let is_wide = connection.output == Format::Wide;
                     let shown = if is_wide { topics.as_slice() } else { &[] };
                     let tiers = fetch_tier_sizes(&client, shown).await;
-                    Ok::<_, Failure>(TopicList { topics, tiers })
+                    let sizes = if size { Some(fetch_disk_sizes(&client).await?) } else { None };
+                    Ok::<_, Failure>(TopicList { topics, tiers, sizes, has_only_names: names })
                 };
                 watch.emit(connection.output, fetch).await
             }
             Self::Describe { name } => connection.output.emit(&describe_topic(&client()?, &name).await?),
-            Self::Alter { name, partitions, retention, configs, resets } => {
+            Self::Alter { name, mut partitions, add_partitions, retention, configs, resets } => {
+                if let Some(added) = add_partitions {
+                    let existing = client()?.call(&api::topic(&name)).await?.partitions.len();
+                    partitions = i64::try_from(existing + usize::from(added)).ok();
+                }
                 let configs = retention.unwrap_or_default().0.into_iter().chain(configs).collect();
                 let request = alter_request(partitions, configs, resets)?;
                 let altered = client()?.call(&api::alter_topic(&name, &request)).await;
@@ -276,6 +293,14 @@ async fn fetch_offsets(topic: &TopicInfo, brokers: &[BrokerInfo]) -> Vec<Partiti
     partitions.collect()
 }
 
+/// Returns the size in bytes of the largest replica of each partition on the ONLINE brokers.
+async fn fetch_disk_sizes(client: &MetadataClient) -> Result<BTreeMap<TopicPartition, u64>, Failure> {
+    let brokers = client.call(&api::brokers()).await?;
+    let options = ClusterOptions { max_block: OFFSETS_TIMEOUT, ..ClusterOptions::default() };
+    let usage = DiskReader::new(&brokers, |addresses| Cluster::new(addresses, options)).read().await?;
+    Ok(partition_sizes(&usage).into_iter().map(|(partition, bytes)| (partition.clone(), bytes)).collect())
+}
+
 fn alter_request(
     num_partitions: Option<i64>,
     configs: Vec<(String, String)>,
@@ -329,6 +354,29 @@ struct TopicList {
     /// The sizes of tiered topics, for wide tables.
     #[serde(skip)]
     tiers: BTreeMap<TopicId, TierStatus>,
+    /// The size of each partition in bytes, for `--size`.
+    #[serde(skip)]
+    sizes: Option<BTreeMap<TopicPartition, u64>>,
+    #[serde(skip)]
+    has_only_names: bool,
+}
+
+impl TopicList {
+    fn table(&self) -> Table<6> {
+        let mut table = topics_table(&self.topics);
+        if let Some(sizes) = &self.sizes {
+            // The size is unknown unless all partitions have one.
+            let size = |topic: &TopicInfo| {
+                let bytes = topic
+                    .partitions
+                    .iter()
+                    .map(|it| sizes.get(&TopicPartition::new(topic.topic_name.as_str(), it.id)).copied());
+                or_dash(bytes.sum::<Option<u64>>().map(text::size))
+            };
+            table.column("SIZE", self.topics.iter().map(size));
+        }
+        table
+    }
 }
 
 /// Returns "3 topics", or "3 topics (and 2 internal)".
@@ -358,11 +406,14 @@ pub(crate) fn topics_table(topics: &[TopicInfo]) -> Table<6> {
 
 impl Render for TopicList {
     fn render(&self, out: &mut dyn Write) -> io::Result<()> {
-        topics_table(&self.topics).write(out)
+        if self.has_only_names {
+            return self.topics.iter().try_for_each(|topic| writeln!(out, "{}", topic.topic_name));
+        }
+        self.table().write(out)
     }
 
     fn render_wide(&self, out: &mut dyn Write) -> io::Result<()> {
-        let mut table = topics_table(&self.topics);
+        let mut table = self.table();
         table.column("ID", self.topics.iter().map(|topic| topic.topic_id.to_string()));
         table.column("LEADERS", self.topics.iter().map(|topic| comma_separated(leaders(topic))));
         let copied = |topic: &TopicInfo| {
@@ -414,8 +465,11 @@ impl Render for TopicDescription {
         }
         writeln!(out)?;
         let mut table = Table::new(["PARTITION", "FIRST OFFSET", "NEXT OFFSET", "RECORDS", "NOT IN SYNC"]);
+        let mut total = 0_i64;
         for PartitionOffsets { partition, earliest, latest, marker } in &self.offsets {
             let has_marker = marker.is_some_and(|marker| (*earliest..*latest).contains(&marker));
+            let records = *latest - *earliest - i64::from(has_marker);
+            total = total.saturating_add(records);
             let info = self.topic.partitions.iter().find(|info| info.id == *partition);
             let behind = info
                 .into_iter()
@@ -424,9 +478,13 @@ impl Render for TopicDescription {
                 partition.to_string(),
                 earliest.to_string(),
                 latest.to_string(),
-                (*latest - *earliest - i64::from(has_marker)).to_string(),
+                records.to_string(),
                 comma_separated(behind),
             ]);
+        }
+        // A sum without the partitions that did not respond would be misleading.
+        if self.offsets.len() > 1 && self.offsets.len() == self.topic.partitions.len() {
+            table.row(["total", "-", "-", &total.to_string(), "-"].map(str::to_owned));
         }
         table.write(out)
     }

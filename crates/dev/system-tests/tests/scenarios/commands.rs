@@ -155,7 +155,7 @@ async fn topics(metadata: &str) {
     eventually("replicas and offsets of six partitions", DEADLINE, async || {
         let described = run(metadata, &["topic", "describe", "orders"]).await.stdout;
         let parts: Vec<usize> = described.split("\n\n").map(|part| part.lines().count()).collect();
-        if parts == [8, 7] { Ok(()) } else { Err(described) }
+        if parts == [8, 8] && described.contains("\ntotal ") { Ok(()) } else { Err(described) }
     })
     .await;
     leaders_and_replicas(metadata).await;

@@ -88,6 +88,9 @@ impl CopyArgs {
         if self.target.is_internal() {
             return Err(Failure::usage(format!("`{name}` is an internal topic; name another target")));
         }
+        if self.to.is_some_and(|to| self.from.is_after(to)) {
+            return Err(Failure::usage("--from is after --to, so the range is empty; swap them"));
+        }
         let cluster = self.bootstrap.cluster(connection).await?;
         let source = find_topic(&cluster, &self.source).await?;
         let ranges = self.ranges(&cluster, &source).await?;

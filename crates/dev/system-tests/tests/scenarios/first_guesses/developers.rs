@@ -75,6 +75,41 @@ pub(super) const JOBS: &[Job] = &[
         ("group describe IDLE", ", 59 records behind"),
         &["group seek IDLE --topic orders --partition 0 --to 1 --execute"],
     ),
+    change(
+        "create a topic with the options of other tools",
+        ("", "partitions 3  replication 1  configs cleanup.policy=compact"),
+        &["topic create NEW --num-partitions 3 --rf 1 --cleanup-policy compact"],
+    ),
+    show("find topics by name", "orders", &["topic list ord*", "topic list --filter ord"]),
+    show("see the size of a topic", "SIZE", &["topic size orders"]),
+    show("count the records of a topic", "total", &["topic count orders", "topic watermarks orders"]),
+    show("find the partition of a key", "to partition", &["topic partition orders --key unused"]),
+    change_after(
+        &["topic create NEW --retention forever"],
+        "write records with one key and timestamp",
+        ("consume NEW --format %k@%T", "ann@1700000000000"),
+        &["produce NEW --fixed-key ann --time 1700000000000"],
+    ),
+    change_after(
+        &["topic create NEW"],
+        "write a file as one record",
+        ("consume NEW --format size=%S", "size=9"),
+        &["produce NEW --whole-file", "produce NEW --binary"],
+    ),
+    change_after(
+        &["topic create NEW", "produce NEW -K : -H trace:abc"],
+        "read a record with the options of other tools",
+        ("", "hello"),
+        &[
+            "consume -C -t NEW -p 0 -o 0 -c 1 -e",
+            "consume NEW --header trace=abc",
+            "consume NEW --from-timestamp 1700000000000",
+            "consume NEW -n 1 --timeout-ms 60000",
+            "topic get NEW 0 0",
+            "topic export NEW",
+        ],
+    ),
+    show("skip a record for a group", "would continue", &["group skip shop --topic orders --partition 0"]),
     // Permissions
     change(
         "let an application write",
