@@ -6,6 +6,7 @@ mod cluster_options;
 mod corrections;
 mod equivalents;
 mod options;
+mod plans;
 mod records;
 mod rewrites;
 mod search;
@@ -25,6 +26,7 @@ use self::{
     cluster_options::METADATA_PLACEHOLDER,
     corrections::{correct, correct_format, correct_hosts, correct_offset, correct_password, correct_search},
     equivalents::COMMANDS,
+    plans::{complete_trim, explain_plan, find_extra_names, is_topic},
     rewrites::{add_noun, repeat_for_names, rewrite},
     search::add_search_results,
     similar::remove_dissimilar,
@@ -184,6 +186,7 @@ fn find_tips(words: &[&str]) -> Vec<String> {
     if !uses_kafka && words.contains(&"--bootstrap-server") {
         tips.push(METADATA.to_owned());
     }
+    tips.extend(explain_plan(&command, words));
     tips.insert(0, tip(command));
     tips
 }
@@ -207,6 +210,9 @@ fn find_command(words: &[&str]) -> Option<String> {
         name.map_or_else(|| word.to_owned(), |(placeholder, name)| word.replace(placeholder, name))
     };
     let command = command.split(' ').map(fill).collect::<Vec<_>>().join(" ");
+    if let Some(trim) = complete_trim(&command, &rest) {
+        return Some(keep_options(trim, &rest));
+    }
     let completed = complete(&command, words).filter(|completed| is_valid(completed));
     Some(keep_options(completed.unwrap_or(command), &rest))
 }
@@ -274,9 +280,16 @@ fn complete(command: &str, words: &[&str]) -> Option<String> {
         let (reset, example) = command.split_once(" --to ")?;
         let typed = find_relative_position(words).or_else(|| find_reset_position(words));
         let position = typed.as_deref().unwrap_or(example);
-        let scope = find_reset_scope(words);
+        let mut names = find_extra_names(words);
+        // The name after the group can also be the position: `group reset shop yesterday`.
+        names.retain(|name| *name != position);
+        let has_position = typed.is_some() || words.get(1) == Some(&"skip");
+        let (topics, unknown): (Vec<&str>, Vec<&str>) =
+            names.into_iter().partition(|name| has_position && is_topic(name));
+        let scope = find_reset_scope(words, topics);
         // A dropped option may have limited the reset, so the suggestion then only shows the plan.
-        let is_exact = words.iter().all(|word| !word.starts_with('-') || is_reset_option(word));
+        let is_exact =
+            unknown.is_empty() && words.iter().all(|word| !word.starts_with('-') || is_reset_option(word));
         let execute =
             if is_exact && typed.is_some() && words.contains(&"--execute") { " --execute" } else { "" };
         return Some(format!("{reset} --to {position}{scope}{execute}"));
@@ -285,16 +298,6 @@ fn complete(command: &str, words: &[&str]) -> Option<String> {
         let (partition, _) = command.split_once('=')?;
         let brokers = ["--brokers", "--replicas"].iter().find_map(value)?;
         return Some(format!("{partition}={brokers}"));
-    }
-    let partitions = PARTITION_OPTIONS.iter().find_map(value);
-    let partitions = partitions.map(|ids| format!(" --partition {ids}")).unwrap_or_default();
-    if let Some(trim) = command.strip_suffix(" --before now") {
-        let time = ["--before", "--older-than"].iter().find_map(value).unwrap_or("now");
-        return Some(format!("{trim} --before {time}{partitions}"));
-    }
-    if let Some((trim, _)) = command.split_once(" --before-offset ") {
-        let offset = ["--offset", "-o", "--before", "--before-offset"].iter().find_map(value)?;
-        return Some(format!("{trim} --before-offset {offset}{partitions}"));
     }
     if let Some((alter, _)) = command.split_once(" --partitions ") {
         return Some(format!("{alter} --partitions {}", value(&"--partitions")?));
@@ -319,8 +322,8 @@ fn complete_settings(command: &str, words: &[&str]) -> Option<String> {
     Some(format!("{config} --config {}", settings.replace(',', " --config ")))
 }
 
-/// Returns the `--topic` options that select the same partitions as the user's options.
-fn find_reset_scope(words: &[&str]) -> String {
+/// Returns the `--topic` options for `topics` and for the partitions that the user has selected.
+fn find_reset_scope(words: &[&str], topics: Vec<&str>) -> String {
     let values = |options: &[&str]| -> Vec<&str> {
         let starts = (0..words.len()).filter_map(|at| words.get(at..));
         let starts =
@@ -328,8 +331,9 @@ fn find_reset_scope(words: &[&str]) -> String {
         starts.filter_map(|rest| option_value(rest, option_name(rest.first()?))).collect()
     };
     let partitions = values(&PARTITION_OPTIONS).join(",");
+    let named = [topics, values(&TOPIC_OPTIONS)].concat();
     let mut topics: Vec<&str> = Vec::new();
-    for value in values(&TOPIC_OPTIONS) {
+    for value in named {
         // In `orders:0,2`, the commas separate partitions.
         topics.extend(value.split(|char| char == ',' && !value.contains(':')));
     }

@@ -35,6 +35,13 @@ const LOCAL_COMMANDS: [&str; 2] = ["dmq up", "dmq cluster init"];
 /// Replaces the address of a broker. The address of a metadata node cannot be derived from it.
 pub(super) const METADATA_PLACEHOLDER: &str = "--metadata HOST:9091";
 
+/// Whether [`keep_cluster`] accounts for this option.
+pub(super) fn is_cluster_option(option: &str) -> bool {
+    [&CLUSTER_OPTIONS[..], &ADDRESS_OPTIONS, &["--security-directory", "--brokers"]]
+        .concat()
+        .contains(&option)
+}
+
 /// Adds the cluster that `args` name to each command in backticks.
 pub(crate) fn keep_cluster(text: &str, args: &[String]) -> String {
     let args: Vec<&str> = args.iter().map(String::as_str).take_while(|arg| *arg != "--").collect();

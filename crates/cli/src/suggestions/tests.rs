@@ -94,7 +94,7 @@ const SUGGESTED: &[(&str, &str)] = &[
     ("consume orders -o -10 --follow", "dmq consume orders --tail 10 --follow"),
     ("topic trim-prefix orders -o 100 -p 0,1", "dmq topic trim orders --before-offset 100 --partition 0,1"),
     ("topic trim-prefix orders --offset 100", "dmq topic trim orders --before-offset 100"),
-    ("kafka-delete-records.sh --offset-json-file a.json", "dmq topic trim TOPIC --before-offset 1000"),
+    ("kafka-delete-records.sh --offset-json-file a.json", "dmq topic trim TOPIC --before-offset OFFSET"),
     ("topic purge orders", "dmq topic trim orders --before now"),
     ("topic reassign orders --brokers 1,2,3", "dmq topic reassign orders:0=1,2,3"),
     ("cluster config log.retention.ms=5", "dmq cluster config --config log.retention.ms=5"),
@@ -327,6 +327,32 @@ fn tips_never_omit_what_limits_a_deletion() {
     ] {
         let error = parse(guess).unwrap_err();
         assert!(!error.contains("tip: use `"), "{guess}: {error}");
+    }
+}
+
+#[test]
+fn plans_affect_no_more_than_the_guess() {
+    for (guess, command, mentions_execute) in [
+        ("topic purge a", "topic trim a --before now", true),
+        ("topic purge a --execute", "topic trim a --before now --execute", false),
+        ("topic purge a -p 0 -p 1", "topic trim a --before now --partition 0,1", true),
+        ("topic purge a --keep 5 --execute", "topic trim a --before TIME", false),
+        ("topic purge a 0", "topic trim a --before TIME", false),
+        ("topic truncate a --offset 3", "topic trim a --before-offset 3", true),
+        ("topic truncate a --before 3", "topic trim a --before-offset 3", true),
+        ("topic truncate a --older-than 7d", "topic trim a --before 7d", true),
+        ("topic truncate a --older-than 7", "topic trim a --before TIME", false),
+        ("topic trim-prefix a --execute", "topic trim a --before-offset OFFSET", false),
+        ("group seek g --topic a -p 1 --to-offset 4", "group reset g --to offset=4 --topic a:1", true),
+        ("group seek g a --to start --execute", "group reset g --to start --topic a --execute", false),
+        ("group seek g --to start g", "group reset g --to start --topic g", true),
+        ("group seek g a 0 --to start --execute", "group reset g --to start --topic a", false),
+        ("group seek g --to start --only a", "group reset g --to start", false),
+        ("group skip g a", "group reset g --to shift=1 --topic a", false),
+    ] {
+        let error = parse(guess).expect_err(guess);
+        assert!(error.contains(&format!("tip: use `dmq {command}`")), "{guess}: {error}");
+        assert_eq!(error.contains("add `--execute`"), mentions_execute, "{guess}: {error}");
     }
 }
 

@@ -73,7 +73,16 @@ pub(super) const JOBS: &[Job] = &[
     change(
         "skip a record that a consumer cannot process",
         ("group describe IDLE", ", 59 records behind"),
-        &["group seek IDLE --topic orders --partition 0 --to 1 --execute"],
+        &[
+            "group seek IDLE --topic orders --partition 0 --to 1 --execute",
+            "group seek IDLE orders --partition 0 --to-offset 1 --execute",
+        ],
+    ),
+    change_after(
+        &["topic create NEW", "produce NEW --timestamp 1h"],
+        "empty a topic between tests",
+        ("consume NEW", "has no records"),
+        &["topic purge NEW --execute", "topic truncate NEW --offset 1 --execute"],
     ),
     change(
         "create a topic with the options of other tools",
