@@ -4,6 +4,7 @@ use std::{
     collections::{BTreeMap, VecDeque},
     fs::File,
     io::{self, BufRead, BufReader, IsTerminal as _, Read as _, Write},
+    os::{fd::AsFd as _, unix::fs::FileExt as _},
     path::{Path, PathBuf},
     pin::pin,
     time::Duration,
@@ -46,6 +47,9 @@ const RETRY_REPORT_DELAY: Duration = Duration::from_secs(2);
 
 /// Number of lines that are read ahead.
 const LINES_AHEAD: usize = 1024;
+
+/// Number of bytes at the start of a file that decide whether it is binary.
+const BINARY_PROBE_BYTES: usize = 8192;
 
 /// Write each line of a file or of standard input as a record, and print the offsets
 #[derive(Debug, Args)]
@@ -109,6 +113,7 @@ impl ProduceCommand {
             return Err(Failure::usage("--key-separator is empty"));
         }
         let input = Input::open(self.file.as_deref(), &self.topic)?;
+        self.refuse_binary(&input)?;
         // Report a missing topic before the user types any input.
         let topic = find_topic(&cluster, &self.topic).await.map_err(|failure| {
             let topic = &self.topic;
@@ -142,6 +147,19 @@ impl ProduceCommand {
             }
             failure
         })
+    }
+
+    /// Refuses to cut an image or an archive into records at its line feeds.
+    fn refuse_binary(&self, input: &Input) -> Result<(), Failure> {
+        let has_format = self.whole_file || self.json || self.key.is_some() || self.key_separator.is_some();
+        if has_format || !input.is_binary_file() {
+            return Ok(());
+        }
+        Err(Failure::usage(format!(
+            "{} is binary, so no records were written\n     to write it as one record, add --whole-file; \
+             to write each of its lines, pass it through a pipe",
+            input.name()
+        )))
     }
 
     /// Suggests `--file` if the topic does not exist but a file with its name does.
@@ -337,6 +355,18 @@ impl Input {
             Self::File(path, _) => path.display().to_string(),
             Self::Stdin => "standard input".to_owned(),
         }
+    }
+
+    /// Whether the start of the input has a zero byte. Pipes and terminals refuse the read.
+    fn is_binary_file(&self) -> bool {
+        let mut start = [0; BINARY_PROBE_BYTES];
+        let read = match self {
+            Self::File(_, file) => file.read_at(&mut start, 0),
+            Self::Stdin => {
+                io::stdin().as_fd().try_clone_to_owned().and_then(|fd| File::from(fd).read_at(&mut start, 0))
+            }
+        };
+        read.is_ok_and(|length| start.iter().take(length).any(|byte| *byte == 0))
     }
 
     fn is_terminal(&self) -> bool {

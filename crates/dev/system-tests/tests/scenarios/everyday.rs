@@ -125,6 +125,10 @@ async fn keys(shell: &Shell) {
     assert_eq!((missing.exit, missing.stdout.as_str()), (1, ""));
     assert!(missing.stderr.contains("line 1: the key field `sku` is missing"), "{}", missing.stderr);
     assert_eq!(shell.run(&["produce", "orders", "--file", "no-such-file"]).await.exit, 2);
+    std::fs::write(shell.directory().join("logo.png"), b"\x89PNG\r\n\x1a\n\0\0").unwrap();
+    let binary = shell.run(&["produce", "orders", "--file", "logo.png"]).await;
+    assert_eq!((binary.exit, binary.stdout.as_str()), (2, ""));
+    assert!(binary.stderr.contains("add --whole-file"), "{}", binary.stderr);
     let file_only = shell.run(&["produce", ORDERS]).await;
     assert_eq!((file_only.exit, file_only.stdout.as_str()), (1, ""));
     assert!(file_only.stderr.contains("`dmq produce TOPIC --file orders.json`"), "{}", file_only.stderr);
