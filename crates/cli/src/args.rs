@@ -14,6 +14,7 @@ use crate::{
         bench::BenchCommand,
         broker::BrokerCommand,
         cert::CertCommand,
+        client_config::ClientConfigCommand,
         cluster::ClusterCommand,
         completion::{CompletionCommand, ManCommand},
         console::ConsoleCommand,
@@ -143,8 +144,13 @@ enum Command {
     Kv(KvCommand),
     /// Write each line of a file or of standard input as a record
     Produce(ProduceCommand),
-    /// Read the records of a topic
+    /// Read the records of one or more topics
     Consume(ConsumeCommand),
+    /// Print the connection settings for an application: Java, librdkafka or environment variables
+    ///
+    /// The settings are those with which this command would connect. With --user, they contain a
+    /// placeholder for the password.
+    ClientConfig(ClientConfigCommand),
     /// Run a broker (`dmq broker --id 101`), or list and configure brokers
     Broker(BrokerArgs),
     /// Run a metadata node (controller)
@@ -277,7 +283,11 @@ impl Command {
         // These search the brokers of `--bootstrap` themselves, which can be another cluster.
         let uses_brokers = matches!(
             self,
-            Self::Produce(_) | Self::Consume(_) | Self::Topic(TopicCommand::Copy(_)) | Self::Mirror(_)
+            Self::Produce(_)
+                | Self::Consume(_)
+                | Self::Topic(TopicCommand::Copy(_))
+                | Self::Group(GroupCommand::DeleteOffsets(_))
+                | Self::Mirror(_)
         );
         match self.run(connection).await {
             Err(failure) if !uses_brokers => Err(Box::pin(add_suggestion(failure, connection)).await),
@@ -306,6 +316,7 @@ impl Command {
             Self::Kv(command) => command.run(connection).await,
             Self::Produce(command) => command.run(connection).await,
             Self::Consume(command) => command.run(connection).await,
+            Self::ClientConfig(command) => command.run(connection).await,
             Self::Broker(BrokerArgs { command: Some(command), .. }) => command.run(connection).await,
             Self::Node(command) => command.run(connection).await,
             Self::Raft(command) => command.run(connection).await,

@@ -6,6 +6,7 @@ pub(crate) mod backup;
 pub(crate) mod bench;
 pub(crate) mod broker;
 pub(crate) mod cert;
+pub(crate) mod client_config;
 pub(crate) mod cluster;
 pub(crate) mod completion;
 pub(crate) mod console;

@@ -25,7 +25,7 @@ const WAIT: &str = "`dmq up --detach` returns when the cluster is ready; to wait
 const DEV_TOPICS: &str = "Kafka producers create missing topics; to create them first, list them in a file: \
                           `dmq dev --file cluster.yaml`";
 
-const CLIENT_CONFIG: &str = "set `bootstrap.servers` to the Kafka addresses that `dmq broker list` shows";
+const CLIENT_CONFIG: &str = "`dmq client-config` prints the settings for an application";
 
 const LOG_IN: &str = "add `--user NAME --password-file FILE` to a command, or set DMQ_USER and DMQ_PASSWORD";
 
@@ -120,11 +120,8 @@ fn advise_on_alternatives(words: &[&str]) -> Option<String> {
         {
             format!("use `dmq topic config {topic}`")
         }
-        ["group", "delete-offsets" | "offset-delete" | "delete-offset", group, ..] if is_name(group) => {
-            format!(
-                "`kafka-consumer-groups.sh --delete-offsets` deletes the offsets of one topic; \
-                 `dmq group reset {group} --help` explains how to move them"
-            )
+        ["group", "delete" | "rm", group, "--topic" | "-t", topic] if is_name(group) && is_name(topic) => {
+            format!("`dmq group delete-offsets {group} --topic {topic}` removes one topic from a group")
         }
         ["group", "create" | "add", group, "--topic" | "-t", topic, ref rest @ ..]
             if is_name(group) && is_name(topic) =>
@@ -155,7 +152,7 @@ fn advise_on_alternatives(words: &[&str]) -> Option<String> {
             let (user, topic) = (shell_word(user), shell_word(topic));
             format!("use `dmq allow {user} produce {topic} && dmq allow {user} consume {topic}`")
         }
-        ["client-config" | "client" | "connection-string" | "bootstrap-servers", ..]
+        ["client" | "connection-string" | "bootstrap-servers" | "env", ..]
         | [
             "config" | "cluster" | "context",
             "client" | "client-config" | "bootstrap" | "bootstrap-servers" | "env",

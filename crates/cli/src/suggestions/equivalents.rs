@@ -20,6 +20,7 @@ pub(super) const COMMANDS: &[(&str, &str)] = &[
     ("topics|topic --describe", "dmq topic describe TOPIC"),
     ("topics|topic --list", "dmq topic list"),
     ("consumer-groups|share-groups|groups|group --reset-offsets", "dmq group reset GROUP --to earliest"),
+    ("consumer-groups|groups|group --delete-offsets", "dmq group delete-offsets GROUP --topic TOPIC"),
     ("consumer-groups|share-groups|groups|group --delete", "dmq group delete GROUP"),
     ("consumer-groups|share-groups|groups|group --all-groups", "dmq group list"),
     ("consumer-groups|share-groups|groups|group --describe", "dmq group describe GROUP"),

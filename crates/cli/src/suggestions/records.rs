@@ -5,7 +5,6 @@ use itertools::Itertools as _;
 
 use super::{
     is_name, option_value,
-    options::find_prefix,
     rewrites::{rewrite, split_assignments},
 };
 
@@ -56,11 +55,6 @@ pub(super) fn advise_on_records(words: &[&str]) -> Option<String> {
             if is_name(topic) && !key.starts_with('-') =>
         {
             advise_to_write(topic, [&["--key", key, "--tombstone"], args].concat(), None)
-        }
-        ["consume", args @ ..] if has(&["--regex", "-r", "--pattern", "--include", "--whitelist"]) => {
-            let prefix = args.iter().find(|arg| !arg.starts_with('-')).and_then(|it| find_prefix(it));
-            let prefix = prefix.map(|prefix| format!(" --prefix {prefix}")).unwrap_or_default();
-            Some(format!("each command reads one topic; `dmq topic list{prefix}` lists the names"))
         }
         ["export" | "dump" | "save", topic, args @ ..]
             if words.first() == Some(&"topic") && is_name(topic) =>

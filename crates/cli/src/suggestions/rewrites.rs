@@ -148,11 +148,12 @@ pub(super) fn repeat_for_names(words: &[&str]) -> Option<String> {
     if names.len() < 2 || !are_names {
         return None;
     }
+    if start == ["consume"] {
+        return correct_options(&[start, &[&names.join(",")], options].concat());
+    }
     let commands = names.iter().map(|name| correct_options(&[start, &[name], options].concat()));
     let commands: Vec<String> = commands.collect::<Option<_>>()?;
-    // A command that follows a topic never ends, so the next one must not wait for it.
-    let is_endless = options.iter().any(|option| matches!(*option, "--follow" | "-f"));
-    Some(commands.join(if is_endless && start == ["consume"] { " & " } else { " && " }))
+    Some(commands.join(" && "))
 }
 
 /// Returns the words with `--option value` for each `--option=value` before a `--`.

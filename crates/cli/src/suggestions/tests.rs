@@ -7,6 +7,7 @@ use super::*;
 const SUGGESTED: &[(&str, &str)] = &[
     ("kafka-topics.sh --bootstrap-server localhost:9092 --create --topic orders", "dmq topic create orders"),
     ("kafka-topics --describe --topic=orders", "dmq topic describe orders"),
+    ("kafka-consumer-groups.sh --delete-offsets --group g --topic a", "dmq group delete-offsets g --topic a"),
     ("topic --create orders", "dmq topic create orders"),
     (
         "kafka-acls.sh --add --allow-principal User:alice --producer --topic orders",
@@ -223,7 +224,7 @@ const REWRITTEN: &[(&str, &str)] = &[
     ("group list --regex ^shop.*", "dmq group list --prefix shop"),
     ("topic create a b -p 2", "dmq topic create a -p 2 && dmq topic create b -p 2"),
     ("--context test topic rm a b", "dmq topic rm a --context test && dmq topic rm b --context test"),
-    ("consume a b -f", "dmq consume a -f & dmq consume b -f"),
+    ("consume a b -f", "dmq consume a,b -f"),
     ("consume -C -t a -p 0 -o 7 -c 1 -e", "dmq consume a -p 0 --from 7 --count 1"),
     ("consume a --print-keys --show-timestamps -n 2", "dmq consume a -o json -n 2"),
     ("consume a --header trace=1", "dmq consume a --where header.trace=1"),
@@ -283,6 +284,9 @@ const ACCEPTED: &[&str] = &[
     "group reset g1 --to -1d",
     "group reset g1 --to earliest --dry-run",
     "group dead redrive g1 --dry-run",
+    "group offset-delete g1 -t orders:0,1",
+    "kv delete --prefix a",
+    "consume --include orders.*",
     "user create alice",
     "user remove alice",
     "user add alice --password-file alice.txt",
@@ -319,12 +323,7 @@ fn rewritten_commands_keep_all_options() {
 
 #[test]
 fn tips_never_omit_what_limits_a_deletion() {
-    for guess in [
-        "group delete g --topic a",
-        "topic delete a 0",
-        "topic delete a --partition 0",
-        "kv delete --prefix a",
-    ] {
+    for guess in ["group delete g --topic a", "topic delete a 0", "topic delete a --partition 0"] {
         let error = parse(guess).unwrap_err();
         assert!(!error.contains("tip: use `"), "{guess}: {error}");
     }
@@ -406,6 +405,7 @@ fn advice_replaces_commands_that_dmq_does_not_need() {
         ("dev --topic orders", "`dmq dev --file cluster.yaml`"),
         ("up --name test", "--data-dir NAME"),
         ("cluster status --wait", "`dmq up --detach`"),
+        ("group delete g --topic a", "`dmq group delete-offsets g --topic a`"),
         ("topic rename a b", "`dmq topic copy a b`"),
         ("produce a -m hello --context test", "`echo hello | dmq produce a --context test`"),
         ("produce a --key k hello", r#"`echo '{"key":"k","value":"hello"}' | dmq produce a --json`"#),

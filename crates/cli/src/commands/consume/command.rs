@@ -1,6 +1,6 @@
 //! Arguments of `dmq consume`, and the ranges of offsets that it reads.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use clap::Args;
 use common::{Offset, PartitionId};
@@ -15,13 +15,14 @@ use super::{
     group::ReadingGroup,
     position::Position,
     printer::{Printer, Selection, Stop},
-    reader::{Offsets, Reader, non_empty, read_for, select_partitions},
+    reader::{Offsets, Reader, TopicOffsets, follow, non_empty, read_for, select_partitions},
+    topics::{find_matching, find_named},
 };
 use crate::{
     commands::shared::time::parse_timeout,
     connection::ConnectionArgs,
     exit::Failure,
-    kafka::{BootstrapArgs, find_topic},
+    kafka::BootstrapArgs,
     output::{Format, count, say},
 };
 
@@ -31,13 +32,18 @@ const TAIL_MAX: i64 = 10_000;
 /// An offset of at least this size is probably a timestamp in Unix milliseconds.
 const TIMESTAMP_MIN: i64 = 1_000_000_000_000;
 
-/// Write the records of a topic to standard output, up to the current end
+/// Write the records of topics to standard output, up to the current end
 ///
 /// With `-o json`, each record is one line of JSON.
 #[derive(Debug, Args)]
 pub(crate) struct ConsumeCommand {
-    /// Name of the topic
+    /// Name of the topic, or several names: orders,payments
     topic: String,
+    /// Read all topics whose whole name matches TOPIC, a regular expression such as 'orders.*'
+    ///
+    /// Internal topics, and topics that are created after the start, are not read.
+    #[arg(long, short, aliases = ["include", "whitelist"])]
+    regex: bool,
     #[command(flatten)]
     bootstrap: BootstrapArgs,
     /// Start at: earliest, latest, an offset, -10 (before the end of each partition), 15m (ago),
@@ -117,6 +123,10 @@ impl ConsumeCommand {
     }
 
     fn explain_denial(&self, failure: Failure) -> Failure {
+        // With several topics, the error already names the topic or the group.
+        if self.regex || self.topic.contains(',') {
+            return failure;
+        }
         let topic = &self.topic;
         let Some(group) = &self.group else {
             let command = |user: &str| format!("allow {user} consume {topic}");
@@ -138,9 +148,13 @@ impl ConsumeCommand {
             )));
         }
         let cluster = self.bootstrap.cluster(connection).await?;
-        let topic = find_topic(&cluster, &self.topic).await?;
+        let topics = if self.regex {
+            find_matching(&cluster, &self.topic).await?
+        } else {
+            find_named(&cluster, &self.topic).await?
+        };
         let output = if self.json { Format::Json } else { connection.output };
-        let format = RecordFormat { topic: &self.topic, template: &self.format, output };
+        let format = RecordFormat { template: &self.format, output };
         let selection = Selection {
             filter: self.filter.to_filter(self.key.as_deref()),
             count: self.count,
@@ -150,8 +164,8 @@ impl ConsumeCommand {
         };
         let mut printer = Printer::new(format, selection);
         let result = match &self.group {
-            Some(group) => self.read_as_member(&cluster, &topic, group, &mut printer).await,
-            None => self.read_partitions(&cluster, &topic, &mut printer).await,
+            Some(group) => self.read_as_member(&cluster, &topics, group, &mut printer).await,
+            None => self.read_topics(&cluster, &topics, &mut printer).await,
         };
         if result.is_ok() && self.filter.is_set() && printer.has_rejected_all() {
             say!("no record of `{}` in this range matches", self.topic);
@@ -166,23 +180,49 @@ impl ConsumeCommand {
         }
     }
 
-    async fn read_partitions(
+    /// Prints the existing records of one topic after the other, and then new records of all.
+    async fn read_topics(
         &self,
         cluster: &Cluster,
-        topic: &TopicMetadata,
+        topics: &[Arc<TopicMetadata>],
         printer: &mut Printer<'_>,
     ) -> Result<(), Stop> {
-        let partitions = select_partitions(topic, &self.partition)?;
-        let reader = Reader { cluster, topic: &self.topic, isolation_level: self.isolation_level() };
-        let partition_count = topic.partitions.len();
-        // The end is read first, so that records written during the command are excluded.
-        let ends = reader.offsets_at(&partitions, self.to.unwrap_or(Position::END)).await?;
-        let starts = reader.offsets_at(&partitions, self.from).await?;
-        if self.follow && self.tail.is_none() && self.key.is_none() {
-            return read_for(self.wait, reader.read(&starts, None, printer)).await;
+        let (isolation_level, mut ranges) = (self.isolation_level(), Vec::new());
+        for topic in topics {
+            let partitions = select_partitions(topic, &self.partition)?;
+            let reader = Reader { cluster, topic: &topic.name, isolation_level };
+            // The end is read first, so that records written during the command are excluded.
+            let ends = reader.offsets_at(&partitions, self.to.unwrap_or(Position::END)).await?;
+            ranges.push((reader, topic, reader.offsets_at(&partitions, self.from).await?, ends));
         }
-        if !self.follow && non_empty(&starts, &ends).is_empty() {
-            let topic = &self.topic;
+        let mut positions = TopicOffsets::new();
+        for (reader, topic, starts, ends) in ranges {
+            if self.follow && self.tail.is_none() && self.key.is_none() {
+                positions.extend(reader.with_topic(starts));
+            } else {
+                self.read_range(reader, topic, starts, &ends, printer).await?;
+                positions.extend(reader.with_topic(ends));
+            }
+        }
+        printer.print_latest()?;
+        printer.print_tail()?;
+        if !self.follow {
+            return Ok(());
+        }
+        read_for(self.wait, follow(cluster, isolation_level, positions, printer)).await
+    }
+
+    async fn read_range(
+        &self,
+        reader: Reader<'_>,
+        topic: &TopicMetadata,
+        starts: Offsets,
+        ends: &Offsets,
+        printer: &mut Printer<'_>,
+    ) -> Result<(), Stop> {
+        let partition_count = topic.partitions.len();
+        if !self.follow && non_empty(&starts, ends).is_empty() {
+            let topic = reader.topic;
             if self.from == Position::END {
                 say!("`{topic}` has no records after its end; add --follow to wait for new ones");
             } else {
@@ -198,18 +238,16 @@ impl ConsumeCommand {
         }
         match (&self.key, self.tail) {
             (Some(key), _) => {
-                search(reader, key, topic, starts, &ends, printer).await?;
+                search(reader, key, topic, starts, ends, printer).await?;
                 if !printer.has_found() && !self.filter.is_set() {
-                    say!("`{}` has no record with the key `{key}` in this range", self.topic);
+                    say!("`{}` has no record with the key `{key}` in this range", reader.topic);
                     self.name_partition_of_key(partition_count);
                 }
             }
-            (None, Some(count)) => reader.read_tail(starts, &ends, count.into(), printer).await?,
-            (None, None) => reader.read(&starts, Some(&ends), printer).await?,
+            (None, Some(count)) => reader.read_tail(starts, ends, count.into(), printer).await?,
+            (None, None) => reader.read(&starts, ends, printer).await?,
         }
-        printer.print_latest()?;
-        printer.print_tail()?;
-        if self.follow { read_for(self.wait, reader.read(&ends, None, printer)).await } else { Ok(()) }
+        Ok(())
     }
 
     /// Reports where `--key` belongs, for a key that was not found.
@@ -224,7 +262,7 @@ impl ConsumeCommand {
     async fn read_as_member(
         &self,
         cluster: &Cluster,
-        topic: &TopicMetadata,
+        topics: &[Arc<TopicMetadata>],
         id: &str,
         printer: &mut Printer<'_>,
     ) -> Result<(), Stop> {
@@ -233,18 +271,17 @@ impl ConsumeCommand {
             return Err(Stop::Failed(Failure::usage(message)));
         };
         let isolation_level = self.isolation_level();
-        let reader = Reader { cluster, topic: &self.topic, isolation_level };
-        let ends = if self.follow {
-            None
-        } else {
+        let mut ends = (!self.follow).then(TopicOffsets::new);
+        for topic in topics {
+            let Some(ends) = &mut ends else { break };
+            let reader = Reader { cluster, topic: &topic.name, isolation_level };
             let partitions: Vec<PartitionId> = topic.partition_ids().collect();
             let place = |spec| reader.offsets_at(&partitions, Position::At(StartAt::Listed(spec)));
-            let ends = place(OffsetSpec::Latest).await?;
-            Some(non_empty(&place(OffsetSpec::Earliest).await?, &ends))
-        };
-        ReadingGroup { cluster, topic: &self.topic, id, from, ends, isolation_level, wait: self.wait }
-            .read(printer)
-            .await
+            let latest = place(OffsetSpec::Latest).await?;
+            ends.extend(reader.with_topic(non_empty(&place(OffsetSpec::Earliest).await?, &latest)));
+        }
+        let topics = topics.iter().map(|topic| topic.name.to_string()).collect();
+        ReadingGroup { cluster, topics, id, from, ends, isolation_level, wait: self.wait }.read(printer).await
     }
 
     fn isolation_level(&self) -> IsolationLevel {
@@ -268,7 +305,7 @@ async fn search(
     let default = partition_of_key(key.as_bytes(), topic.partitions.len());
     let (first, others): (Offsets, Offsets) =
         starts.into_iter().partition(|(partition, _)| Some(*partition) == default);
-    reader.read(&first, Some(ends), printer).await?;
+    reader.read(&first, ends, printer).await?;
     let left = non_empty(&others, ends).len();
     if left > 0 && !printer.is_full() {
         printer.flush()?;
@@ -278,7 +315,7 @@ async fn search(
                 count(left, "other partition")
             );
         }
-        reader.read(&others, Some(ends), printer).await?;
+        reader.read(&others, ends, printer).await?;
     }
     Ok(())
 }

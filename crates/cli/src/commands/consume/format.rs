@@ -7,15 +7,14 @@ use std::{
 
 use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
 use common::PartitionId;
-use kafka_client::Record;
+use kafka_client::{Record, TopicPartition};
 use serde_json::{Value, json};
 
 use crate::output::Format;
 
-/// How to print the records of a topic.
+/// How to print the records.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct RecordFormat<'a> {
-    pub(super) topic: &'a str,
     pub(super) template: &'a Template,
     /// The formats for scripts ignore the template.
     pub(super) output: Format,
@@ -25,13 +24,13 @@ impl RecordFormat<'_> {
     pub(super) fn write(
         &self,
         out: &mut impl Write,
-        partition: PartitionId,
+        source: &TopicPartition,
         record: &Record<'_>,
     ) -> io::Result<()> {
         if self.output.is_structured() {
-            return self.output.write_item(&to_json(self.topic, partition, record), out);
+            return self.output.write_item(&to_json(&source.topic, source.partition, record), out);
         }
-        self.template.write(out, self.topic, partition, record)
+        self.template.write(out, &source.topic, source.partition, record)
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, io, time::Duration};
 
-use common::{Offset, PartitionId};
+use common::Offset;
 use kafka_client::{
     AssignmentChange, ChangeKind, Cluster, ConsumeError, Consumer, ConsumerOptions, ErrorCode,
     FetchedRecords, GroupError, GroupMember, GroupOptions, GroupProtocol, GroupView, IsolationLevel,
@@ -14,7 +14,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 use super::{
     pipe::OutputPipe,
     printer::{Printer, Stop},
-    reader::{Offsets, read_for},
+    reader::{TopicOffsets, read_for},
 };
 use crate::{
     exit::Failure,
@@ -30,15 +30,15 @@ const READER_EXIT_WAIT: Duration = Duration::from_millis(100);
 /// The number of commit intervals without partitions after which the user is notified.
 const IDLE_INTERVALS: u32 = 4;
 
-/// A group that reads a topic.
+/// A group that reads topics.
 pub(super) struct ReadingGroup<'a> {
     pub(super) cluster: &'a Cluster,
-    pub(super) topic: &'a str,
+    pub(super) topics: Vec<String>,
     pub(super) id: &'a str,
     /// Where to start reading a partition that has no committed offset.
     pub(super) from: OffsetSpec,
     /// Where to stop in each partition that has records. `None` to continue with new records.
-    pub(super) ends: Option<Offsets>,
+    pub(super) ends: Option<TopicOffsets>,
     pub(super) isolation_level: IsolationLevel,
     /// The time after which to stop.
     pub(super) wait: Option<Duration>,
@@ -49,14 +49,14 @@ impl ReadingGroup<'_> {
     /// processed all partitions up to their ends, when the printer is full, or on Ctrl-C.
     pub(super) async fn read(self, printer: &mut Printer<'_>) -> Result<(), Stop> {
         let view = GroupView::new(self.cluster.clone(), self.id);
-        let all = self.ends.iter().flat_map(BTreeMap::keys).copied().collect();
+        let all = self.ends.iter().flat_map(BTreeMap::keys).cloned().collect();
         if self.ends.is_some() && self.is_committed(&view, all).await? {
-            say!("group `{}` has already processed all records of `{}`", self.id, self.topic);
+            say!("group `{}` has already processed all records of `{}`", self.id, self.topics.join(","));
             return Ok(());
         }
         let (tasks, wait) = (Tasks::new(), self.wait);
         runtime::shutdown::watch_signals(&tasks).map_err(Failure::from)?;
-        let options = GroupOptions::new(self.id, [self.topic.to_owned()], GroupProtocol::Consumer);
+        let options = GroupOptions::new(self.id, self.topics.clone(), GroupProtocol::Consumer);
         let reading = ConsumerOptions { isolation_level: self.isolation_level, ..ConsumerOptions::default() };
         let mut member = ReadingMember {
             view,
@@ -76,20 +76,18 @@ impl ReadingGroup<'_> {
     }
 
     /// The offset at which to stop reading a partition.
-    fn end(&self, partition: PartitionId) -> Offset {
+    fn end(&self, partition: &TopicPartition) -> Offset {
         match &self.ends {
-            Some(ends) => ends.get(&partition).copied().unwrap_or_default(),
+            Some(ends) => ends.get(partition).copied().unwrap_or_default(),
             None => Offset(i64::MAX),
         }
     }
 
     /// Whether the group's committed offsets have reached the end of each of these partitions.
-    async fn is_committed(&self, view: &GroupView, partitions: Vec<PartitionId>) -> Result<bool, Failure> {
-        let partitions = partitions.into_iter().map(|partition| TopicPartition::new(self.topic, partition));
-        let partitions: Partitions = partitions.collect();
+    async fn is_committed(&self, view: &GroupView, partitions: Partitions) -> Result<bool, Failure> {
         let committed = view.await_committed(&partitions).await?;
         let is_processed = |partition: &TopicPartition| {
-            committed.get(partition).is_some_and(|offset| *offset >= self.end(partition.partition))
+            committed.get(partition).is_some_and(|offset| *offset >= self.end(partition))
         };
         Ok(partitions.iter().all(is_processed))
     }
@@ -103,7 +101,7 @@ struct ReadingMember<'a> {
     consumer: Consumer,
     output: OutputPipe,
     /// The assigned partitions.
-    positions: BTreeMap<PartitionId, GroupPosition>,
+    positions: BTreeMap<TopicPartition, GroupPosition>,
     /// The number of successive commit intervals without partitions.
     idle_intervals: u32,
 }
@@ -138,12 +136,12 @@ impl ReadingMember<'_> {
                 }
                 fetched = self.consumer.next() => match fetched {
                     Ok(fetched) => self.print(&fetched, printer)?,
-                    Err(ConsumeError::OffsetOutOfRange { partition, offset, .. }) => {
+                    Err(ConsumeError::OffsetOutOfRange { topic, partition, offset }) => {
                         say!(
-                            "offset {offset} is out of range for partition {partition}; resuming from the \
-                             position given by --from"
+                            "offset {offset} is out of range for partition {partition} of `{topic}`; resuming \
+                             from the position given by --from"
                         );
-                        let partition = TopicPartition::new(self.group.topic, partition);
+                        let partition = TopicPartition::new(&*topic, partition);
                         self.release(&[partition.clone()].into());
                         self.start([(partition, None)].into()).await?;
                     }
@@ -158,11 +156,11 @@ impl ReadingMember<'_> {
     /// other members only if `ask_coordinator` is set.
     async fn is_finished(&self, ask_coordinator: bool) -> Result<bool, Failure> {
         let Some(ends) = &self.group.ends else { return Ok(false) };
-        if self.positions.iter().any(|(partition, position)| position.next < self.group.end(*partition)) {
+        if self.positions.iter().any(|(partition, position)| position.next < self.group.end(partition)) {
             return Ok(false);
         }
-        let others = ends.keys().copied().filter(|partition| !self.positions.contains_key(partition));
-        let others: Vec<PartitionId> = others.collect();
+        let others = ends.keys().filter(|partition| !self.positions.contains_key(partition));
+        let others: Partitions = others.cloned().collect();
         Ok(others.is_empty() || ask_coordinator && self.group.is_committed(&self.view, others).await?)
     }
 
@@ -174,7 +172,12 @@ impl ReadingMember<'_> {
                 let start =
                     |partition: &TopicPartition| (partition.clone(), committed.get(partition).copied());
                 self.start(partitions.iter().map(start).collect()).await?;
-                let ids = comma_separated(partitions.iter().map(|partition| partition.partition));
+                let name =
+                    |TopicPartition { topic, partition }: &TopicPartition| match self.group.topics.len() {
+                        1 => partition.to_string(),
+                        _ => format!("{topic}-{partition}"),
+                    };
+                let ids = comma_separated(partitions.iter().map(name));
                 say!("group `{}` assigned partitions to this member: {ids}", self.group.id);
             }
             ChangeKind::Revoked => {
@@ -197,35 +200,35 @@ impl ReadingMember<'_> {
             (partition.clone(), committed.map_or(from, StartAt::Offset))
         };
         self.consumer.assign(starts.iter().map(start).collect::<Vec<_>>()).await?;
-        for (TopicPartition { topic, partition }, committed) in starts {
-            let next = self.consumer.position(&topic, partition).unwrap_or_default();
-            self.positions.insert(partition, GroupPosition { next, committed });
-            self.stop_at_end(partition);
+        for (partition, committed) in starts {
+            let next = self.consumer.position(&partition.topic, partition.partition).unwrap_or_default();
+            self.positions.insert(partition.clone(), GroupPosition { next, committed });
+            self.stop_at_end(&partition);
         }
         Ok(())
     }
 
     fn release(&mut self, partitions: &Partitions) {
-        for TopicPartition { topic, partition } in partitions {
-            self.consumer.release(topic, *partition);
+        for partition in partitions {
+            self.consumer.release(&partition.topic, partition.partition);
             self.positions.remove(partition);
         }
     }
 
     /// Stops reading a partition once it has been processed up to its end offset.
-    fn stop_at_end(&mut self, partition: PartitionId) {
+    fn stop_at_end(&mut self, partition: &TopicPartition) {
         let end = self.group.end(partition);
-        if self.positions.get(&partition).is_some_and(|position| position.next >= end) {
-            self.consumer.release(self.group.topic, partition);
+        if self.positions.get(partition).is_some_and(|position| position.next >= end) {
+            self.consumer.release(&partition.topic, partition.partition);
         }
     }
 
     fn print(&mut self, fetched: &FetchedRecords, printer: &mut Printer<'_>) -> Result<(), Stop> {
-        let partition = fetched.partition;
+        let partition = &TopicPartition::new(&*fetched.topic, fetched.partition);
         let next = printer.print(fetched, self.group.end(partition))?;
         // Only records that have been written to standard output count as processed.
         printer.flush()?;
-        if let Some(position) = self.positions.get_mut(&partition) {
+        if let Some(position) = self.positions.get_mut(partition) {
             position.next = next;
         }
         self.stop_at_end(partition);
@@ -245,15 +248,13 @@ impl ReadingMember<'_> {
     /// Commits the positions that have changed. Does not retry.
     async fn commit(&mut self) -> Result<(), GroupError> {
         let changed = self.positions.iter().filter(|(_, position)| position.committed != Some(position.next));
-        let topic = self.group.topic;
-        let offsets: BTreeMap<TopicPartition, Offset> = changed
-            .map(|(partition, position)| (TopicPartition::new(topic, *partition), position.next))
-            .collect();
+        let offsets: BTreeMap<TopicPartition, Offset> =
+            changed.map(|(partition, position)| (partition.clone(), position.next)).collect();
         if offsets.is_empty() {
             return Ok(());
         }
         self.member.commit(offsets.clone()).await?;
-        for (TopicPartition { partition, .. }, offset) in offsets {
+        for (partition, offset) in offsets {
             if let Some(position) = self.positions.get_mut(&partition) {
                 position.committed = Some(offset);
             }

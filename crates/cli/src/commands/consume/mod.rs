@@ -1,8 +1,9 @@
-//! `dmq consume`: print the records of a topic.
+//! `dmq consume`: print the records of topics.
 //!
 //! | module | contents |
 //! |---|---|
 //! | `command` | arguments, and the ranges of offsets to read |
+//! | `topics` | finds the topics by their names or by a regular expression |
 //! | `position` | parses the arguments `--from` and `--to` |
 //! | `filter` | the arguments `--grep` and `--where` |
 //! | `reader` | reads partitions from start to end offsets |
@@ -21,6 +22,7 @@ mod position;
 mod printer;
 mod reader;
 mod tail;
+mod topics;
 
 pub(crate) use command::ConsumeCommand;
 pub(crate) use filter::{Filter, FilterArgs};

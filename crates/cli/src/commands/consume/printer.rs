@@ -5,8 +5,8 @@ use std::{
     io::{self, BufWriter, StdoutLock, Write as _},
 };
 
-use common::{Offset, PartitionId};
-use kafka_client::{ConsumeError, FetchedRecords, Record};
+use common::Offset;
+use kafka_client::{ConsumeError, FetchedRecords, Record, TopicPartition};
 
 use super::{filter::Filter, format::RecordFormat, tail::Tail};
 use crate::exit::Failure;
@@ -47,7 +47,7 @@ pub(super) struct Selection {
 }
 
 /// The text of the last record of each key. Like compaction, it treats each partition separately.
-type LatestRecords = BTreeMap<(Vec<u8>, PartitionId), Vec<u8>>;
+type LatestRecords = BTreeMap<(Vec<u8>, TopicPartition), Vec<u8>>;
 
 /// Prints the selected records to standard output.
 pub(super) struct Printer<'a> {
@@ -108,12 +108,13 @@ impl<'a> Printer<'a> {
     /// the next record to handle.
     pub(super) fn print(&mut self, fetched: &FetchedRecords, end: Offset) -> Result<Offset, Stop> {
         let (mut next, mut written) = (fetched.next, Ok(()));
+        let source = TopicPartition::new(&*fetched.topic, fetched.partition);
         let read = fetched.for_each_record(|record| {
             if record.offset >= end || self.is_full() {
                 next = record.offset;
                 return false;
             }
-            written = self.select(fetched.partition, &record);
+            written = self.select(&source, &record);
             written.is_ok()
         });
         written?;
@@ -127,10 +128,10 @@ impl<'a> Printer<'a> {
         }
     }
 
-    fn select(&mut self, partition: PartitionId, record: &Record<'_>) -> io::Result<()> {
+    fn select(&mut self, partition: &TopicPartition, record: &Record<'_>) -> io::Result<()> {
         // A record replaces the previous one of its key, even if the filter rejects it.
         if let (Some(latest), Some(key)) = (&mut self.latest, record.key) {
-            latest.remove(&(key.to_vec(), partition));
+            latest.remove(&(key.to_vec(), partition.clone()));
         }
         if !self.filter.selects(record) {
             self.has_rejected = true;
@@ -143,7 +144,7 @@ impl<'a> Printer<'a> {
         }
         if let Some(latest) = &mut self.latest {
             if let (Some(key), Some(_)) = (record.key, record.value) {
-                let text = latest.entry((key.to_vec(), partition)).or_default();
+                let text = latest.entry((key.to_vec(), partition.clone())).or_default();
                 self.format.write(text, partition, record)?;
             }
             return Ok(());
@@ -151,7 +152,7 @@ impl<'a> Printer<'a> {
         if let Some(tail) = &mut self.tail {
             let mut text = Vec::new();
             self.format.write(&mut text, partition, record)?;
-            tail.push(partition, record.timestamp_ms, text);
+            tail.push(partition.clone(), record.timestamp_ms, text);
             return Ok(());
         }
         self.left = self.left.map(|left| left.saturating_sub(1));

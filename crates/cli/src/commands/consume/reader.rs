@@ -5,8 +5,8 @@ use std::{collections::BTreeMap, time::Duration};
 use common::{Offset, PartitionId};
 use futures_util::FutureExt as _;
 use kafka_client::{
-    Cluster, ClusterError, ConsumeError, Consumer, ConsumerOptions, IsolationLevel, OffsetSpec, StartAt,
-    TopicPartition, cluster::TopicMetadata,
+    Cluster, ClusterError, ConsumeError, Consumer, ConsumerOptions, FetchedRecords, IsolationLevel,
+    OffsetSpec, StartAt, TopicPartition, cluster::TopicMetadata,
 };
 
 use super::{
@@ -21,6 +21,9 @@ const TAIL_GROWTH: i64 = 8;
 
 /// An offset in each partition.
 pub(crate) type Offsets = BTreeMap<PartitionId, Offset>;
+
+/// An offset in each partition of several topics.
+pub(super) type TopicOffsets = BTreeMap<TopicPartition, Offset>;
 
 /// Reads a topic.
 #[derive(Clone, Copy)]
@@ -61,49 +64,33 @@ impl Reader<'_> {
         Ok(offsets)
     }
 
-    /// Prints each partition from its start to its end. Without `ends`, continues with new records
-    /// until the printer is full.
+    /// Adds the name of the topic to each partition.
+    pub(super) fn with_topic(self, offsets: Offsets) -> TopicOffsets {
+        offsets
+            .into_iter()
+            .map(|(partition, offset)| (TopicPartition::new(self.topic, partition), offset))
+            .collect()
+    }
+
+    /// Prints each partition from its start to its end, or until the printer is full.
     pub(super) async fn read(
         self,
         starts: &Offsets,
-        ends: Option<&Offsets>,
+        ends: &Offsets,
         printer: &mut Printer<'_>,
     ) -> Result<(), Stop> {
-        let mut unfinished = ends.map(|ends| non_empty(starts, ends));
-        let is_unfinished = |partition: &PartitionId| {
-            unfinished.as_ref().is_none_or(|unfinished| unfinished.contains_key(partition))
-        };
-        let starts = starts.iter().filter(|(partition, _)| is_unfinished(partition));
-        let starts = starts
-            .map(|(partition, start)| (TopicPartition::new(self.topic, *partition), StartAt::Offset(*start)));
-        let starts: Vec<_> = starts.collect();
-        if starts.is_empty() {
+        let mut unfinished = non_empty(starts, ends);
+        if unfinished.is_empty() {
             return Ok(());
         }
-        let options = ConsumerOptions { isolation_level: self.isolation_level, ..ConsumerOptions::default() };
-        let mut consumer = Consumer::new(self.cluster.clone(), options);
-        consumer.assign(starts).await.map_err(Failure::from)?;
-        while !printer.is_full() && unfinished.as_ref().is_none_or(|unfinished| !unfinished.is_empty()) {
-            // Flush all records received so far before waiting for more.
-            let fetched = match consumer.next().now_or_never() {
-                Some(fetched) => fetched,
-                None => {
-                    printer.flush()?;
-                    consumer.next().await
-                }
-            };
-            let fetched = fetched.map_err(with_advice)?;
-            let end = match &unfinished {
-                None => Offset(i64::MAX),
-                Some(unfinished) => match unfinished.get(&fetched.partition) {
-                    Some(end) => *end,
-                    None => continue,
-                },
-            };
+        let mut starts = self.with_topic(starts.clone());
+        starts.retain(|start, _| unfinished.contains_key(&start.partition));
+        let mut consumer = start_consumer(self.cluster, self.isolation_level, starts).await?;
+        while !printer.is_full() && !unfinished.is_empty() {
+            let fetched = fetch_next(&mut consumer, printer).await?;
+            let Some(end) = unfinished.get(&fetched.partition).copied() else { continue };
             printer.print(&fetched, end)?;
-            if fetched.next >= end
-                && let Some(unfinished) = &mut unfinished
-            {
+            if fetched.next >= end {
                 unfinished.remove(&fetched.partition);
             }
         }
@@ -128,19 +115,58 @@ impl Reader<'_> {
                 (*partition, Offset(end.0.saturating_sub(distance)).max(*start))
             };
             let near_ends: Offsets = starts.iter().map(near_end).collect();
-            self.read(&near_ends, Some(ends), printer).await?;
+            self.read(&near_ends, ends, printer).await?;
             let Some(tail) = printer.tail() else { return Ok(()) };
             starts.retain(|partition, start| {
                 let is_read = near_ends.get(partition).is_none_or(|read_from| *read_from <= *start);
-                !is_read && !tail.is_complete(*partition)
+                !is_read && !tail.is_complete(&TopicPartition::new(self.topic, *partition))
             });
             for partition in starts.keys() {
-                tail.clear(*partition);
+                tail.clear(&TopicPartition::new(self.topic, *partition));
             }
             distance = distance.saturating_mul(TAIL_GROWTH);
         }
         Ok(())
     }
+}
+
+/// Prints the records from `starts` on, including new ones, until the printer is full.
+pub(super) async fn follow(
+    cluster: &Cluster,
+    isolation_level: IsolationLevel,
+    starts: TopicOffsets,
+    printer: &mut Printer<'_>,
+) -> Result<(), Stop> {
+    let mut consumer = start_consumer(cluster, isolation_level, starts).await?;
+    while !printer.is_full() {
+        let fetched = fetch_next(&mut consumer, printer).await?;
+        printer.print(&fetched, Offset(i64::MAX))?;
+    }
+    Ok(())
+}
+
+async fn start_consumer(
+    cluster: &Cluster,
+    isolation_level: IsolationLevel,
+    starts: TopicOffsets,
+) -> Result<Consumer, Failure> {
+    let options = ConsumerOptions { isolation_level, ..ConsumerOptions::default() };
+    let mut consumer = Consumer::new(cluster.clone(), options);
+    let starts = starts.into_iter().map(|(partition, start)| (partition, StartAt::Offset(start)));
+    consumer.assign(starts.collect::<Vec<_>>()).await?;
+    Ok(consumer)
+}
+
+/// Returns the next records. Flushes all records received so far before it waits for more.
+async fn fetch_next(consumer: &mut Consumer, printer: &mut Printer<'_>) -> Result<FetchedRecords, Stop> {
+    let fetched = match consumer.next().now_or_never() {
+        Some(fetched) => fetched,
+        None => {
+            printer.flush()?;
+            consumer.next().await
+        }
+    };
+    Ok(fetched.map_err(with_advice)?)
 }
 
 /// Ends `reading` without an error after `wait`.

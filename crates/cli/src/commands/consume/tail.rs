@@ -5,13 +5,13 @@ use std::{
     collections::{BTreeMap, VecDeque},
 };
 
-use common::PartitionId;
+use kafka_client::TopicPartition;
 
 /// The last records of each partition.
 #[derive(Debug)]
 pub(super) struct Tail {
     count: usize,
-    partitions: BTreeMap<PartitionId, VecDeque<TailRecord>>,
+    partitions: BTreeMap<TopicPartition, VecDeque<TailRecord>>,
 }
 
 #[derive(Debug)]
@@ -28,7 +28,7 @@ impl Tail {
     }
 
     /// Adds the next record of a partition.
-    pub(super) fn push(&mut self, partition: PartitionId, timestamp_ms: i64, text: Vec<u8>) {
+    pub(super) fn push(&mut self, partition: TopicPartition, timestamp_ms: i64, text: Vec<u8>) {
         let records = self.partitions.entry(partition).or_default();
         records.push_back(TailRecord { timestamp_ms, text });
         if records.len() > self.count {
@@ -38,13 +38,13 @@ impl Tail {
 
     /// Whether enough records have been collected from this partition that earlier ones cannot
     /// change the result.
-    pub(super) fn is_complete(&self, partition: PartitionId) -> bool {
-        self.partitions.get(&partition).map_or(0, VecDeque::len) >= self.count
+    pub(super) fn is_complete(&self, partition: &TopicPartition) -> bool {
+        self.partitions.get(partition).map_or(0, VecDeque::len) >= self.count
     }
 
     /// Removes the records of a partition, which is then read again from an earlier offset.
-    pub(super) fn clear(&mut self, partition: PartitionId) {
-        self.partitions.remove(&partition);
+    pub(super) fn clear(&mut self, partition: &TopicPartition) {
+        self.partitions.remove(partition);
     }
 
     /// Returns the newest records of all partitions, oldest first. The records of each partition
@@ -73,12 +73,18 @@ impl Tail {
 
 #[cfg(test)]
 mod tests {
+    use common::PartitionId;
+
     use super::*;
+
+    fn orders(partition: i32) -> TopicPartition {
+        TopicPartition::new("orders", PartitionId(partition))
+    }
 
     fn newest(count: usize, records: &[(i32, i64, &str)]) -> Vec<String> {
         let mut tail = Tail::new(count);
         for (partition, timestamp_ms, text) in records {
-            tail.push(PartitionId(*partition), *timestamp_ms, text.as_bytes().to_vec());
+            tail.push(orders(*partition), *timestamp_ms, text.as_bytes().to_vec());
         }
         tail.into_newest().into_iter().map(|text| String::from_utf8(text).unwrap()).collect()
     }
@@ -109,11 +115,11 @@ mod tests {
     #[test]
     fn a_partition_is_complete_when_it_has_enough_records() {
         let mut tail = Tail::new(1);
-        assert!(!tail.is_complete(PartitionId(0)));
-        tail.push(PartitionId(0), 1, Vec::new());
-        assert!(tail.is_complete(PartitionId(0)) && !tail.is_complete(PartitionId(1)));
-        tail.clear(PartitionId(0));
-        assert!(!tail.is_complete(PartitionId(0)));
-        assert!(Tail::new(0).is_complete(PartitionId(0)));
+        assert!(!tail.is_complete(&orders(0)));
+        tail.push(orders(0), 1, Vec::new());
+        assert!(tail.is_complete(&orders(0)) && !tail.is_complete(&orders(1)));
+        tail.clear(&orders(0));
+        assert!(!tail.is_complete(&orders(0)));
+        assert!(Tail::new(0).is_complete(&orders(0)));
     }
 }

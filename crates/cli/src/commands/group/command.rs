@@ -8,6 +8,7 @@ use super::{
     brokers::Brokers,
     copy::CopyArgs,
     dead::DeadCommand,
+    delete_offsets::DeleteOffsetsArgs,
     render::{GroupList, GroupView, ResetView},
     wait::wait_for_group,
 };
@@ -66,6 +67,10 @@ pub(crate) enum GroupCommand {
     /// List dead letters, the records that a share group does not deliver again, or send them back
     #[command(subcommand)]
     Dead(DeadCommand),
+    /// Delete a group's offsets in a topic that it no longer reads; without `--execute`, only show
+    /// the plan
+    #[command(aliases = ["offset-delete", "delete-offset"])]
+    DeleteOffsets(DeleteOffsetsArgs),
     /// Delete a group that has no members, including its offsets
     #[command(visible_alias = "rm")]
     Delete {
@@ -113,6 +118,7 @@ impl GroupCommand {
             }
             Self::Reset(args) => args.run(connection).await,
             Self::Copy(args) => args.run(connection).await,
+            Self::DeleteOffsets(args) => Box::pin(args.run(connection)).await,
             Self::Wait { group } => wait_for_group(&group, connection).await,
             Self::Dead(command) => command.run(connection).await,
             Self::Delete { group } => {
@@ -191,7 +197,7 @@ fn parse_target(text: &str) -> Result<ResetTo, String> {
     }
 }
 
-fn parse_topic(text: &str) -> Result<ResetTopic, String> {
+pub(super) fn parse_topic(text: &str) -> Result<ResetTopic, String> {
     let Some((topic, partitions)) = text.split_once(':') else {
         return Ok(ResetTopic { topic: text.to_owned(), partitions: None });
     };

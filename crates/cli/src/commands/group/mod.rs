@@ -5,6 +5,7 @@ mod brokers;
 mod command;
 mod copy;
 mod dead;
+mod delete_offsets;
 mod render;
 mod wait;
 

@@ -31,6 +31,7 @@ use super::{
     lease::{AckArgs, FailArgs, TakeArgs},
     redrive::RedriveArgs,
     render::{JobTable, JobView, QueueTable, ScheduleTable},
+    wait::WaitArgs,
     worker::WorkArgs,
 };
 use crate::{
@@ -98,6 +99,11 @@ pub(crate) enum JobCommand {
     /// finished. Otherwise, the job is retried later, and the last line of standard error is
     /// recorded as its error.
     Work(WorkArgs),
+    /// Wait until a job or all jobs of a queue have ended, at most for --timeout
+    ///
+    /// With an ID, the exit code is 0 only if the job has succeeded. Without one, the command waits
+    /// until no job is ready, scheduled or taken; dead jobs do not count.
+    Wait(WaitArgs),
     /// Lease jobs; report the result with `dmq job ack` or `dmq job fail`
     Take(TakeArgs),
     /// Acknowledge finished jobs
@@ -270,6 +276,7 @@ impl JobCommand {
             Self::Add(args) => args.run(connection).await,
             Self::Change(args) => args.run(connection).await,
             Self::Work(args) => Box::pin(args.run(connection)).await,
+            Self::Wait(args) => args.run(connection).await,
             Self::Take(args) => args.run(connection).await,
             Self::Ack(args) => args.run(connection).await,
             Self::Fail(args) => args.run(connection).await,

@@ -7,6 +7,7 @@ mod error_output;
 mod lease;
 mod redrive;
 mod render;
+mod wait;
 mod worker;
 
 pub(crate) use command::JobCommand;

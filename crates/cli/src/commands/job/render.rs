@@ -205,7 +205,7 @@ impl Render for ScheduleTable {
     }
 }
 
-fn state_name(state: JobState) -> &'static str {
+pub(super) fn state_name(state: JobState) -> &'static str {
     match state {
         JobState::Ready => "ready",
         JobState::Scheduled => "scheduled",

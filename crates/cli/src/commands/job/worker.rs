@@ -1,7 +1,14 @@
 //! `dmq job work`: runs a command for each job.
 
 use std::{
-    ffi::OsString, os::unix::process::ExitStatusExt as _, pin::pin, process::Stdio, sync::Mutex,
+    ffi::OsString,
+    os::unix::process::ExitStatusExt as _,
+    pin::pin,
+    process::Stdio,
+    sync::{
+        Mutex,
+        atomic::{AtomicU64, Ordering},
+    },
     time::Duration,
 };
 
@@ -78,6 +85,12 @@ pub(crate) struct WorkArgs {
     /// Stop when no job is ready
     #[arg(long)]
     drain: bool,
+    /// Stop after this many jobs, including failed attempts
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    max_jobs: Option<u64>,
+    /// Stop after one job; the same as `--max-jobs 1`
+    #[arg(long, conflicts_with = "max_jobs")]
+    once: bool,
     /// Command to run for each job; it receives the body on standard input
     #[arg(last = true, required = true, value_name = "COMMAND")]
     command: Vec<OsString>,
@@ -90,6 +103,8 @@ struct Worker<'a> {
     tasks: Tasks,
     /// The turn to request a job. A worker with many free slots still has only one waiting request.
     turn: Semaphore,
+    /// The number of jobs that may still be taken. Only the slot that has the turn changes it.
+    jobs_left: AtomicU64,
     /// Whether a slot has failed. The others then finish their jobs, and take no more.
     has_failed: watch::Sender<bool>,
 }
@@ -108,13 +123,14 @@ enum AttemptEnd {
 }
 
 impl WorkArgs {
-    /// Runs until Ctrl-C, or until no job is ready.
+    /// Runs until Ctrl-C, until no job is ready, or until the limit of jobs is reached.
     pub(super) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         require_support()?;
         let tasks = Tasks::new();
         runtime::shutdown::watch_signals(&tasks)?;
         let (turn, has_failed) = (Semaphore::new(1), watch::Sender::new(false));
-        let worker = Worker { args: self, connection, tasks, turn, has_failed };
+        let jobs_left = AtomicU64::new(if self.once { 1 } else { self.max_jobs.unwrap_or(u64::MAX) });
+        let worker = Worker { args: self, connection, tasks, turn, jobs_left, has_failed };
         let slots = (0..worker.args.concurrency).map(|_| async {
             let result = worker.run_slot().await;
             worker.has_failed.send_modify(|has_failed| *has_failed |= result.is_err());
@@ -131,15 +147,21 @@ impl Worker<'_> {
         loop {
             let take = async {
                 let _turn = self.turn.acquire().await;
+                if self.jobs_left.load(Ordering::Relaxed) == 0 {
+                    return Ok(None);
+                }
                 let requested_at = Instant::now();
-                self.take_or_create().await.map(|taken| (taken, requested_at))
+                let taken = self.take_or_create().await?;
+                self.jobs_left.fetch_sub(u64::from(!taken.jobs.is_empty()), Ordering::Relaxed);
+                Ok::<_, Failure>(Some((taken, requested_at)))
             };
-            let (taken, requested_at) = tokio::select! {
+            let taken = tokio::select! {
                 biased;
                 _ = self.tasks.shutdown().requested() => return Ok(()),
                 _ = has_failed.wait_for(|has_failed| *has_failed) => return Ok(()),
                 taken = take => taken?,
             };
+            let Some((taken, requested_at)) = taken else { return Ok(()) };
             let extensions = LeaseExtensions::new(self.args.lease, requested_at, Instant::now());
             match taken.lease {
                 Some(lease) => {

@@ -18,6 +18,7 @@ use serde_json::value::{RawValue, to_raw_value};
 
 use super::{
     changes,
+    delete::DeleteArgs,
     lock::{ElectArgs, LockArgs},
     sender::{KvSender, SenderArgs},
 };
@@ -54,17 +55,9 @@ pub(crate) enum KvCommand {
         #[command(flatten)]
         sender: SenderArgs,
     },
-    /// Delete a key
+    /// Delete a key, or all keys with a prefix
     #[command(visible_alias = "rm")]
-    Delete {
-        /// Key to delete
-        key: String,
-        /// Delete only if the key is at this revision
-        #[arg(long, value_name = "REVISION")]
-        if_revision: Option<Revision>,
-        #[command(flatten)]
-        sender: SenderArgs,
-    },
+    Delete(DeleteArgs),
     /// List keys with their values
     #[command(visible_alias = "ls")]
     List {
@@ -133,11 +126,7 @@ impl KvCommand {
                 let get = || api::kv::get(&key, &query);
                 output.emit(&KvSender::new(connection, sender).await?.repeat(sender, "read", get).await?)
             }
-            Self::Delete { key, if_revision, sender } => {
-                let delete = || api::kv::delete(&key, if_revision);
-                output
-                    .emit(&KvSender::new(connection, sender).await?.repeat(sender, "deletion", delete).await?)
-            }
+            Self::Delete(args) => args.run(connection).await,
             Self::Add { key, number, sender } => {
                 let add = || api::kv::add(&key, number);
                 output.emit(&KvSender::new(connection, sender).await?.repeat(sender, "addition", add).await?)
@@ -161,7 +150,11 @@ impl KvCommand {
 
 /// Returns all keys with a prefix, and the revision of the first page.
 pub(super) async fn list(client: &MetadataClient, prefix: &str) -> Result<KeyList, Failure> {
-    let mut query = KeysQuery { prefix: prefix.to_owned(), ..KeysQuery::default() };
+    list_all(client, KeysQuery { prefix: prefix.to_owned(), ..KeysQuery::default() }).await
+}
+
+/// Returns the keys of all pages of a query.
+pub(super) async fn list_all(client: &MetadataClient, mut query: KeysQuery) -> Result<KeyList, Failure> {
     let mut all = client.call(&api::kv::list(&query)).await?;
     // The next page may come from another node, which must be at least as up to date as the node
     // that served the first page.

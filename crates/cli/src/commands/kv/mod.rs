@@ -2,6 +2,7 @@
 
 mod changes;
 mod command;
+mod delete;
 mod lock;
 mod render;
 mod report;

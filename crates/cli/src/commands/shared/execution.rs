@@ -25,6 +25,11 @@ impl ExecutionArgs {
     pub(crate) fn is_dry_run(self) -> bool {
         self.dry_run || !self.execute
     }
+
+    /// Whether `--dry-run` was given explicitly.
+    pub(crate) fn has_dry_run_flag(self) -> bool {
+        self.dry_run
+    }
 }
 
 /// The flags of commands that execute their plan by default.

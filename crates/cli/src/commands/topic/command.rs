@@ -129,9 +129,9 @@ pub(crate) enum TopicCommand {
 pub(crate) struct CreateArgs {
     /// Name of the topic
     name: String,
-    /// Number of partitions
-    #[arg(long, short, default_value_t = 1, conflicts_with = "assignment")]
-    partitions: i64,
+    /// Number of partitions [default: 1]
+    #[arg(long, short, conflicts_with = "assignment")]
+    partitions: Option<i64>,
     /// Replicas per partition [default: 3, at most the number of brokers]
     #[arg(long, short, conflicts_with = "assignment", aliases = ["replicas", "replication"])]
     replication_factor: Option<i64>,
@@ -144,6 +144,10 @@ pub(crate) struct CreateArgs {
     /// Replica assignment for each partition, preferred leader first: `101,102;102,103`
     #[arg(long, value_name = "IDS;IDS", value_parser = parse_assignment)]
     assignment: Option<Assignment>,
+    /// Take the number of partitions, the replication factor and the settings from this topic;
+    /// other options override them
+    #[arg(long, value_name = "TOPIC")]
+    like: Option<String>,
     /// Succeed without a change if the topic exists, even with other partitions or settings
     #[arg(long)]
     if_not_exists: bool,
@@ -215,17 +219,30 @@ impl CreateArgs {
             configs: configs.map(|setting| complete_setting(SettingFamily::Topic, setting)).collect(),
             ..CreateTopicRequest::default()
         };
+        let (mut partitions, mut replication_factor) = (self.partitions, self.replication_factor);
+        if let Some(name) = &self.like {
+            let model = client.call(&api::topic(name)).await?;
+            partitions = partitions.or_else(|| i64::try_from(model.partitions.len()).ok());
+            let replicas = model.partitions.iter().map(Partition::settled_replicas).min();
+            replication_factor = replication_factor.or_else(|| i64::try_from(replicas?).ok());
+            // Throttles name the replicas of the other topic.
+            for (name, value) in
+                model.configs.into_iter().filter(|(name, _)| !name.ends_with(".throttled.replicas"))
+            {
+                request.configs.entry(name).or_insert(value);
+            }
+        }
         if let Some(Assignment(replicas)) = self.assignment {
             request.assignments = Some(replicas);
         } else {
-            let replication_factor = match self.replication_factor {
+            let replication_factor = match replication_factor {
                 Some(factor) => factor,
                 None => {
                     let brokers = client.call(&api::brokers()).await?.len();
                     i64::try_from(brokers).unwrap_or(i64::MAX).clamp(1, REPLICATION_FACTOR)
                 }
             };
-            request.num_partitions = Some(self.partitions);
+            request.num_partitions = Some(partitions.unwrap_or(1));
             request.replication_factor = Some(replication_factor);
         }
         let created = client.call(&api::create_topic(&request)).await;

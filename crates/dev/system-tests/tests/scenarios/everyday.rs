@@ -1,5 +1,7 @@
 //! Records and settings in detail: `dmq produce`, `consume` and `topic config`.
 
+mod developers;
+
 use std::path::Path;
 
 use metadata_client::api;
@@ -32,6 +34,7 @@ async fn records_and_settings() {
     old_records(&shell).await;
     groups(&shell).await;
     settings(&shell).await;
+    developers::run_tasks(&shell).await;
 }
 
 /// The reason for retries is printed before the time for them is over.

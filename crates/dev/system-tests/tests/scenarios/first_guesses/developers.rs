@@ -9,6 +9,11 @@ pub(super) const JOBS: &[Job] = &[
     // The cluster
     show("see the processes", "healthy:", &["ps", "status"]),
     show("find the address for a client library", "KAFKA", &["bootstrap", "endpoints", "brokers"]),
+    show(
+        "configure an application",
+        "bootstrap.servers=",
+        &["client-config", "client-config kcat", "config client"],
+    ),
     show("read the logs", "broker-101 | ", &["logs", "logs 101 -n 5", "log broker-101", "broker logs 101"]),
     show("export the metadata", "topics:", &["export", "export metadata", "metadata export"]),
     // Topics
@@ -26,6 +31,7 @@ pub(super) const JOBS: &[Job] = &[
         ("consume NEW", "hello"),
         &["topic undelete NEW", "undelete NEW", "restore NEW"],
     ),
+    change("create a topic like another one", ("", "partitions 4"), &["topic create NEW --like orders"]),
     change("create a compacted topic", ("", "cleanup.policy=compact"), &["topic create NEW --compact"]),
     change(
         "require two replicas for each write",
@@ -52,6 +58,11 @@ pub(super) const JOBS: &[Job] = &[
     show("replay the records since yesterday", "19.90", &["replay orders --from yesterday"]),
     show("look at a few records", "19.90", &["peek orders", "head orders -n 2", "consume orders -e"]),
     show("see the headers of records", "\"offset\":", &["consume orders --headers", "consume orders --json"]),
+    show(
+        "read several topics",
+        "19.90",
+        &["consume copies,orders", "consume copies orders", "consume ord.* -r", "consume --include ord.*"],
+    ),
     show("start a group", "19.90", &["group create NEW"]),
     change_after(
         &["topic create NEW", "produce NEW -k :", "produce NEW -k :"],
@@ -119,6 +130,14 @@ pub(super) const JOBS: &[Job] = &[
         ],
     ),
     show("skip a record for a group", "would continue", &["group skip shop --topic orders --partition 0"]),
+    change(
+        "remove a topic from a group",
+        ("", "deleted 4 offsets"),
+        &[
+            "group delete-offsets IDLE --topic orders --execute",
+            "group offset-delete IDLE -t orders --execute",
+        ],
+    ),
     // Permissions
     change(
         "let an application write",
@@ -163,7 +182,25 @@ pub(super) const JOBS: &[Job] = &[
         ("job schedules NEW", "Europe/Berlin"),
         &["job schedule NEW report x --cron @daily --tz Europe/Berlin"],
     ),
+    change_after(
+        &[ADD_JOB],
+        "run one job",
+        ("", "first"),
+        &["job work NEW --once -- cat", "job work NEW --max-jobs 1 -- cat"],
+    ),
+    change_after(
+        &["job queue NEW --create"],
+        "wait until a queue is empty",
+        ("", "no jobs left"),
+        &["job wait NEW"],
+    ),
     // Keys
+    change_after(
+        &["kv put NEW/a 1"],
+        "delete all keys of an application",
+        ("", "deleted 1 key"),
+        &["kv delete --prefix NEW/ --execute", "kv del NEW/ --prefix --execute"],
+    ),
     show("measure a counter", "20 additions in", &["kv add NEW --times 20"]),
     show(
         "run a command on only one machine at a time",
