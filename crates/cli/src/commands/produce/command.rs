@@ -132,13 +132,21 @@ impl ProduceCommand {
         };
         let producer = Producer::new(cluster.clone(), options);
         let partitions = topic.partitions.len();
-        let mut placement =
-            Placement { cluster, partitions, rotation: Rotation::default(), has_moved: false };
+        let mut placement = Placement {
+            cluster,
+            partitions,
+            rotation: Rotation::default(),
+            has_moved: false,
+            tombstone_key: None,
+        };
         let mut deliveries = Deliveries::default();
         let produced = self.send_and_report(input, &producer, &mut placement, &mut deliveries).await;
         deliveries.collect_results();
         let summary = deliveries.summary(&self.topic);
         connection.output.emit(&summary)?;
+        if let Some(key) = placement.tombstone_key.filter(|_| summary.records > 0 && partitions > 1) {
+            self.explain_tombstone(&key);
+        }
         // A record with an unknown result matters more than a later line that was not sent.
         deliveries.failure().and(produced).map_err(|mut failure| {
             if summary.records > 0 {
@@ -147,6 +155,18 @@ impl ProduceCommand {
             }
             failure
         })
+    }
+
+    /// Warns that the key can be in another partition. Checking this would read the whole topic.
+    fn explain_tombstone(&self, key: &[u8]) {
+        let key = str::from_utf8(key).ok().filter(|key| !key.contains(char::is_control)).unwrap_or("KEY");
+        say!(
+            "a tombstone deletes its key only in its own partition, and clients such as kcat choose other \
+             partitions\n     if `dmq consume {} --key {} --latest-per-key --json` still shows the key, \
+             repeat this command with its --partition",
+            self.topic,
+            shell_word(key)
+        );
     }
 
     /// Refuses to cut an image or an archive into records at its line feeds.
@@ -223,6 +243,9 @@ impl ProduceCommand {
                 tokio::time::sleep_until(begun + due).await;
             }
             let partition = self.choose_partition(&parsed, placement);
+            if partition.is_none() && placement.tombstone_key.is_none() && self.value(&parsed).is_none() {
+                placement.tombstone_key.clone_from(&parsed.key);
+            }
             let delivery = self.send(producer, partition, &parsed).await.map_err(|failure| Failure {
                 message: format!("line {number}: {}", failure.message),
                 ..failure
@@ -266,6 +289,11 @@ impl ProduceCommand {
         }
     }
 
+    /// Returns `None` for a tombstone.
+    fn value<'a>(&self, record: &'a ParsedRecord) -> Option<&'a [u8]> {
+        record.value.as_deref().filter(|value| !(self.empty_as_null && value.is_empty()))
+    }
+
     async fn send(
         &self,
         producer: &Producer,
@@ -279,7 +307,7 @@ impl ProduceCommand {
         let record = NewRecord {
             timestamp_ms: parsed.timestamp_ms.or(self.timestamp).unwrap_or_else(clock::timestamp_ms),
             key: parsed.key.as_deref(),
-            value: parsed.value.as_deref().filter(|value| !(self.empty_as_null && value.is_empty())),
+            value: self.value(parsed),
             headers: &headers,
         };
         Ok(producer.send(&self.topic, partition, &record).await?)
@@ -294,6 +322,8 @@ struct Placement {
     rotation: Rotation,
     /// Whether an exported record had a partition that the topic lacks.
     has_moved: bool,
+    /// The key of the first tombstone for which the default partitioner chose the partition.
+    tombstone_key: Option<Vec<u8>>,
 }
 
 impl Placement {

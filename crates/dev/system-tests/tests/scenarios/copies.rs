@@ -207,6 +207,11 @@ async fn searches_names_and_units() {
     let written = shell.run_with_input(&words("produce numbers -o json"), &numbers).await.json();
     let counts: Vec<_> = written["partitions"].as_array().unwrap().iter().map(|it| &it["records"]).collect();
     assert_eq!(counts, [100; 6]);
+    for (options, input, warns) in [("", "ann:", true), (" -p 0", "ann:", false), ("", "ann:1", false)] {
+        let command = format!("produce numbers -K : --empty-as-null{options}");
+        let stderr = shell.run_with_input(&words(&command), input).await.stderr;
+        assert_eq!(stderr.contains("only in its own partition"), warns, "{command}: {stderr}");
+    }
 
     run(&shell, &words("job queue emails --create")).await;
     for (command, name) in [
