@@ -22,7 +22,7 @@ use settings::SettingFamily;
 
 pub(crate) use self::cluster_options::keep_cluster;
 use self::{
-    advice::find_advice,
+    advice::{advise_to_delete_many, find_advice},
     cluster_options::METADATA_PLACEHOLDER,
     corrections::{correct, correct_format, correct_hosts, correct_offset, correct_password, correct_search},
     equivalents::COMMANDS,
@@ -153,6 +153,9 @@ fn tip(command: String) -> String {
 fn correct_value(words: &[&str]) -> Option<String> {
     match words {
         ["allow", ..] => find_advice(words),
+        ["topic", "delete" | "rm", args @ ..] if args.iter().any(|arg| arg.contains('*')) => {
+            advise_to_delete_many(args)
+        }
         ["group", "reset", ..] if option_value(words, "--to").is_some_and(|to| to.parse::<u32>().is_ok()) => {
             find_command(words).filter(|command| command.contains("offset=")).map(tip)
         }

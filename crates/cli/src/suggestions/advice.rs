@@ -2,7 +2,7 @@
 
 use explain::text::shell_word;
 
-use super::{is_name, option_value, records::advise_on_records};
+use super::{cluster_options::is_cluster_option, is_name, option_value, records::advise_on_records};
 
 const STOP_BROKER: &str = "stop the process of the broker with SIGTERM; to remove the broker, \
                            first move its replicas with `dmq broker drain BROKER`";
@@ -48,6 +48,7 @@ pub(super) fn find_advice(words: &[&str]) -> Option<String> {
         ["health" | "status", ..] | ["cluster", "status" | "health", ..] if has(&["--wait"]) => WAIT,
         ["dev", ..] if has(&["--topic", "--topics"]) => DEV_TOPICS,
         ["login", ..] => LOG_IN,
+        ["topic", "delete" | "rm", args @ ..] => return advise_to_delete_many(args),
         [
             "init" | "deploy" | "install" | "provision" | "setup" | "kafka-storage.sh" | "kafka-storage",
             ..,
@@ -56,6 +57,33 @@ pub(super) fn find_advice(words: &[&str]) -> Option<String> {
         _ => return advise_with_names(words),
     };
     Some(advice.to_owned())
+}
+
+/// Returns the pipe that deletes all topics with a prefix. `args` follow `topic delete`.
+///
+/// Returns `None` for other patterns and for unknown options, which could limit the deletion.
+pub(super) fn advise_to_delete_many(args: &[&str]) -> Option<String> {
+    let (mut own, mut args) = (Vec::new(), args.iter().copied());
+    while let Some(arg) = args.next() {
+        if is_cluster_option(arg) {
+            args.next();
+        } else if !["--yes", "-y", "--force", "--if-exists"].contains(&arg) {
+            own.push(arg);
+        }
+    }
+    let prefix = match own[..] {
+        ["--prefix", prefix] => prefix,
+        ["--regex" | "-r", regex] | [regex, "--regex" | "-r"] => {
+            regex.trim_start_matches('^').trim_end_matches('$').strip_suffix(".*")?
+        }
+        // `test-.*` is probably a regular expression, and `test.*` is probably not.
+        [glob] if !glob.ends_with("-.*") => glob.strip_suffix('*')?,
+        _ => return None,
+    };
+    let list = format!("dmq topic list --prefix {prefix}");
+    is_name(prefix).then(|| {
+        format!("`{list}` shows the topics; `{list} --names | xargs -rn1 dmq topic delete` deletes them")
+    })
 }
 
 /// Returns advice that repeats the user's names and values.

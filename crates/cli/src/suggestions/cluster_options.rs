@@ -56,7 +56,7 @@ pub(crate) fn keep_cluster(text: &str, args: &[String]) -> String {
 
 fn add_cluster(command: &str, args: &[&str]) -> String {
     // A sequence of commands connects several times. After `--`, the operators belong to a program.
-    for operator in [" && ", " & "] {
+    for operator in [" && ", " & ", " | xargs -rn1 "] {
         if let Some((first, second)) = command.split_once(&format!("{operator}dmq "))
             && !first.contains(" -- ")
             && first.matches('\'').count() % 2 == 0

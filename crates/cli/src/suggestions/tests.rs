@@ -330,6 +330,25 @@ fn tips_never_omit_what_limits_a_deletion() {
 }
 
 #[test]
+fn only_a_prefix_leads_to_a_tip_that_deletes_many_topics() {
+    for (args, cluster) in [
+        ("test-*", ""),
+        ("test-* --if-exists", ""),
+        ("--regex ^test-.*", ""),
+        ("--prefix test-", ""),
+        ("test-* --context ci", " --context ci"),
+    ] {
+        let error = parse(&format!("topic delete {args}")).unwrap_err();
+        let pipe = format!("--prefix test- --names{cluster} | xargs -rn1 dmq topic delete{cluster}`");
+        assert!(error.contains(&pipe), "{args}: {error}");
+    }
+    for args in ["*", "test-*-old", "--regex test-*", "--regex .*", "test-* --dry-run", "test-* --except a"] {
+        let error = parse(&format!("topic delete {args}")).unwrap_err();
+        assert!(!error.contains("xargs"), "{args}: {error}");
+    }
+}
+
+#[test]
 fn plans_affect_no_more_than_the_guess() {
     for (guess, command, mentions_execute) in [
         ("topic purge a", "topic trim a --before now", true),

@@ -32,6 +32,7 @@ const BROKER_PAUSE: Duration = Duration::from_millis(50);
 #[derive(Debug, Args)]
 pub(crate) struct DeleteArgs {
     /// Name of the topic; with --purge, also the id of an already deleted topic
+    #[arg(value_parser = refuse_pattern)]
     name: String,
     /// Delete the records immediately, so that the topic cannot be restored
     #[arg(long)]
@@ -102,6 +103,14 @@ impl DeleteArgs {
         say!("topic `{}` does not exist", self.name);
         Ok(())
     }
+}
+
+/// Refuses a pattern. With `--if-exists`, it would succeed without deleting anything.
+fn refuse_pattern(name: &str) -> Result<String, &'static str> {
+    if name.contains('*') {
+        return Err("expected the name of one topic, not a pattern");
+    }
+    Ok(name.to_owned())
 }
 
 /// Purges the records of the deleted topic whose id is `name`. Returns whether there was one.
