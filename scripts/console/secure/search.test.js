@@ -30,9 +30,10 @@ test('the search finds everything that has a name, and reads nothing before it o
   await until('/api/v1/connections', ({ clients }) => clients.some(it => it.client.clientId === 'find-client'));
   await until('/api/v1/transactional-ids?filter=find-', ({ transactions }) => transactions.length);
 
-  const page = await logIn(ADMIN), urls = [];
-  // A real mirror would need a second cluster.
-  await page.route('/api/v1/kv/keys?prefix=_mirrors*', route => route.fulfill({ json: { keys: [{ key: '_mirrors/definitions/find-mirror' }] } }));
+  const urls = [], page = await logIn(ADMIN, '/', {
+    // A real mirror would need a second cluster.
+    '/api/v1/kv/keys?prefix=_mirrors*': route => route.fulfill({ json: { keys: [{ key: '_mirrors/definitions/find-mirror' }] } }),
+  });
   assert.deepEqual(await page.evaluate(() => performance.getEntriesByType('resource').map(it => it.name).filter(url => /\/api\/v1\/(metadata\/(users|quotas|deleted-topics)|kv\/keys|settings)/.test(url))), []);
   page.on('request', request => urls.push(request.url()));
   await page.keyboard.press('Control+k');
@@ -50,18 +51,17 @@ test('the search finds everything that has a name, and reads nothing before it o
 });
 
 test('keys after the first ones are found by their beginning', async () => {
-  const page = await logIn(ADMIN);
+  const page = await logIn(ADMIN, '/', {
+    '/api/v1/kv/keys?limit=*': route => route.fulfill({ json: { keys: Array.from({ length: 200 }, (_, i) => ({ key: `a/${i}` })) } }),
+  });
   await call('/api/v1/kv/keys/find/Late', { value: 1 }, 'PUT');
-  await page.route('/api/v1/kv/keys?limit=*', route => route.fulfill({ json: { keys: Array.from({ length: 200 }, (_, i) => ({ key: `a/${i}` })) } }));
   await page.keyboard.press('Control+k');
   await (await find(page, 'find/L', 'find/Late', 'key')).click();
   await page.locator('main h1', { hasText: '1 key with “find/Late”' }).waitFor();
 });
 
 test('a source that fails, hangs or is refused does not affect the others', async () => {
-  const page = await logIn(ADMIN);
-  await page.route('/api/v1/metadata/quotas', route => route.abort());
-  await page.route('/api/v1/connections', () => {});
+  const page = await logIn(ADMIN, '/', { '/api/v1/metadata/quotas': route => route.abort(), '/api/v1/connections': () => {} });
   await page.keyboard.press('Control+k');
   await find(page, GUEST, GUEST, 'user');
   await page.getByText(/The search has failed for .*quotas/).waitFor();

@@ -64,9 +64,13 @@ function useSecureCluster() {
   });
 }
 
-/** Opens a path in a new page of this user. */
-async function logIn(user, path = '/') {
+/**
+ * Opens a path in a new page of this user. `routes` maps URLs to handlers that replace their
+ * responses. A page that is already loaded can send requests past a new handler.
+ */
+async function logIn(user, path = '/', routes = {}) {
   const page = await support.newPage();
+  for (const [url, handler] of Object.entries(routes)) await page.route(url, handler);
   const response = await page.request.post('/api/v1/session', { data: { user, password: passwordOf(user) } });
   assert.ok(response.ok(), await response.text());
   await page.goto('/');
