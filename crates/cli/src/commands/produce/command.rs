@@ -23,7 +23,7 @@ use tokio::{sync::mpsc, time::Instant};
 
 use super::{
     input::{InputOptions, ParsedRecord, separator_in_format},
-    placement::{Rotation, repartition},
+    placement::{Partitioner, Rotation, repartition},
 };
 use crate::{
     commands::shared::time::{parse_time, parse_timeout},
@@ -91,6 +91,9 @@ pub(crate) struct ProduceCommand {
     /// Partition to write all records to [default: chosen by key; without a key, each in turn]
     #[arg(long, short)]
     partition: Option<i32>,
+    /// Hash that chooses the partition of a key [default: murmur2]
+    #[arg(long, value_enum, conflicts_with = "partition")]
+    partitioner: Option<Partitioner>,
     /// Required acknowledgement
     #[arg(long, value_enum, default_value_t, allow_negative_numbers = true)]
     acks: AcksArg,
@@ -163,7 +166,7 @@ impl ProduceCommand {
         say!(
             "a tombstone deletes its key only in its own partition, and clients such as kcat choose other \
              partitions\n     if `dmq consume {} --key {} --latest-per-key --json` still shows the key, \
-             repeat this command with its --partition",
+             repeat this command with --partitioner crc32, or with the key's --partition",
             self.topic,
             shell_word(key)
         );
@@ -271,6 +274,9 @@ impl ProduceCommand {
     /// Returns `None` to let the producer choose the partition by the key.
     fn choose_partition(&self, record: &ParsedRecord, placement: &mut Placement) -> Option<PartitionId> {
         let option = self.partition.map(PartitionId);
+        let by_key = self.partitioner.zip(record.key.as_deref());
+        let option =
+            option.or_else(|| by_key.and_then(|(it, key)| it.partition_of(key, placement.partitions)));
         match record.partition {
             Some(_) if record.is_exported && option.is_some() => option,
             Some(source) if record.is_exported && !placement.has(source) => {

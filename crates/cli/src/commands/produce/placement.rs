@@ -1,11 +1,36 @@
 //! Chooses the partitions of records that Kafka's default partitioner would place badly.
 
+use clap::ValueEnum;
 use common::PartitionId;
 use kafka_client::{Cluster, producer::partition_of_key};
 
 /// The number of consecutive records without a key that go to the same partition. A few lines
 /// stay in order, and a thousand reach all partitions of a topic.
 const RUN_RECORDS: usize = 10;
+
+/// The hash that chooses the partition of a key.
+#[derive(Debug, Clone, Copy, ValueEnum)]
+pub(super) enum Partitioner {
+    /// Like Kafka's Java client, KafkaJS, kafka-python and franz-go
+    #[value(alias = "java", alias = "murmur2_random")]
+    Murmur2,
+    /// Like kcat, confluent-kafka and other clients that use librdkafka
+    #[value(alias = "librdkafka", alias = "consistent", alias = "consistent_random")]
+    Crc32,
+}
+
+impl Partitioner {
+    /// Returns `None` if there are no partitions.
+    pub(super) fn partition_of(self, key: &[u8], partitions: usize) -> Option<PartitionId> {
+        match self {
+            Self::Murmur2 => partition_of_key(key, partitions),
+            Self::Crc32 => {
+                let index = crc_fast::crc32_iso_hdlc(key).checked_rem(u32::try_from(partitions).ok()?)?;
+                i32::try_from(index).ok().map(PartitionId)
+            }
+        }
+    }
+}
 
 /// Spreads records without a key. The producer changes the partition only after a full batch, which
 /// is more than most inputs have.
@@ -39,5 +64,18 @@ pub(crate) fn repartition(source: PartitionId, key: Option<&[u8]>, partitions: u
     match key {
         Some(key) => partition_of_key(key, partitions),
         None => source.0.checked_rem_euclid(i32::try_from(partitions).ok()?).map(PartitionId),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn crc32_chooses_the_same_partitions_as_kcat() {
+        for (key, partition) in [("a", 4), ("user-1", 5), ("abc", 5)] {
+            assert_eq!(Partitioner::Crc32.partition_of(key.as_bytes(), 7), Some(PartitionId(partition)));
+        }
+        assert_eq!(Partitioner::Crc32.partition_of(b"a", 0), None);
     }
 }
