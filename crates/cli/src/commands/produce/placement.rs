@@ -20,7 +20,7 @@ pub(super) enum Partitioner {
 }
 
 impl Partitioner {
-    /// Returns `None` if there are no partitions.
+    /// Returns `None` if `partitions` is 0.
     pub(super) fn partition_of(self, key: &[u8], partitions: usize) -> Option<PartitionId> {
         match self {
             Self::Murmur2 => partition_of_key(key, partitions),
