@@ -103,8 +103,10 @@ impl Shutdown {
 
     /// Ends a [delay](Self::delay). Returns false if there is none.
     fn end_delay(&self) -> bool {
+        // Read the flag first: the canceled delay clears it on another thread.
+        let was_delayed = self.is_delayed.swap(false, Ordering::Relaxed);
         self.urgent.cancel();
-        self.is_delayed.swap(false, Ordering::Relaxed)
+        was_delayed
     }
 }
 
