@@ -1,0 +1,185 @@
+//! Resolves the imports, the names and the options of a file.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use prost::Message;
+use prost_reflect::{
+    DescriptorError, DescriptorPool, FileDescriptor,
+    prost_types::{DescriptorProto, FileDescriptorProto},
+};
+
+use super::{
+    builtin,
+    limits::Budget,
+    qualified,
+    source::{self, Source},
+};
+use crate::ReferencedSchema;
+
+/// The name of the schema's own file while it is linked. No import has this name.
+const MAIN: &str = "";
+
+/// The name in `format=serialized`. Clients need one, and it is not part of a schema.
+const SERIALIZED_NAME: &str = "default";
+
+/// A file whose names and options are resolved.
+#[derive(Debug)]
+pub(super) struct Linked {
+    pub(super) file: FileDescriptor,
+    /// The syntax and the imports as declared. In `file`, the imports include the indirect ones.
+    pub(super) header: FileDescriptorProto,
+    pub(super) protoc_indexes: BTreeMap<String, usize>,
+}
+
+#[derive(Debug)]
+pub(super) struct Linker<'a> {
+    references: BTreeMap<&'a str, &'a str>,
+    /// The imported files.
+    pool: DescriptorPool,
+    budget: Budget,
+    /// For each file in the pool, the positions in `names` of itself and of all its public imports.
+    exports: BTreeMap<String, BTreeSet<usize>>,
+    names: Vec<String>,
+}
+
+impl<'a> Linker<'a> {
+    pub(super) fn new(references: &[ReferencedSchema<'a>]) -> Self {
+        // `prost-reflect` panics if the messages for options differ from the standard ones.
+        let usable = references.iter().filter(|it| it.name != MAIN && it.name != builtin::DESCRIPTOR);
+        Self {
+            references: usable.map(|it| (it.name, it.text)).collect(),
+            pool: DescriptorPool::new(),
+            budget: Budget::new(),
+            exports: BTreeMap::new(),
+            names: Vec::new(),
+        }
+    }
+
+    /// Links the schema's own file. A second call reuses the imports.
+    pub(super) fn link(&mut self, text: &str) -> Result<Linked, String> {
+        // The second call only reads the printed form of a descriptor that was within the budget.
+        self.budget = Budget::new();
+        let mut source = Source::read(text, &mut self.budget)?;
+        if self.budget.redefines_options {
+            // Some clients register their copy of `descriptor.proto`.
+            source.remove_options();
+        }
+        self.load(&source.file.dependency)?;
+        let mut pool = self.pool.clone();
+        add(&mut pool, MAIN, &source, self.visible(&source.file.dependency))?;
+        let file = pool.get_file_by_name(MAIN).ok_or("the schema has no file")?;
+        let header = FileDescriptorProto {
+            public_dependency: source.file.public_dependency.clone(),
+            weak_dependency: source.file.weak_dependency.clone(),
+            ..header(SERIALIZED_NAME, &source.file, source.file.dependency.clone())
+        };
+        Ok(Linked { file, header, protoc_indexes: source.protoc_indexes })
+    }
+
+    /// Adds files to the pool, each after its imports.
+    fn load(&mut self, imports: &[String]) -> Result<(), String> {
+        let mut open: Vec<(String, Source)> = Vec::new();
+        loop {
+            let needed = open.last().map_or(imports, |(_, source)| &source.file.dependency);
+            if let Some(name) = needed.iter().find(|name| !self.exports.contains_key(*name)).cloned() {
+                if open.iter().any(|(importer, _)| *importer == name) {
+                    return Err(format!("`{name}` imports itself, directly or through other files"));
+                }
+                let source = self.open(&name)?;
+                open.push((name, source));
+                continue;
+            }
+            let Some((name, source)) = open.pop() else { return Ok(()) };
+            let file = &source.file;
+            let visible = self.visible(&file.dependency);
+            add(&mut self.pool, &name, &source, visible).map_err(|error| format!("in `{name}`: {error}"))?;
+            let public = file.public_dependency.iter().filter_map(|at| file.dependency.get(*at as usize));
+            let mut exports = self.exported_by(public);
+            exports.insert(self.names.len());
+            self.names.push(name.clone());
+            self.exports.insert(name, exports);
+        }
+    }
+
+    fn open(&mut self, name: &str) -> Result<Source, String> {
+        let Some(text) = self.references.get(name) else {
+            let mut source = builtin::open(name).ok_or_else(|| {
+                format!(
+                    "the import `{name}` is unknown; register that file and add a reference with this name"
+                )
+            })?;
+            // The numbers of its extensions must not be used again.
+            self.budget.check_file(&mut source.file, false)?;
+            return Ok(source);
+        };
+        let source = Source::read(text, &mut self.budget).map_err(|error| format!("in `{name}`: {error}"))?;
+        if self.budget.redefines_options {
+            return Err(format!("`{name}` declares Protobuf's options; import `{}`", builtin::DESCRIPTOR));
+        }
+        Ok(source)
+    }
+
+    fn exported_by<'n>(&self, files: impl Iterator<Item = &'n String>) -> BTreeSet<usize> {
+        let mut exported = BTreeSet::new();
+        exported.extend(files.filter_map(|name| self.exports.get(name)).flatten());
+        exported
+    }
+
+    /// `prost-reflect` misses a public import of a public import, and can take exponential time for
+    /// them. So it gets a flat list.
+    fn visible(&self, imports: &[String]) -> Vec<String> {
+        self.exported_by(imports.iter()).into_iter().filter_map(|at| self.names.get(at).cloned()).collect()
+    }
+}
+
+fn header(name: &str, file: &FileDescriptorProto, dependency: Vec<String>) -> FileDescriptorProto {
+    let syntax = file.syntax.clone().filter(|syntax| syntax == "proto3");
+    FileDescriptorProto { name: Some(name.to_owned()), dependency, syntax, ..FileDescriptorProto::default() }
+}
+
+fn add(pool: &mut DescriptorPool, name: &str, source: &Source, imports: Vec<String>) -> Result<(), String> {
+    let encoded = source.received.clone().unwrap_or_else(|| source.file.encode_to_vec());
+    let encoded = source::with_header(&encoded, &header(name, &source.file, imports))?;
+    pool.decode_file_descriptor_proto(encoded.as_slice()).map_err(|error| describe(&error, &source.file))
+}
+
+/// Puts the name of the faulty declaration before an error.
+fn describe(error: &DescriptorError, file: &FileDescriptorProto) -> String {
+    let reason: String = error.to_string().chars().take(600).collect();
+    let [4, index, path @ ..] = error.path().unwrap_or_default() else { return reason };
+    let Some(message) = file.message_type.get(*index as usize) else { return reason };
+    format!("{}: {reason}", place(message, path))
+}
+
+fn place(message: &DescriptorProto, path: &[i32]) -> String {
+    let inner = match path {
+        [2, index, ..] => message.field.get(*index as usize).map(|field| field.name().to_owned()),
+        [3, index, path @ ..] => message.nested_type.get(*index as usize).map(|nested| place(nested, path)),
+        _ => None,
+    };
+    inner.map_or_else(|| message.name().to_owned(), |inner| qualified(message.name(), &inner))
+}
+
+impl Linked {
+    /// Returns the encoded `FileDescriptorProto`.
+    pub(super) fn descriptor(&self) -> Result<Vec<u8>, String> {
+        source::with_header(&self.file.encode_to_vec(), &self.header)
+    }
+
+    /// Describes a field or an enum value with a reserved name. `prost-reflect` only checks
+    /// numbers.
+    pub(super) fn used_reserved_name(&self) -> Option<String> {
+        let pool = self.file.parent_pool();
+        let in_messages = pool.all_messages().filter(|it| it.parent_file() == self.file).find_map(|it| {
+            it.reserved_names()
+                .find_map(|name| it.get_field_by_name(name))
+                .map(|it| it.full_name().to_owned())
+        });
+        let in_enums = pool.all_enums().filter(|it| it.parent_file() == self.file).find_map(|it| {
+            it.reserved_names()
+                .find_map(|name| it.get_value_by_name(name))
+                .map(|it| it.full_name().to_owned())
+        });
+        in_messages.or(in_enums).map(|name| format!("{name}: the name is reserved; use another name"))
+    }
+}
