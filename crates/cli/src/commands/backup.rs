@@ -150,6 +150,9 @@ pub(crate) struct RestoreArgs {
     /// Do not add Deny ACLs to topics that are restored without the other ACLs
     #[arg(long)]
     no_acls: bool,
+    /// Do not restore the schemas, for example because their ids have other schemas here
+    #[arg(long)]
+    no_schemas: bool,
     /// Also restore the `keys`, `permissions` or `settings` that this cluster has deleted or lost
     #[arg(long, value_name = "PART", value_delimiter = ',', conflicts_with = "topics")]
     revive: Vec<BackupPart>,
@@ -300,6 +303,7 @@ impl RestoreArgs {
             skipped_topics: self.skipped_topics,
             read_only: self.read_only,
             without_acls: self.no_acls,
+            without_schemas: self.no_schemas,
             revive: self.revive,
             accepts_dead_letters: self.accept_dead_letters,
             key: self.storage.key()?,
@@ -341,6 +345,9 @@ impl RestoreArgs {
             say!("restored {topics} with {size} and no offsets of groups; --with-offsets includes them");
         } else {
             say!("restored {topics} with {size} and the committed offsets of {groups}");
+        }
+        if restored.schemas > 0 {
+            say!("restored {} of schemas", count(restored.schemas, "version"));
         }
         if restored.keys > 0 {
             say!("restored {} of the key-value store", count(restored.keys, "key"));
@@ -406,8 +413,11 @@ fn report_missing(manifest: &Manifest, allow_missing: bool) -> Result<(), Failur
     if allow_missing { Ok(()) } else { Err(Failure::failed("the backup is not complete")) }
 }
 
-fn failure(error: BackupError) -> Failure {
+pub(super) fn failure(error: BackupError) -> Failure {
     match error {
+        BackupError::Registry(error) if error.status.is_none() => {
+            Failure::new(Exit::Unavailable, error.to_string())
+        }
         BackupError::Call(error) => error.into(),
         BackupError::Request(message) => Failure::failed(message),
         error => Failure::failed(error),

@@ -14,9 +14,10 @@ use mirror::{
     Controllers, Mirror, MirrorError,
     definition::{MirrorDefinition, Phase},
     permissions::MissingPermissions,
-    plan::{MirrorPlan, PlannedTopic, create, set_source_config},
+    plan::{MirrorPlan, PlannedTopic, create, set_schemas, set_source_config},
     promote::{Check, PromotedTopics, Promotion},
     runner,
+    schemas::SchemaMirror,
     status::{MirrorStatus, TopicStatus},
     store::MirrorStore,
     switch_back::{ReturnedRecords, SwitchBack},
@@ -26,6 +27,7 @@ use settings::{Quantity, SettingFamily};
 use tokio::time::sleep;
 
 use super::{
+    mirror_schemas::{self, SchemaPlan},
     shared::{configs::complete_setting, time::parse_timeout},
     topic::parse_setting,
 };
@@ -122,6 +124,10 @@ pub(crate) struct StartArgs {
     /// same path on their machines [default: no TLS and no login]
     #[arg(long, value_name = "FILE")]
     source_config: Option<PathBuf>,
+    /// Also copy the schema registry at this URL; the registry of this cluster then refuses new
+    /// versions until `dmq mirror promote --schemas`
+    #[arg(long, value_name = "URL")]
+    schemas: Option<String>,
     /// Number of replicas of each partition [default: as at the source]
     #[arg(long, value_name = "N", requires = "from")]
     replication_factor: Option<usize>,
@@ -156,6 +162,9 @@ pub(crate) struct PromoteArgs {
     /// Promote only this topic; can be repeated, and `*` matches any text
     #[arg(long = "topic", value_name = "NAME")]
     topics: Vec<String>,
+    /// Promote the schema registry instead of topics; the source's registry must be READONLY
+    #[arg(long, conflicts_with_all = ["topics", "quiet"])]
+    schemas: bool,
     /// How long the source must have received no records
     #[arg(long, value_name = "TIME", default_value = "5s", value_parser = parse_timeout)]
     quiet: Duration,
@@ -197,10 +206,18 @@ impl MirrorCommand {
             Self::Promote(args) => Box::pin(args.run(controllers, connection)).await,
             Self::Back { name, topics, follow, accept, source } => {
                 let mirror = source.open(&name, controllers).await?;
+                if mirror.definition.schemas.is_some() {
+                    say!(
+                        "warning: schemas that were registered here are not copied back; use `dmq schema export`"
+                    );
+                }
                 let copy = Box::pin(switch_back(&mirror, &topics, &accept, follow));
                 Box::pin(runner::while_copying_back(&mirror, copy)).await.map_err(failure)?
             }
             Self::Stop { name, delete } => {
+                if delete && Box::pin(mirror_schemas::release(&name, &controllers)).await? {
+                    return Ok(());
+                }
                 let mirror = Mirror::open(&name, controllers).await.map_err(failure)?;
                 if delete {
                     mirror.store.delete(&name).await.map_err(failure)?;
@@ -226,11 +243,15 @@ impl StartArgs {
         let source_config =
             self.source_config.map(std::path::absolute).transpose().map_err(Failure::usage)?;
         if self.from.is_empty() {
-            let mirror =
+            let mut mirror =
                 Mirror::open_with(&name, controllers, source_config.clone()).await.map_err(failure)?;
             if let Some(file) = source_config {
                 check_source(&mirror.source_access, &mirror.source.cluster).await?;
                 set_source_config(&mirror, file).await.map_err(failure)?;
+            }
+            if self.schemas.is_some() {
+                mirror.definition.schemas = self.schemas;
+                SchemaPlan::new(&mirror).await?.start(set_schemas(&mirror)).await?;
             }
             mirror.store.set_stopped(&mirror.name, false, self.external).await.map_err(failure)?;
             copy_permissions(&mirror, false).await?;
@@ -241,6 +262,7 @@ impl StartArgs {
         let definition = MirrorDefinition {
             source: self.from.iter().map(Address::to_string).collect(),
             source_config,
+            schemas: self.schemas,
             replication_factor: self.replication_factor,
             topics: self.topics,
             prefix: self.prefix,
@@ -252,7 +274,9 @@ impl StartArgs {
         };
         let mirror = Mirror::connect(name, definition, controllers).await.map_err(failure)?;
         check_source(&mirror.source_access, &mirror.source.cluster).await?;
-        let plan = MirrorPlan::new(&mirror).await.map_err(failure)?;
+        let mut plan = MirrorPlan::new(&mirror).await.map_err(failure)?;
+        let schemas = SchemaPlan::new(&mirror).await?;
+        plan.conflicts.extend_from_slice(&schemas.conflicts);
         plan.warnings.iter().for_each(|warning| say!("warning: {warning}"));
         plan.conflicts.iter().for_each(|conflict| say!("conflict: {conflict}"));
         if !self.dry_run && !plan.conflicts.is_empty() {
@@ -260,7 +284,7 @@ impl StartArgs {
         }
         copy_permissions(&mirror, self.dry_run).await?;
         if !self.dry_run {
-            create(&mirror).await.map_err(failure)?;
+            schemas.start(create(&mirror)).await?;
             let next = if self.external { "run `dmq mirror run`" } else { "see `dmq mirror status`" };
             say!("created mirror `{}`; {next}", mirror.name);
             if let Some(file) = mirror.definition.source_config.as_ref().filter(|_| !self.external) {
@@ -273,10 +297,8 @@ impl StartArgs {
 }
 
 impl PromoteArgs {
-    async fn run(self, controllers: Controllers, connection: &ConnectionArgs) -> Result<(), Failure> {
-        let mirror = self.source.open(&self.name, controllers).await?;
-        let promotion = Promotion::new(&mirror, &self.topics).await.map_err(failure)?;
-        let mut checks = promotion.check(self.quiet).await;
+    /// Prints the checks. Returns whether all of them are met or accepted.
+    fn report(&self, mut checks: Vec<Check>, connection: &ConnectionArgs) -> Result<bool, Failure> {
         for subject in self.accept.iter().filter(|it| checks.iter().all(|check| check.subject != **it)) {
             say!("warning: --accept '{subject}' names none of the checks; copy a name from their list");
         }
@@ -286,7 +308,46 @@ impl PromoteArgs {
         }
         let is_ready = checks.iter().all(|check| check.is_met);
         connection.output.emit(&CheckList(checks.into_iter().map(CheckReport::from).collect()))?;
-        if !is_ready && !self.force {
+        Ok(is_ready)
+    }
+
+    async fn promote_schemas(
+        &self,
+        schemas: Option<SchemaMirror<'_>>,
+        connection: &ConnectionArgs,
+    ) -> Result<(), Failure> {
+        let name = &self.name;
+        let advice = format!("add it with `dmq mirror start {name} --schemas URL`");
+        let schemas = schemas
+            .ok_or_else(|| Failure::failed(format!("mirror `{name}` copies no registry; {advice}")))?;
+        let (checks, content) = schemas.check().await.map_err(failure)?;
+        if !self.report(checks, connection)? && !self.force {
+            return Err(Failure::failed("the schemas are not ready; nothing was changed"));
+        }
+        if self.dry_run {
+            return Ok(());
+        }
+        let own = schemas.promote(content, self.force).await.map_err(failure)?;
+        if own > 0 {
+            say!("this cluster keeps {} that the source does not have", count(own, "version"));
+        }
+        say!("promoted the schemas; point `schema.registry.url` of the clients at this cluster");
+        Ok(())
+    }
+
+    async fn run(self, controllers: Controllers, connection: &ConnectionArgs) -> Result<(), Failure> {
+        let mirror = self.source.open(&self.name, controllers).await?;
+        let schemas = SchemaMirror::open(&mirror).await.map_err(failure)?;
+        if self.schemas {
+            return Box::pin(self.promote_schemas(schemas, connection)).await;
+        }
+        let promotion = Promotion::new(&mirror, &self.topics).await.map_err(failure)?;
+        let mut checks = promotion.check(self.quiet).await;
+        // The source is quiet by now, so the schemas of all its records exist.
+        if let Some(schemas) = &schemas {
+            checks.extend(Box::pin(schemas.check_before_topics(self.dry_run)).await);
+        }
+        if !self.report(checks, connection)? && !self.force {
             // After an interrupted promotion, no process copies the topics, so they would never
             // become ready unless the promotion is canceled.
             if !self.dry_run && promotion.cancel().await.map_err(failure)? {
@@ -443,8 +504,10 @@ fn print_problems(status: &MirrorStatus) {
     if let Some(error) = &status.source_error {
         say!("mirror `{mirror}`: the source does not respond: {error}");
     }
-    let is_copying =
-        status.topics.is_empty() || status.topics.iter().any(|topic| topic.phase != Phase::Promoted);
+    let is_copying = status.topics.is_empty()
+        || status.topics.iter().any(|topic| topic.phase != Phase::Promoted)
+        || status.schemas.as_ref().is_some_and(|schemas| !schemas.promoted);
+    status.schemas.iter().for_each(|schemas| mirror_schemas::print_problems(mirror, schemas));
     if status.stopped {
         say!("mirror `{mirror}` is stopped; continue with `dmq mirror start {mirror}`");
     } else if status.runner.is_none() && is_copying {
@@ -469,8 +532,9 @@ fn print_problems(status: &MirrorStatus) {
     }
 }
 
-fn failure(error: MirrorError) -> Failure {
+pub(super) fn failure(error: MirrorError) -> Failure {
     match error {
+        MirrorError::Read(error @ backup::BackupError::Registry(_)) => super::backup::failure(error),
         MirrorError::Call(error) => error.into(),
         MirrorError::Cluster(error) => error.into(),
         MirrorError::Produce(error) => error.into(),
@@ -515,6 +579,16 @@ impl Render for StatusList {
                     topic.name.clone(),
                     phase(topic).to_owned(),
                     or_dash(topic.lag),
+                    or_dash(mirror.runner.clone()),
+                ]);
+            }
+            if let Some(schemas) = &mirror.schemas {
+                table.row([
+                    mirror.mirror.clone(),
+                    "(schemas)".to_owned(),
+                    format!("({})", count(schemas.versions, "version")),
+                    mirror_schemas::phase(schemas).to_owned(),
+                    "-".to_owned(),
                     or_dash(mirror.runner.clone()),
                 ]);
             }

@@ -6,6 +6,7 @@
 //! | [`Connection`] | pipelined requests to one broker, with timeouts and limits |
 //! | [`Cluster`] | metadata, shared connections, offsets, topics and their settings |
 //! | [`ForeignCluster`] | TLS and logins for a cluster to which this process does not belong |
+//! | [`RegistrySettings`] | the same for the schema registry of such a cluster |
 //! | [`Producer`] | writes batches, idempotently and in order |
 //! | [`TransactionalProducer`] | writes records and group offsets atomically |
 //! | [`Consumer`] | reads assigned partitions |
@@ -48,7 +49,7 @@ pub use connection::{
 pub use consumer::{ConsumeError, Consumer, ConsumerOptions, FetchedRecords, IsolationLevel, StartAt};
 pub use disk_usage::DiskUsage;
 pub use fetch_session::FetchSession;
-pub use foreign::{ForeignCluster, UserCredentials};
+pub use foreign::{ForeignCluster, RegistrySettings, UserCredentials};
 pub use group::{
     AssignmentChange, ChangeKind, CommittedOffset, CommittedOffsets, GroupError, GroupMember, GroupMetadata,
     GroupOptions, GroupProtocol, GroupView,

@@ -5,7 +5,10 @@ use std::{
     time::Duration,
 };
 
-use common::{TopicName, topic_name::JOBS_TOPIC};
+use common::{
+    TopicName,
+    topic_name::{JOBS_TOPIC, SCHEMA_REGISTRY_TOPIC},
+};
 use metadata_client::{HttpClient, MetadataClient, api};
 use metadata_core::snapshot::Record;
 use serde_json::value::RawValue;
@@ -38,6 +41,12 @@ impl Controllers {
         }
         let existing = topic_names(&self.metadata.call(&api::snapshot()).await?);
         let Some(hidden) = topics.intersection(&existing).next() else { return Ok(()) };
+        if hidden == SCHEMA_REGISTRY_TOPIC {
+            let advice = format!("use a user with Read on `{hidden}`");
+            return Err(BackupError::Request(format!(
+                "the backup would lack the schemas of its records; {advice}"
+            )));
+        }
         Err(BackupError::Request(format!(
             "the backup would lack topic `{hidden}`, which you may not describe; use a user with Read on \
              all topics, or select topics with --topic"

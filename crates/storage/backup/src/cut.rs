@@ -10,6 +10,7 @@
 //!    `__jobs` comes before the other topics, because it stores the read positions in delay topics.
 //! 5. Release the markers. The records are copied later.
 //! 6. Read the topics again. A new partition can hold the results of consumed records.
+//! 7. Read the end of `__schema_registry`. Each record below the other ends then has its schema.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -19,7 +20,7 @@ use std::{
 use common::{
     Offset, PartitionId,
     pool::BACKUP_CLIENT_ID,
-    topic_name::{INTERNAL_TOPICS, JOBS_TOPIC},
+    topic_name::{INTERNAL_TOPICS, JOBS_TOPIC, SCHEMA_REGISTRY_TOPIC},
 };
 use futures_util::{
     StreamExt as _, TryStreamExt as _,
@@ -224,7 +225,11 @@ impl Source {
             controllers.check_not_hidden(omitted).await?;
         }
         cluster.topics.retain(|name, _| is_requested(name) && is_copied(name));
-        if let Some(missing) = only.iter().find(|name| !cluster.topics.contains_key(name.as_str())) {
+        let is_registry =
+            |name: &str| name == SCHEMA_REGISTRY_TOPIC && metadata.as_deref().is_some_and(has_registry);
+        if let Some(missing) =
+            only.iter().find(|name| !cluster.topics.contains_key(name.as_str()) && !is_registry(name))
+        {
             return Err(BackupError::Request(format!("topic `{missing}` does not exist")));
         }
         let partitions = cluster.topics.values().flat_map(|topic| {
@@ -287,11 +292,10 @@ impl Source {
         let is_late = self.add_new_partitions(only, &mut selection, &mut ends).await?;
         let Selection { cluster, metadata, partitions } = selection;
         let partitions: Vec<TopicPartition> = partitions.into_keys().collect();
-        let topics: Vec<_> = cluster.topics.into_values().collect();
         let starts = self.offsets(&partitions, OffsetSpec::Earliest).await;
-        let mut configs = self.configs(metadata.as_deref(), topics.iter().map(|topic| &*topic.name)).await?;
+        let mut configs = self.configs(metadata.as_deref(), cluster.topics.keys().map(|it| &**it)).await?;
         let defaults = metadata.as_deref().map(topic_defaults).unwrap_or_default();
-        let topics = topics.into_iter().map(|topic| {
+        let topics = cluster.topics.into_values().map(|topic| {
             let range = |id: PartitionId| {
                 let partition = TopicPartition::new(topic.name.to_string(), id);
                 let offset = |offsets: &Ends| offsets.get(&partition).copied().flatten();
@@ -314,7 +318,9 @@ impl Source {
                 leaders,
             }
         });
-        let topics = topics.collect();
+        let registry = Box::pin(self.cut_registry(metadata.as_deref())).await?;
+        let mut topics: Vec<_> = topics.chain(registry).collect();
+        topics.sort_by(|one, other| one.name.cmp(&other.name));
         let cut = Cut {
             cluster_id: cluster.cluster_id,
             has_whole_transactions: is_whole && !is_late,
@@ -328,6 +334,40 @@ impl Source {
             topics,
         };
         Ok((cut, is_late))
+    }
+
+    /// Returns the topic of the schema registry, which every backup includes. Call this after all
+    /// other ends are read: the first registration can create the topic until then.
+    async fn cut_registry(
+        &self,
+        metadata: Option<&[Box<RawValue>]>,
+    ) -> Result<Option<CutTopic>, BackupError> {
+        let Some((controllers, metadata)) = self.controllers.as_ref().zip(metadata) else { return Ok(None) };
+        let only = BTreeSet::from([SCHEMA_REGISTRY_TOPIC.to_owned()]);
+        let existing = controllers.metadata.call(&api::latest_topics()).await?;
+        let Some(found) = existing.into_iter().find(|it| it.topic_name.as_str() == SCHEMA_REGISTRY_TOPIC)
+        else {
+            if has_registry(metadata) {
+                controllers.check_not_hidden(only).await?;
+            }
+            return Ok(None);
+        };
+        let known = self.current_metadata(&only).await?;
+        let Some(topic) = known.topics.get(SCHEMA_REGISTRY_TOPIC) else { return Ok(None) };
+        let partitions: Vec<_> =
+            topic.partition_ids().map(|id| TopicPartition::new(SCHEMA_REGISTRY_TOPIC, id)).collect();
+        let ends = self.offsets(&partitions, OffsetSpec::Latest).await;
+        let starts = self.offsets(&partitions, OffsetSpec::Earliest).await;
+        let range = |partition| Some(((*starts.get(partition)?)?, (*ends.get(partition)?)?));
+        Ok(Some(CutTopic {
+            name: SCHEMA_REGISTRY_TOPIC.to_owned(),
+            id: topic.id,
+            replication_factor: topic.partitions.first().map_or(1, |partition| partition.replicas.len()),
+            config: TopicConfig::new(&found.configs),
+            configs: found.configs,
+            partitions: partitions.iter().map(range).collect(),
+            leaders: topic.partitions.iter().map(|partition| partition.leader).collect(),
+        }))
     }
 
     /// Returns metadata with all requested topics and partitions that were created before the call.
@@ -546,7 +586,11 @@ impl Source {
     }
 }
 
-/// Whether the topic is internal. `__jobs` is the only internal topic that is backed up.
+fn has_registry(metadata: &[Box<RawValue>]) -> bool {
+    topic_names(metadata).contains(SCHEMA_REGISTRY_TOPIC)
+}
+
+/// Whether the topic is internal. Backups copy only two of them: `__jobs` and `__schema_registry`.
 pub fn is_internal_topic(name: &str) -> bool {
     INTERNAL_TOPICS.contains(&name) || name == KAFKA_INTERNAL_TOPIC
 }

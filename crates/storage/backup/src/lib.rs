@@ -11,6 +11,7 @@
 //! | [`defaults`] | keeps the defaults of another cluster from deleting copied records |
 //! | `keys` | copies and restores the key-value store |
 //! | [`import`] | sends record batches to a topic, where they keep their offsets |
+//! | [`schemas`] | copies schemas between registries, where they keep their ids |
 //! | [`create`], [`verify`], [`expire`], [`restore`] | the operations of `dmq backup` |
 //!
 //! The source can be any cluster that implements the Kafka protocol. `OVERVIEW.md` describes the
@@ -34,6 +35,7 @@ pub mod manifest;
 mod names;
 pub mod replicas;
 pub mod restore;
+pub mod schemas;
 mod share_states;
 pub mod verify;
 

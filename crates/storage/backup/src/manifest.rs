@@ -54,7 +54,7 @@ pub struct Manifest {
     /// The key-value store. Absent if it was never used or if the backup is partial.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keys: Option<StoredKeys>,
-    /// The topics, sorted by name. `__jobs` is the only internal one.
+    /// The topics, sorted by name. `__jobs` and `__schema_registry` are the only internal ones.
     pub topics: Vec<TopicBackup>,
 }
 

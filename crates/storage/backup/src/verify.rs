@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use common::topic_name::SCHEMA_REGISTRY_TOPIC;
 use futures_util::{StreamExt as _, stream};
 use http_api::kv::KeyInfo;
 use object_storage::ObjectStorage;
@@ -11,6 +12,7 @@ use crate::{
     cut::GroupOffset,
     manifest::{Manifest, ObjectRef, StoredFile},
     names::{BACKUPS, OBJECTS},
+    schemas::read_backup,
 };
 
 /// The number of objects that are read concurrently. Each can be up to 64 MiB.
@@ -55,6 +57,9 @@ pub fn verify<'a>(
         let mut checks = checks.buffer_unordered(CONCURRENT_READS);
         while let Some(checked) = checks.next().await {
             verified.damage.extend(damage_of(checked)?);
+        }
+        if let Some(topic) = manifest.topic(SCHEMA_REGISTRY_TOPIC).filter(|_| verified.damage.is_empty()) {
+            verified.damage.extend(damage_of(read_backup(storage, topic).await.map(drop))?);
         }
         verified.damage.extend(damage_of(check_metadata(storage, manifest, key).await)?);
         verified

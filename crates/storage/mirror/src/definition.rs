@@ -26,6 +26,9 @@ pub struct MirrorDefinition {
     /// own disk, so that the cluster stores no secrets.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source_config: Option<PathBuf>,
+    /// The URLs of the source's schema registry, if it is copied.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub schemas: Option<String>,
     /// The number of replicas of new topics, instead of the one at the source.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replication_factor: Option<usize>,

@@ -15,6 +15,7 @@
 //! | [`runner`] | selects the process that copies |
 //! | [`recovery`] | suspends the mirrors in a recovered key-value store |
 //! | [`permissions`] | compares and copies ACLs and quotas |
+//! | [`schemas`] | copies and promotes the schema registry |
 //! | [`plan`], [`status`], [`promote`], [`switch_back`] | the operations of `dmq mirror` |
 //!
 //! `OVERVIEW.md` describes the rules and the failures that they prevent.
@@ -41,6 +42,7 @@ mod record_scan;
 pub mod recovery;
 mod returned_records;
 pub mod runner;
+pub mod schemas;
 mod source_writer;
 pub mod status;
 pub mod store;

@@ -14,6 +14,7 @@ use crate::{
     deleted_keys,
     follower::{Exchange, Follower},
     partition_copy::CopyClients,
+    schemas,
     store::MirrorStore,
 };
 
@@ -32,6 +33,8 @@ pub struct Mirror {
     pub source: Source,
     /// The TLS settings and the login for the source.
     pub source_access: Arc<ForeignCluster>,
+    /// The file with these settings, which also has those for the source's registry.
+    pub source_config: Option<PathBuf>,
     /// The cluster that receives the records.
     pub target: Source,
     /// Clients for the target cluster's REST APIs.
@@ -65,12 +68,12 @@ impl Mirror {
         let client_id = format!("{}{name}", common::pool::MIRROR_CLIENT_IDS);
         let connection = ConnectionOptions { client_id, ..ConnectionOptions::default() };
         let options = ClusterOptions { connection, max_block: SOURCE_TIMEOUT, ..ClusterOptions::default() };
-        let source_access =
-            ForeignCluster::new(addresses, source_config.or_else(|| definition.source_config.clone()));
+        let source_config = source_config.or_else(|| definition.source_config.clone());
+        let source_access = ForeignCluster::new(addresses, source_config.clone());
         let source = Source { cluster: source_access.client(options), controllers: None };
         let target = Source::find(controllers.clone()).await?;
         let store = MirrorStore::new(controllers.metadata.clone());
-        Ok(Self { name, definition, source, source_access, target, controllers, store })
+        Ok(Self { name, definition, source, source_access, source_config, target, controllers, store })
     }
 
     /// Connects to both clusters of an existing mirror.
@@ -119,6 +122,7 @@ impl Mirror {
         tokio::select! {
             () = Follower::new(self, &exchange).run() => {}
             () = Box::pin(deleted_keys::watch(self)) => {}
+            () = Box::pin(schemas::follow(self)) => {}
             () = copy_records(&mut copier, &exchange) => {}
         }
     }

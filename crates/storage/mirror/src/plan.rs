@@ -216,6 +216,16 @@ pub async fn set_source_config(mirror: &Mirror, file: PathBuf) -> Result<(), Mir
     mirror.store.put_definition(&mirror.name, &found.value, found.revision).await
 }
 
+/// Stores the URLs of the source's schema registry.
+///
+/// # Errors
+/// Returns the same errors as [`set_source_config`].
+pub async fn set_schemas(mirror: &Mirror) -> Result<(), MirrorError> {
+    let mut found = mirror.store.definition(&mirror.name).await?;
+    found.value.schemas.clone_from(&mirror.definition.schemas);
+    mirror.store.put_definition(&mirror.name, &found.value, found.revision).await
+}
+
 fn queue_conflict(name: &str, target: &TopicName) -> String {
     format!(
         "queue `{name}` of this cluster would deliver the copied records to `{target}`; use --prefix, or run \

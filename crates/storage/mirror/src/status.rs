@@ -9,6 +9,7 @@ use crate::{
     Mirror, MirrorError,
     definition::{MirrorDefinition, MissingRecords, PartitionFailure, Phase},
     offsets::MirrorOffsets,
+    schemas::SchemaCopy,
     store::MirrorStore,
 };
 
@@ -26,6 +27,9 @@ pub struct MirrorStatus {
     /// The error that prevented reading the source's offsets.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub source_error: Option<String>,
+    /// The progress of the schemas, if the mirror copies a registry.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub schemas: Option<SchemaCopy>,
     /// The topics, sorted by their names at the source.
     pub topics: Vec<TopicStatus>,
 }
@@ -103,6 +107,7 @@ impl MirrorStatus {
             stopped: definition.stopped,
             runner: store.runner(name).await?,
             source_error,
+            schemas: if definition.schemas.is_some() { store.schemas(name).await? } else { None },
             topics: topics.collect(),
         })
     }

@@ -5,6 +5,7 @@
 //! |---|---|
 //! | `_mirrors/definitions/NAME` | [`MirrorDefinition`] |
 //! | `_mirrors/topics/NAME/TOPIC` | [`MirroredTopic`], by the name at the source |
+//! | `_mirrors/schemas/NAME` | [`SchemaCopy`] |
 //! | `_mirrors/runners/NAME` | the copying process; the key expires with its session |
 //! | `_mirrors/runners/NAME/back` | the same for the process that copies back |
 //! | `_mirrors/groups/NAME/CLUSTER/GROUP/TOPIC/RANGE` | committed offsets that the mirror wrote |
@@ -32,10 +33,12 @@ use serde_json::value::to_raw_value;
 use crate::{
     MirrorError,
     definition::{MirrorDefinition, MirroredTopic},
+    schemas::SchemaCopy,
 };
 
 pub(crate) const DEFINITIONS: &str = "_mirrors/definitions/";
 pub(crate) const TOPICS: &str = "_mirrors/topics/";
+const SCHEMAS: &str = "_mirrors/schemas/";
 const RUNNERS: &str = "_mirrors/runners/";
 const GROUPS: &str = "_mirrors/groups/";
 
@@ -198,6 +201,52 @@ impl MirrorStore {
         }
     }
 
+    /// Returns the progress of a mirror's schemas, if it copies a registry.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`definitions`](Self::definitions).
+    pub async fn schemas(&self, mirror: &str) -> Result<Option<SchemaCopy>, MirrorError> {
+        Ok(self.get(&format!("{SCHEMAS}{mirror}")).await?.map(|state| state.value))
+    }
+
+    pub(crate) async fn put_schemas(&self, mirror: &str, state: &SchemaCopy) -> Result<(), MirrorError> {
+        let key = format!("{SCHEMAS}{mirror}");
+        let revision = self.get::<IgnoredAny>(&key).await?.map_or(Revision(0), |found| found.revision);
+        self.put(&key, state, revision, None)
+            .await?
+            .map(drop)
+            .ok_or_else(|| changed("the state of the schemas"))
+    }
+
+    /// Deletes the progress of a mirror's schemas.
+    ///
+    /// # Errors
+    /// Returns an error if the controller does not respond.
+    pub async fn delete_schemas(&self, mirror: &str) -> Result<(), MirrorError> {
+        let key = format!("{SCHEMAS}{mirror}");
+        if self.get::<IgnoredAny>(&key).await?.is_some() {
+            self.metadata.call(&api::kv::delete(&key, None)).await?;
+        }
+        Ok(())
+    }
+
+    /// Changes the progress of a mirror's schemas, unless the mirror has been deleted.
+    pub(crate) async fn update_schemas(
+        &self,
+        mirror: &str,
+        change: impl Fn(&mut SchemaCopy),
+    ) -> Result<(), MirrorError> {
+        let key = format!("{SCHEMAS}{mirror}");
+        while let Some(before) = self.get::<SchemaCopy>(&key).await? {
+            let mut state = before.value.clone();
+            change(&mut state);
+            if state == before.value || self.put(&key, &state, before.revision, None).await?.is_some() {
+                break;
+            }
+        }
+        Ok(())
+    }
+
     /// Returns the committed offsets that the mirror has written to a cluster, keyed by group and
     /// partition range.
     pub(crate) async fn written_offsets(
@@ -239,6 +288,7 @@ impl MirrorStore {
     /// Returns an error if the controller does not respond.
     pub async fn delete(&self, mirror: &str) -> Result<(), MirrorError> {
         self.metadata.call(&api::kv::delete(&format!("{DEFINITIONS}{mirror}"), None)).await?;
+        self.delete_schemas(mirror).await?;
         for prefix in [TOPICS, GROUPS] {
             let prefix = format!("{prefix}{mirror}/");
             let found = self.list::<IgnoredAny>(&prefix, Consistency::Linearizable).await?;
@@ -358,7 +408,7 @@ mod tests {
 
     #[test]
     fn only_administrators_can_write_the_keys() {
-        for prefix in [DEFINITIONS, TOPICS, RUNNERS, GROUPS] {
+        for prefix in [DEFINITIONS, TOPICS, SCHEMAS, RUNNERS, GROUPS] {
             assert!(prefix.starts_with(MIRROR_KEYS), "{prefix}");
         }
     }

@@ -22,7 +22,7 @@ export const mirrorNames = async () => (await entries('_mirrors/definitions/')).
 
 /** @param {any} topic */
 const phaseOf = ({ phase, failures }) => (phase === 'copying' ? (failures.length ? 'failed' : 'copying') : phase === 'promoted' ? phase : 'promotion');
-const isPromoted = (/** @type {any} */ { topics }) => topics.length > 0 && topics.every((/** @type {any} */ it) => it.phase === 'promoted');
+const isPromoted = (/** @type {any} */ { topics, schemas }) => schemas?.promoted !== false && topics.length > 0 && topics.every((/** @type {any} */ it) => it.phase === 'promoted');
 
 /** The records that a mirror still has to copy, or `null` if a lag is unknown. @param {any} mirror */
 function lagOf({ topics }) {
@@ -33,6 +33,7 @@ function lagOf({ topics }) {
 /** Completes the sentence that begins with the name. @param {any} mirror @returns {['ok' | 'warn' | 'bad' | 'off', string]} */
 export function stateOf(mirror) {
   const failed = mirror.topics.filter((/** @type {any} */ it) => phaseOf(it) === 'failed'), lag = lagOf(mirror);
+  if (mirror.schemas?.error && !mirror.stopped) return ['bad', 'cannot copy the schemas'];
   if (isPromoted(mirror)) return ['off', 'is promoted'];
   if (mirror.stopped) return ['off', 'is stopped'];
   if (failed.length) return ['bad', `cannot copy ${names(failed.map((/** @type {any} */ it) => it.topic))}`];
@@ -46,6 +47,7 @@ function problemsOf(mirror) {
   const name = shell(mirror.mirror), isIdle = !mirror.runner && !mirror.stopped && !isPromoted(mirror);
   return [
     ...(mirror.sourceError && !isPromoted(mirror) ? [`The source does not respond to the console: ${mirror.sourceError}`] : []),
+    ...(mirror.schemas?.error ? [`Schemas: ${mirror.schemas.error}.`] : []),
     ...(!isIdle ? [] : [mirror.external ? `It needs its own process. Start it with \`dmq mirror run ${name}\`.` : `If this lasts, look for \`mirror.failed\` in the logs of the brokers, or run \`dmq mirror run ${name}\`.`]),
     ...mirror.topics.flatMap((/** @type {any} */ { topic, phase, failures, missing, keepsRecords }) => [
       ...failures.map((/** @type {any} */ it) => `${topic}${it.partition == null ? '' : `-${it.partition}`}: ${it.reason}.`),

@@ -121,7 +121,16 @@ pub(crate) async fn delete(
 ) -> Result<StatusCode, ProblemResponse> {
     let user = ClusterUser::of(&console, &Method::DELETE, &headers).await?;
     let store = MirrorStore::new(user.metadata.clone());
-    find(&user, &store, &name).await?.ok_or_else(|| unknown(&name))?;
+    let definition = find(&user, &store, &name).await?.ok_or_else(|| unknown(&name))?;
+    if definition.schemas.is_some()
+        && !store.schemas(&name).await.map_err(problem)?.is_some_and(|it| it.promoted)
+    {
+        let detail = format!(
+            "mirror `{name}` fills the schema registry; run `dmq mirror stop {name} --delete`, which also lets \
+             the registry accept new versions"
+        );
+        return Err(Problem::new(ErrorCode::InvalidRequest, detail).into());
+    }
     store.delete(&name).await.map_err(problem)?;
     Ok(StatusCode::NO_CONTENT)
 }

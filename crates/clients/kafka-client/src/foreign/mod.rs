@@ -4,6 +4,7 @@
 //! again regularly, so that secrets can be rotated. Errors never quote its values.
 
 mod properties;
+mod registry;
 mod sasl;
 mod settings;
 mod token;
@@ -14,6 +15,7 @@ use runtime::blocking;
 use tokio::{sync::Mutex, time::Instant};
 use transport::{PasswordLogin, Stream, Tls};
 
+pub use self::registry::RegistrySettings;
 use self::{
     sasl::SaslLogin,
     settings::{ClientSettings, Encryption},

@@ -58,6 +58,16 @@ impl ClientSettings {
     }
 }
 
+/// Creates a connector from the settings that begin with `ssl.`, and refuses unknown ones. Blocks.
+pub(super) fn read_tls(settings: Properties, directory: &Path) -> Result<WebConnector, String> {
+    let mut reader = SettingsReader { unused: settings, directory };
+    let connector = reader.tls()?;
+    match reader.unused.keys().find(|name| name.starts_with("ssl.") && !IMPLIED.contains(&name.as_str())) {
+        Some(name) => Err(format!("`{name}` is not supported; correct or remove it")),
+        None => Ok(connector),
+    }
+}
+
 impl SettingsReader<'_> {
     fn read(mut self, bootstrap: &[Address]) -> Result<ClientSettings, String> {
         let listed = self.take(&["bootstrap.servers"]).unwrap_or_default();

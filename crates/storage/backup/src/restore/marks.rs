@@ -214,6 +214,20 @@ pub(super) async fn has_part(
     Ok(!list(controllers, part_key(origin, part)).await?.is_empty())
 }
 
+/// Records that the schemas of a backup are restored. This mark is never removed.
+pub(super) async fn write_schemas(controllers: &Controllers, backup: &str) -> Result<(), BackupError> {
+    put(controllers, &schemas_key(backup), &true).await
+}
+
+/// Whether the schemas of a backup have been restored.
+pub(super) async fn has_schemas(controllers: &Controllers, backup: &str) -> Result<bool, BackupError> {
+    Ok(!list(controllers, schemas_key(backup)).await?.is_empty())
+}
+
+fn schemas_key(backup: &str) -> String {
+    format!("{RESTORE_KEYS}{backup}/schemas")
+}
+
 /// Topic names contain no `/`, so this is never the mark of a topic.
 fn part_key(origin: &str, part: BackupPart) -> String {
     format!("{RESTORE_KEYS}{origin}/{}", part.name())

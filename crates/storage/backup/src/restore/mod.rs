@@ -7,6 +7,7 @@
 //! - [`history`]: finds the keys, permissions and settings that must not return.
 //! - `dead_letters`: finds dead letters that name an unrelated topic.
 //! - `reader`: reads the records from the objects.
+//! - `schemas`: imports the schemas, and raises the next ids.
 //! - `groups`: sets the committed offsets of groups.
 //! - `jobs`: lets restored queues resume reading their delay topics.
 //! - `metadata`: settings, users, ACLs and quotas.
@@ -24,7 +25,8 @@ mod metadata;
 mod options;
 mod permissions;
 pub mod plan;
-mod reader;
+pub(crate) mod reader;
+mod schemas;
 mod topic;
 
 use common::topic_name::JOBS_TOPIC;
@@ -38,6 +40,8 @@ pub use self::{
 };
 use crate::{BackupError, BackupTask, cut::Source, import::wait_until_writable, keys, manifest::Manifest};
 
+const FOREIGN_TARGET: &str = "backups can be restored only to a DistributedMQ cluster";
+
 /// The result of a restore.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct RestoredBackup {
@@ -47,6 +51,8 @@ pub struct RestoredBackup {
     pub bytes: u64,
     /// The number of keys restored to the key-value store.
     pub keys: usize,
+    /// The number of schema versions that were added to the registry.
+    pub schemas: usize,
     /// The groups whose offsets were set.
     pub groups: Vec<String>,
     /// The groups that have members and therefore keep their offsets.
@@ -71,8 +77,7 @@ pub fn restore<'a>(
 ) -> BackupTask<'a, RestoredBackup> {
     Box::pin(async move {
         let Some(controllers) = &target.controllers else {
-            let reason = "backups can be restored only to a DistributedMQ cluster";
-            return Err(BackupError::Request(reason.to_owned()));
+            return Err(BackupError::Request(FOREIGN_TARGET.to_owned()));
         };
         if !plan.conflicts.is_empty() {
             return Err(BackupError::Request(plan.conflicts.join("; ")));
@@ -85,6 +90,7 @@ pub fn restore<'a>(
             metadata::restore(controllers, storage, manifest, options, &plan.history, &mut restored).await?;
             keys::restore(controllers, storage, manifest, options, &plan.history, &mut restored).await?;
         }
+        restored.schemas = Box::pin(schemas::restore(controllers, manifest, plan)).await?;
         // Brokers compact no read-only topic while `__jobs` is read-only. It is created early only
         // if necessary, because it cannot be deleted to restore another backup.
         let created_early = match plan.topics.iter().find(|topic| topic.name == JOBS_TOPIC && !topic.exists) {

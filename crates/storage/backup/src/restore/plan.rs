@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use access::AclBinding;
-use common::topic_name::JOBS_TOPIC;
+use common::topic_name::{JOBS_TOPIC, SCHEMA_REGISTRY_TOPIC};
 use http_api::TopicInfo;
 use metadata_client::api;
 use object_storage::ObjectStorage;
@@ -11,7 +11,7 @@ use settings::{Configs, TopicConfig, broker_config, topic_config};
 
 use super::{
     RestoreOptions, dead_letters, denials, fit, history::RestoreHistory, jobs::DelayTopics,
-    marks::TopicOwners,
+    marks::TopicOwners, schemas,
 };
 use crate::{
     BackupError,
@@ -19,6 +19,7 @@ use crate::{
     defaults::{BrokerDefaults, of_protected_topic},
     manifest::{Manifest, PartitionBackup, TopicBackup},
     replicas::ReplicaPolicy,
+    schemas::RegistryContent,
 };
 
 /// A preview of what a restore will do.
@@ -32,6 +33,8 @@ pub struct RestorePlan {
     /// Ways in which the result will differ from the backup.
     pub warnings: Vec<String>,
     pub(crate) history: RestoreHistory,
+    /// The schemas to import, if the backup has a registry.
+    pub(crate) schemas: Option<RegistryContent>,
 }
 
 /// A topic to restore.
@@ -110,6 +113,7 @@ impl RestorePlan {
             plan.conflicts.extend(Box::pin(conflicts).await?);
         }
         Box::pin(denials::plan(controllers, storage, manifest, options, &mut plan)).await?;
+        Box::pin(schemas::plan(controllers, storage, manifest, options, &existing, &mut plan)).await?;
         if options.topics.is_empty() && is_encrypted && options.key.is_none() {
             let warning =
                 "users, ACLs, quotas, settings and keys are encrypted and will be missing without --key-file";
@@ -319,6 +323,8 @@ fn selected_topics<'a>(
         let reason = "job queues cannot be restored separately; replace --topic with --resume";
         return Err(BackupError::Request(reason.to_owned()));
     }
+    // Each restore imports the state of this topic instead.
+    topics.retain(|topic| topic.name != SCHEMA_REGISTRY_TOPIC);
     if let Some(name) = options.new_name.as_ref().filter(|name| is_internal_topic(name)) {
         return Err(BackupError::Request(format!("`{name}` is an internal topic; give --as another name")));
     }

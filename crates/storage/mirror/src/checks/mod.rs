@@ -48,7 +48,7 @@ impl Check {
         Self::new(subject, false, detail.into())
     }
 
-    fn warning(subject: &str, detail: impl Into<String>) -> Self {
+    pub(crate) fn warning(subject: &str, detail: impl Into<String>) -> Self {
         Self { is_warning: true, ..Self::new(subject, true, detail.into()) }
     }
 }
@@ -134,6 +134,12 @@ pub(crate) async fn missing_features(mirror: &Mirror, known: &Metadata) -> Vec<S
         let warning = "job queues, schedules and the state of delay topics are not copied; they must be \
                        empty at the promotion";
         warnings.push(warning.to_owned());
+    }
+    let has_registry = ["_schemas", common::topic_name::SCHEMA_REGISTRY_TOPIC]
+        .iter()
+        .any(|name| known.topics.contains_key(*name));
+    if has_registry && mirror.definition.schemas.is_none() {
+        warnings.push("the source has a schema registry; add `--schemas URL` to copy it".to_owned());
     }
     warnings
 }

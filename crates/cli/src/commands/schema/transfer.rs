@@ -1,0 +1,121 @@
+//! `dmq schema import` and `dmq schema export`: copy a registry with its ids.
+
+use std::{
+    io::{self, Write},
+    path::PathBuf,
+};
+
+use backup::{
+    BackupError, Controllers,
+    schemas::{RegistryContent, SchemaRegistry, export, import},
+};
+use clap::Args;
+use http_api::schemas::{ContextName, ImportReport};
+use serde::Serialize;
+
+use crate::{
+    commands::backup::failure,
+    connection::ConnectionArgs,
+    exit::Failure,
+    output::{Render, count, say},
+};
+
+/// The other registry of an import or an export.
+#[derive(Debug, Args)]
+pub(crate) struct TransferArgs {
+    /// URL of the other registry, such as https://registry.example.com
+    url: String,
+    /// Client properties with the TLS settings and the login for the other registry [default: no
+    /// login]
+    #[arg(long, value_name = "FILE", visible_alias = "source-config")]
+    registry_config: Option<PathBuf>,
+    /// Write to this context, which has its own ids, in order to avoid conflicts
+    #[arg(long, value_name = "NAME")]
+    into_context: Option<ContextName>,
+    /// Show what would be copied, and any conflicts
+    #[arg(long)]
+    dry_run: bool,
+}
+
+impl TransferArgs {
+    pub(crate) async fn import(self, connection: &ConnectionArgs) -> Result<(), Failure> {
+        let (own, other) = self.connect(connection).await?;
+        let mut content = self.read(&other).await?;
+        let copy = async {
+            // Modes are read with the names at the source, so this precedes the move.
+            other.add_read_only_subjects(&mut content).await?;
+            content = self.move_to_context(std::mem::take(&mut content))?;
+            content.spare_settings_of(&(&own.subjects().await? - &content.subjects()));
+            import(&own, &content, self.dry_run).await
+        };
+        let report = copy.await.map_err(failure)?;
+        self.finish(connection, &content, report)
+    }
+
+    pub(crate) async fn export(self, connection: &ConnectionArgs) -> Result<(), Failure> {
+        let (own, other) = self.connect(connection).await?;
+        let mut content = self.move_to_context(self.read(&own).await?).map_err(failure)?;
+        let report = export(&other, &mut content, self.dry_run).await.map_err(failure)?;
+        self.finish(connection, &content, report)
+    }
+
+    async fn connect(
+        &self,
+        connection: &ConnectionArgs,
+    ) -> Result<(SchemaRegistry, SchemaRegistry), Failure> {
+        let other = SchemaRegistry::foreign(&self.url, self.registry_config.as_deref())
+            .await
+            .map_err(Failure::usage)?;
+        let controllers = Controllers { metadata: connection.client()?, http: connection.http() };
+        Ok((SchemaRegistry::own(&controllers).await.map_err(failure)?, other))
+    }
+
+    async fn read(&self, source: &SchemaRegistry) -> Result<RegistryContent, Failure> {
+        let content = source.read_all().await.map_err(failure)?;
+        let (versions, subjects) =
+            (count(content.versions.len(), "version"), count(content.subjects().len(), "subject"));
+        say!("read {versions} of {subjects}");
+        Ok(content)
+    }
+
+    fn move_to_context(&self, content: RegistryContent) -> Result<RegistryContent, BackupError> {
+        let moved = content.into_context(self.into_context.as_ref().unwrap_or(&ContextName::DEFAULT));
+        moved.map_err(|error| BackupError::Request(error.to_string()))
+    }
+
+    fn finish(
+        &self,
+        connection: &ConnectionArgs,
+        content: &RegistryContent,
+        report: ImportReport,
+    ) -> Result<(), Failure> {
+        content.warnings.iter().for_each(|warning| say!("warning: {warning}"));
+        for problem in &report.unparsable {
+            say!("warning: {problem}; it is served, but cannot be used to decode or validate records");
+        }
+        let conflicts = report.conflicts.len();
+        connection.output.emit(&TransferReport { report, dry_run: self.dry_run })?;
+        if conflicts == 0 {
+            return Ok(());
+        }
+        let advice = "add `--into-context NAME` to copy the schemas to a context with its own ids";
+        Err(Failure::failed(format!("stopped because of {}; {advice}", count(conflicts, "conflict"))))
+    }
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct TransferReport {
+    #[serde(flatten)]
+    report: ImportReport,
+    dry_run: bool,
+}
+
+impl Render for TransferReport {
+    fn render(&self, out: &mut dyn Write) -> io::Result<()> {
+        let ImportReport { added, unchanged, conflicts, .. } = &self.report;
+        conflicts.iter().try_for_each(|conflict| writeln!(out, "conflict: {conflict}"))?;
+        let verb = if self.dry_run { "would copy" } else { "copied" };
+        writeln!(out, "{verb} {}; the target already had {unchanged}", count(*added, "version"))
+    }
+}
