@@ -1,13 +1,16 @@
 //! All fuzz targets.
 
+mod avro;
 mod batch;
 mod fingerprint;
 mod jobs;
 mod journal;
+mod json_schema;
 mod kafka;
 mod key_value;
 mod log_object;
 mod manifests;
+mod protobuf;
 mod recovery;
 mod replication;
 mod share_groups;
@@ -32,6 +35,9 @@ pub const ALL: &[Target] = &[
     manifests::TIER_MANIFEST,
     jobs::JOBS,
     key_value::KEY_VALUE,
+    avro::AVRO,
+    protobuf::PROTOBUF,
+    json_schema::JSON_SCHEMA,
 ];
 
 /// Finds a target by its name.

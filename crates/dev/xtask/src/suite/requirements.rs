@@ -209,6 +209,7 @@ const REQUIREMENTS: &[Requirement] = &[
             ("libzstd-dev", Dpkg),
             ("rapidjson-dev", Dpkg),
             ("libcurl4-openssl-dev", Dpkg),
+            ("json-schema-test-suite", Dpkg),
         ],
         prepare: install_clients,
     },
@@ -276,6 +277,8 @@ fn install_clients() -> Result<(), String> {
         tools::GO.install()?;
     }
     eprintln!("xtask: installing Kafka clients and their test suites");
+    run_script("scripts/compat/schemas/json-schema.sh --install")?;
+    run_script("scripts/compat/schemas/avro.sh --install")?;
     run_script("scripts/compat/clients/run.sh --install && scripts/compat/suites/run.sh --install --short")
 }
 

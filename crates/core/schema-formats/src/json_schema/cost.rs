@@ -1,0 +1,189 @@
+//! Takes the steps for a validation before `boon` runs, because it has no limit of its own.
+//!
+//! The walk visits each pair of a subschema and a value that `boon` can visit, as often as `boon`
+//! can. It takes steps as it goes, so it also ends early if the number of visits is exponential.
+
+use std::hash::{DefaultHasher, Hash, Hasher};
+
+use serde_json::{Map, Value};
+
+use super::{
+    graph::{Graph, Node, NodeId, Types, float},
+    pattern::Pattern,
+    validator::Refusal,
+};
+use crate::{InvalidPayload, Steps};
+
+/// The most subschemas that are applied inside each other. This bounds the stack of `boon`.
+const DEPTH_MAX: u64 = 200;
+
+/// The state of the validator when it applies a subschema.
+#[derive(Debug, Clone, Copy, Default)]
+struct Nesting {
+    depth: u64,
+    /// The number of outer subschemas for the same value. `boon` searches them for a cycle.
+    same_value: u64,
+    /// Whether one of those has `unevaluated*`. Then each visit lists all members or items.
+    tracks_evaluation: bool,
+}
+
+pub(super) fn charge(graph: &Graph, id: NodeId, value: &Value, steps: &mut Steps) -> Result<(), Refusal> {
+    Walk { graph, steps }.visit(id, value, Nesting::default())
+}
+
+struct Walk<'a> {
+    graph: &'a Graph,
+    steps: &'a mut Steps,
+}
+
+impl Walk<'_> {
+    fn visit(&mut self, id: NodeId, value: &Value, outer: Nesting) -> Result<(), Refusal> {
+        let node = self.graph.resolved(id);
+        let tracks_evaluation =
+            outer.tracks_evaluation || node.subschemas.keys().any(|it| it.starts_with("unevaluated"));
+        if tracks_evaluation {
+            self.steps.take(match value {
+                Value::Object(members) => members.keys().map(|name| 4 + name.len() as u64 / 16).sum(),
+                Value::Array(items) => 3 * items.len() as u64,
+                _ => 0,
+            })?;
+        }
+        if node.is_simple() {
+            return Ok(self.steps.take(1 + outer.same_value / 8)?);
+        }
+        self.steps.take(4 + outer.same_value / 4)?;
+        if outer.depth == DEPTH_MAX {
+            let reason = format!("the payload needs more than {DEPTH_MAX} subschemas inside each other");
+            return Err(Refusal::Invalid(InvalidPayload::whole(reason)));
+        }
+        if !node.types().contains(Types::of(value)) {
+            return Ok(());
+        }
+        self.steps.take(node.values_steps + node.limits.len() as u64 / 2)?;
+        let inner = Nesting { depth: outer.depth + 1, ..Nesting::default() };
+        let same = Nesting { same_value: outer.same_value + 1, tracks_evaluation, ..inner };
+        match value {
+            Value::Object(members) => {
+                self.visit_object(node, members, inner)?;
+                for (_, &id) in node.dependent_schemas.iter().filter(|it| members.contains_key(it.0)) {
+                    self.visit(id, value, same)?;
+                }
+            }
+            Value::Array(items) => self.visit_array(node, items, inner)?,
+            Value::String(text) => {
+                self.steps.take(text.len() as u64 / 256)?;
+                node.pattern.iter().try_for_each(|pattern| self.search(pattern, text))?;
+            }
+            _ => {}
+        }
+        let conditions = node.subschemas.iter().filter(|it| matches!(*it.0, "not" | "if" | "then" | "else"));
+        for &id in node.all_of.iter().chain(&node.any_of).chain(&node.one_of).chain(conditions.map(|it| it.1))
+        {
+            self.visit(id, value, same)?;
+        }
+        Ok(())
+    }
+
+    fn search(&mut self, pattern: &Pattern, text: &str) -> Result<(), Refusal> {
+        match pattern.fault() {
+            Some(reason) => Err(Refusal::Unchecked(InvalidPayload::whole(reason))),
+            None => Ok(self.steps.take(pattern.steps(text))?),
+        }
+    }
+
+    fn visit_object(
+        &mut self,
+        node: &Node,
+        members: &Map<String, Value>,
+        inner: Nesting,
+    ) -> Result<(), Refusal> {
+        self.steps.take(node.names_steps)?;
+        let others =
+            node.subschema("additionalProperties").or_else(|| node.subschema("unevaluatedProperties"));
+        let names = node.subschema("propertyNames");
+        for (name, member) in members {
+            self.steps.take(1 + name.len() as u64 / 64)?;
+            let mut is_evaluated = false;
+            if let Some(&id) = node.properties.get(name) {
+                is_evaluated = true;
+                self.visit(id, member, inner)?;
+            }
+            for (pattern, id) in &node.pattern_properties {
+                // The search runs here, and again in `boon`.
+                self.search(pattern, name)?;
+                self.search(pattern, name)?;
+                if pattern.regex().is_some_and(|it| it.is_match(name)) {
+                    is_evaluated = true;
+                    self.visit(*id, member, inner)?;
+                }
+            }
+            if let Some(id) = others.filter(|_| !is_evaluated) {
+                self.visit(id, member, inner)?;
+            }
+            if let Some(id) = names {
+                self.steps.take(4)?;
+                self.visit(id, &Value::String(name.clone()), inner)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn visit_array(&mut self, node: &Node, items: &[Value], inner: Nesting) -> Result<(), Refusal> {
+        if node.has_unique_items {
+            self.find_duplicates(items)?;
+        }
+        let others = node.subschema("items").or_else(|| node.subschema("unevaluatedItems"));
+        for (&id, item) in node.prefix_items.iter().chain(others.iter().cycle()).zip(items) {
+            // `boon` keeps one error for each item that fails.
+            self.steps.take(if self.graph.resolved(id).types().contains(Types::of(item)) { 0 } else { 8 })?;
+            self.visit(id, item, inner)?;
+        }
+        match node.subschema("contains") {
+            Some(id) => items.iter().try_for_each(|item| self.visit(id, item, inner)),
+            None => Ok(()),
+        }
+    }
+
+    /// `boon` compares all pairs of up to 20 items, and otherwise all pairs with the same hash.
+    fn find_duplicates(&mut self, items: &[Value]) -> Result<(), Refusal> {
+        let mut hashes = Vec::with_capacity(items.len());
+        for item in items {
+            let mut hasher = DefaultHasher::new();
+            let size = hash(item, &mut hasher);
+            self.steps.take(2 * size + if items.len() <= 20 { size * items.len() as u64 / 8 } else { 1 })?;
+            hashes.push((hasher.finish(), size));
+        }
+        hashes.sort_unstable();
+        for equal in hashes.chunk_by(|a, b| a.0 == b.0) {
+            self.steps.take((equal.len() as u64 - 1) * equal.iter().map(|it| it.1).sum::<u64>() / 4)?;
+        }
+        Ok(())
+    }
+}
+
+/// Hashes a value with the collisions of `boon`, which ignores the brackets of arrays and rounds
+/// integers. Returns the size of the value in steps.
+fn hash(value: &Value, hasher: &mut DefaultHasher) -> u64 {
+    let mut size = 1;
+    match value {
+        Value::Null => hasher.write_u64(3_221_225_473),
+        Value::Bool(value) => hasher.write_u64(u64::from(*value)),
+        Value::Number(number) => hasher.write_u64(float(number).to_bits()),
+        Value::String(text) => {
+            text.hash(hasher);
+            size += text.len() as u64 / 64;
+        }
+        Value::Array(items) => size += items.iter().map(|item| hash(item, hasher)).sum::<u64>(),
+        Value::Object(members) => {
+            let mut combined = 0;
+            for (name, member) in members {
+                let mut hasher = DefaultHasher::new();
+                name.hash(&mut hasher);
+                size += 1 + name.len() as u64 / 64 + hash(member, &mut hasher);
+                combined ^= hasher.finish();
+            }
+            hasher.write_u64(combined);
+        }
+    }
+    size
+}

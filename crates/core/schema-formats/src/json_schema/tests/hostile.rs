@@ -1,0 +1,85 @@
+//! Input that is made to exhaust time, memory or the stack. Tests run on 2 MiB of stack.
+
+use common::schemas::{CompatibilityLevel::Full, CompatibilityPolicy::Strict};
+
+use super::{
+    compatibility::{check, codes},
+    *,
+};
+
+fn assert_refused(schema: &str, payload: &str, expected: &str) {
+    let error = validate(&parse(schema), payload).unwrap_err();
+    assert!(error.reason.contains(expected), "{error}");
+}
+
+#[test]
+fn exponential_and_quadratic_validations_run_out_of_steps() {
+    let nested = |count| format!("{}1{}", "[".repeat(count), "]".repeat(count));
+    // These arrays differ, but have one hash in the library.
+    let colliding = join(2000, |it| {
+        format!("[{}]", join(11, |bit| if it >> bit & 1 == 1 { "[[]]" } else { "[]" }.to_owned()))
+    });
+    for (schema, payload) in [
+        (chain(60, "{'allOf':[NEXT,NEXT]}", "{}"), "1".to_owned()),
+        (chain(60, "{'anyOf':[NEXT,NEXT]}", "false"), "1".to_owned()),
+        ("{'anyOf':[{'items':{'$ref':'#'}},{'items':{'$ref':'#'}}]}".to_owned(), nested(60)),
+        ("{'uniqueItems':true}".to_owned(), format!("[{colliding},{colliding}]")),
+        (
+            format!("{{'items':{{'enum':[{}]}}}}", join(20_000, |it| it.to_string())),
+            format!("[{}]", join(999, |_| "9999".to_owned())),
+        ),
+        ("{'pattern':'[ab]*a[ab]{2000}c'}".to_owned(), format!("'{}'", "ab".repeat(10_000))),
+    ] {
+        assert_refused(&schema, &payload, "too much work");
+    }
+}
+
+#[test]
+fn deep_validations_end_before_the_stack_does() {
+    let link = "{'minimum':0,'oneOf':[NEXT]}";
+    assert_eq!(validate(&parse(&chain(199, link, "{'maximum':1}")), "1"), Ok(()));
+    assert_refused(&chain(200, link, "{'maximum':1}"), "1", "more than 200 subschemas inside each other");
+    assert_refused("{'not':{'$ref':'#'}}", "1", "more than 200 subschemas inside each other");
+    let deep = |count| format!("{}{}", "[".repeat(count), "]".repeat(count));
+    assert_eq!(validate(&parse("{'anyOf':[{'type':'null'},{'items':{'$ref':'#'}}]}"), &deep(64)), Ok(()));
+    assert_refused("{}", &deep(65), "more than 64 levels");
+    assert_refused("{}", &deep(100_000), "recursion limit");
+    assert_refused("{'type':'array'}", "{'$serde_json::private::RawValue':'[]'}", "expected array");
+}
+
+#[test]
+fn large_schemas_are_refused_before_the_library_reads_them() {
+    let properties = |count, schema: &str| {
+        format!("{{'properties':{{{}}}}}", join(count, |it| format!("'{it}':{schema}")))
+    };
+    for (schema, expected) in [
+        (format!("{}{{}}{}", "{'not':".repeat(64), "}".repeat(64)), "more than 64 levels"),
+        (properties(10_000, "{}"), "more than 10000 subschemas"),
+        (properties(4_999, "{'$ref':'#'}"), "the recursive definitions have 5002 parts"),
+        (properties(2_000, "{'$id':'a'}"), "more than 2000 subschemas have a URL"),
+        (
+            properties(200, &format!("{{'pattern':'{}'}}", r"\\p{L}".repeat(1001)))
+                .replace(r"\\p{L}\\p{L}", r"\\pL\\pL"),
+            "the patterns are too large",
+        ),
+        (chain(65, "NEXT", "{}"), "a chain of more than 64"),
+    ] {
+        let error = try_parse(&schema, &[]).unwrap_err().0;
+        assert!(error.contains(expected), "{error}");
+    }
+    assert_refused("{'pattern':'((a{1000}){1000}){1000}'}", "'a'", "it is too large");
+    assert_refused(r"{'pattern':'(?i)[\\x00-\\x{10FFFF}]'}", "'a'", "it uses flags");
+}
+
+/// sr#3779, ap#1551: recursive schemas overflow the stack.
+#[test]
+fn comparisons_visit_each_pair_once_and_have_a_bounded_stack() {
+    let compare = |length, link| {
+        let [old, new] = ["{'maximum':1}", "{'maximum':2}"].map(|end| parse(&chain(length, link, end)));
+        codes(&check(&old, &new, Full, Strict))
+    };
+    assert_eq!(compare(2000, "{'properties':{'a':NEXT,'b':NEXT}}"), "MAXIMUM_DECREASED");
+    assert_eq!(compare(250, "{'anyOf':[NEXT,NEXT]}"), "MAXIMUM_DECREASED");
+    assert_eq!(compare(300, "{'anyOf':[NEXT,NEXT]}"), "COMPARISON_TOO_COMPLEX");
+    assert_eq!(compare(300, "{'not':NEXT}"), "COMPARISON_TOO_COMPLEX");
+}

@@ -1,0 +1,142 @@
+//! Reads and prints JSON. The printers work on tokens, so that numbers keep all their digits.
+
+use std::{collections::BTreeMap, iter::Peekable};
+
+use serde_json::Value;
+
+use crate::{NESTING_MAX, ordered_json::Json};
+
+/// The most characters of a name or a value in a message.
+const EXCERPT_CHARS: usize = 120;
+
+/// Parses a schema or a payload.
+pub(super) fn parse(text: &str) -> Result<Value, String> {
+    // The parser of `Value` reads the string after a certain key as more JSON, without a limit on
+    // the total nesting.
+    let json = Json::parse(text).map_err(|error| format!("invalid JSON: {error}"))?;
+    convert(json, NESTING_MAX)
+        .ok_or_else(|| format!("the JSON has more than {NESTING_MAX} levels of nesting"))
+}
+
+fn convert(json: Json, levels: usize) -> Option<Value> {
+    Some(match json {
+        Json::Null => Value::Null,
+        Json::Bool(value) => Value::Bool(value),
+        Json::Number(value) => Value::Number(value),
+        Json::String(value) => Value::String(value),
+        Json::Array(items) => {
+            let levels = levels.checked_sub(1)?;
+            items.into_iter().map(|item| convert(item, levels)).collect::<Option<_>>()?
+        }
+        Json::Object(members) => {
+            let levels = levels.checked_sub(1)?;
+            members.into_iter().map(|(key, it)| Some((key, convert(it, levels)?))).collect::<Option<_>>()?
+        }
+    })
+}
+
+/// Returns the cost of `parse`. Objects cost more, because each takes 600 bytes of memory.
+pub(super) fn parsing_steps(text: &str) -> u64 {
+    let cost = |byte| match byte {
+        b'{' => 60,
+        b'[' | b',' => 6,
+        _ => 1,
+    };
+    text.bytes().map(cost).sum::<u64>() / 4
+}
+
+/// Splits valid JSON into strings, other literals and punctuation.
+fn tokens(mut rest: &str) -> impl Iterator<Item = &str> {
+    std::iter::from_fn(move || {
+        rest = rest.trim_ascii_start();
+        let mut bytes = rest.bytes();
+        let length = match bytes.next()? {
+            b'{' | b'}' | b'[' | b']' | b',' | b':' => 1,
+            b'"' => {
+                let mut is_escaped = false;
+                2 + bytes.position(|byte| {
+                    let is_end = byte == b'"' && !is_escaped;
+                    is_escaped = byte == b'\\' && !is_escaped;
+                    is_end
+                })?
+            }
+            _ => 1 + bytes.take_while(|byte| !b",]} \t\r\n".contains(byte)).count(),
+        };
+        let (token, after) = rest.split_at_checked(length)?;
+        rest = after;
+        Some(token)
+    })
+}
+
+/// Removes the white space from valid JSON.
+pub(super) fn compact(text: &str) -> String {
+    tokens(text).collect()
+}
+
+/// Prints valid JSON with one member or item on each line.
+pub(super) fn indent(text: &str) -> String {
+    let (mut output, mut level, mut previous) = (String::new(), 0_usize, "");
+    for token in tokens(text) {
+        let (follows_opening, is_closing) = (matches!(previous, "{" | "["), matches!(token, "}" | "]"));
+        level = (level + usize::from(follows_opening)).saturating_sub(usize::from(is_closing));
+        if previous == "," || follows_opening != is_closing {
+            output.push('\n');
+            // The limit keeps the output in proportion to the input.
+            output.extend(std::iter::repeat_n("  ", level.min(20)));
+        } else if previous == ":" {
+            output.push(' ');
+        }
+        output.push_str(token);
+        previous = token;
+    }
+    output
+}
+
+/// Prints valid JSON with sorted keys and with one spelling of each string.
+pub(super) fn normalize(text: &str) -> String {
+    normalize_value(&mut tokens(text).filter(|token| !matches!(*token, "," | ":")).peekable())
+}
+
+fn normalize_value<'a>(tokens: &mut Peekable<impl Iterator<Item = &'a str>>) -> String {
+    let has_more =
+        |tokens: &mut Peekable<_>, end| tokens.next_if_eq(&end).is_none() && tokens.peek().is_some();
+    match tokens.next().unwrap_or_default() {
+        "{" => {
+            let mut members = BTreeMap::new();
+            while has_more(tokens, "}") {
+                members.insert(normalize_value(tokens), normalize_value(tokens));
+            }
+            let members: Vec<_> = members.into_iter().map(|(key, value)| format!("{key}:{value}")).collect();
+            format!("{{{}}}", members.join(","))
+        }
+        "[" => {
+            let mut items = Vec::new();
+            while has_more(tokens, "]") {
+                items.push(normalize_value(tokens));
+            }
+            format!("[{}]", items.join(","))
+        }
+        token if token.contains('\\') => {
+            serde_json::from_str(token).map_or_else(|_| token.to_owned(), |it| Value::String(it).to_string())
+        }
+        token => token.to_owned(),
+    }
+}
+
+/// Shortens a text for a message.
+pub(super) fn excerpt(text: &str) -> String {
+    match text.char_indices().nth(EXCERPT_CHARS).and_then(|(end, _)| text.get(..end)) {
+        Some(start) => format!("{start}..."),
+        None => text.to_owned(),
+    }
+}
+
+/// Returns a shortened name as a JSON string.
+pub(super) fn quote(name: &str) -> String {
+    Value::String(excerpt(name)).to_string()
+}
+
+/// Escapes one token of a JSON pointer.
+pub(super) fn escape(token: &str) -> String {
+    token.replace('~', "~0").replace('/', "~1")
+}
