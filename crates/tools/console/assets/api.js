@@ -17,10 +17,10 @@ export const randomKey = () => 'xxxxxxxx-xxxx-4xxx-8xxx-xxxxxxxxxxxx'.replace(/x
 
 /**
  * Sends a request and returns the JSON of its response.
- * `json` is the exact text of a body.
- * @param {string} path @param {{method?: string, body?: unknown, json?: string, signal?: AbortSignal}} [options] @returns {Promise<any>}
+ * `json` is the exact text of a body. `parse` reads a successful response.
+ * @param {string} path @param {{method?: string, body?: unknown, json?: string, signal?: AbortSignal, parse?: (text: string) => any}} [options] @returns {Promise<any>}
  */
-export async function call(path, { method = 'GET', body, json: sent = JSON.stringify(body), signal } = {}) {
+export async function call(path, { method = 'GET', body, json: sent = JSON.stringify(body), signal, parse = JSON.parse } = {}) {
   // Some browsers use a preloaded response only for a request without additional headers.
   /** @type {Record<string, string>} */ const headers = /^\/api\/v1\/(session|overview|lists)\b/.test(path) ? {} : { accept: 'application/json' };
   if (method !== 'GET') {
@@ -39,12 +39,14 @@ export async function call(path, { method = 'GET', body, json: sent = JSON.strin
   const text = await response.text();
   let json = null;
   try {
-    json = text ? JSON.parse(text) : null;
+    json = text ? (response.ok ? parse : JSON.parse)(text) : null;
   } catch {
     throw new ApiError(`The response is invalid (status ${response.status}).`, 'INVALID_RESPONSE', response.status);
   }
   if (response.ok) return json;
-  throw new ApiError(json?.detail ?? `The request failed with status ${response.status}.`, json?.code ?? 'UNKNOWN', response.status, json ?? {});
+  // The schema registry has `error_code` and `message` instead.
+  const code = json?.code ?? (json?.error_code === 40301 ? 'PERMISSION_DENIED' : 'UNKNOWN');
+  throw new ApiError(json?.detail ?? json?.message ?? `The request failed with status ${response.status}.`, code, response.status, json ?? {});
 }
 
 /** Also encodes the characters that have a meaning in a shell. @param {string | number} value */

@@ -19,6 +19,7 @@ import { brokerPage, brokersPage } from './brokers.js';
 import { connectionsPage } from './connections.js';
 import { jobsPage, queuePage } from './jobs.js';
 import { keysPage } from './keys.js';
+import { schemasPage } from './schemas.js';
 import { movesPage } from './moves.js';
 import { mirrorsPage } from './mirrors.js';
 import { tiersPage } from './tiers.js';
@@ -54,6 +55,7 @@ export function route(path, search) {
     case 'clients': return connectionsPage(search);
     case 'jobs': return name ? queuePage(name, search) : jobsPage();
     case 'keys': return keysPage(search);
+    case 'schemas': return schemasPage(search);
     case 'moves': return movesPage();
     case 'mirrors': return mirrorsPage(search);
     case 'tiers': return tiersPage(search);

@@ -5,12 +5,13 @@ import { app, resource } from './state.js';
 import { userName } from './grants.js';
 import { mirrorNames } from './mirrors.js';
 import { QUOTAS, clientsOf } from './quotas.js';
+import { subjectNames } from './schemas.js';
 import { settingNames } from './settings.js';
 import { transactionNames } from './transactions.js';
 import { USERS, rolesOf } from './users.js';
 
 /** A source keeps at most this number of names. */
-const NAMES_MAX = 10_000;
+const NAMES_MAX = 10_000, SUBJECTS_MAX = 100_000;
 /** Each queue needs a request for its schedules. */
 const QUEUES_WITH_SCHEDULES_MAX = 30;
 /** The list of keys contains their values. Later keys are found by their beginning. */
@@ -20,7 +21,7 @@ const FIRST_KEYS = 200, KEYS_BY_PREFIX = 10;
 /** @typedef {{label: string, names: ReturnType<typeof resource<Named[]>>}} Source */
 
 /** @param {string} label @param {() => Promise<Named[]>} load @returns {Source} */
-const source = (label, load) => ({ label, names: resource(async () => (await load()).slice(0, NAMES_MAX)) });
+const source = (label, load, limit = NAMES_MAX) => ({ label, names: resource(async () => (await load()).slice(0, limit)) });
 /** @param {string} kind @param {string} page @param {string[]} all */
 const filtering = (kind, page, all) => [...new Set(all)].map(name => ({ name, kind, path: `${page}${query({ filter: name })}` }));
 
@@ -57,6 +58,7 @@ const LISTS = [
   queues, firstKeys,
   source('users', users),
   source('mirrors', mirrorNames),
+  source('subjects', subjectNames, SUBJECTS_MAX),
   source('settings', async () => (await settingNames()).map(({ name, note, path }) => ({ name, kind: note, path }))),
   source('clients', async () => filtering('client', '/clients', (await call('/api/v1/connections')).clients.map((/** @type {any} */ it) => it.client.clientId).filter(Boolean))),
   source('quotas', async () => filtering('quota', '/quotas', (await call(QUOTAS)).quotas.map((/** @type {any} */ it) => clientsOf(it.entity)))),

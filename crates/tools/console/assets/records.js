@@ -3,8 +3,9 @@
 import { html, nothing, repeat } from './view.js';
 import { call, path, query } from './api.js';
 import { app, copy, openForm, read, resource } from './state.js';
-import { bytes, count, decode, duration, exact, exactTime, moment, shell, utc } from './format.js';
+import { bytes, count, duration, exact, exactTime, moment, shell, utc } from './format.js';
 import { mark } from './charts.js';
+import { parseRecords, schemaName, schemaNote, shown } from './decoding.js';
 import { histogram } from './histogram.js';
 import { produce } from './actions.js';
 import { readersOf } from './readers.js';
@@ -14,7 +15,7 @@ import { filterOf, MATCHES_MAX, newestFirst, partitionOfKey, search as searchTop
 const ROWS = 100;
 /** With more partitions, the page shows one of them at a time. */
 const PARTITIONS_MAX = 24;
-/** A value in the table is decoded up to this length, in base64 characters. */
+/** A value in the table is shown up to this number of characters. */
 const SHOWN_CHARS = 400;
 /** Only the beginning of a longer text is shown, and JSON is not formatted. */
 const TEXT_MAX = 100000;
@@ -23,27 +24,31 @@ const COLORED_MAX = 5000;
 /** With more groups, the page asks for the readers of a record only on request. */
 const GROUPS_ASKED_MAX = 10;
 
-/** @typedef {{partition: number, offset: number, timestamp: number, key: any, value: any, headers?: {key: string, value: any}[]}} Row */
+/** @typedef {import('./decoding.js').RecordSchema} RecordSchema */
+/** @typedef {{partition: number, offset: number, timestamp: number, key: any, value: any, keySchema?: RecordSchema, valueSchema?: RecordSchema, headers?: {key: string, value: any}[]}} Row */
 const idOf = (/** @type {Row} */ row) => `${row.partition}:${row.offset}`;
 
-/** @typedef {{key: import('./format.js').Decoded | null, value: import('./format.js').Decoded | null, text: unknown}} Content */
+/** @typedef {{key: import('./decoding.js').Shown | null, value: import('./decoding.js').Shown | null, text: unknown}} Content */
 /** The decoded records of the panel, which is drawn twice per second. @type {WeakMap<Row, Content>} */
 const contents = new WeakMap();
 /** @param {Row} row @returns {Content} */
 function contentOf(row) {
   let content = contents.get(row);
   if (!content) {
-    const value = decode(row.value);
-    content = { key: decode(row.key), value, text: value ? colored(pretty(value.text).slice(0, TEXT_MAX)) : 'null' };
+    const value = shown(row.value);
+    content = { key: shown(row.key), value, text: value ? colored(pretty(value.text).slice(0, TEXT_MAX)) : 'null' };
     contents.set(row, content);
   }
   return content;
 }
 
+/** The size of a decoded value is not known. @param {import('./decoding.js').Shown | null} value */
+const sizeOf = value => (!value ? bytes(0) : value.size === undefined ? '' : bytes(value.size));
+
 /** The headers that the produce form can show: those with one line of text. @param {Row} row */
 const headerLines = row => (row.headers ?? []).flatMap(header => {
-  const value = decode(header.value);
-  return value && !value.isBinary && !/[\r\n]/.test(header.key + value.text) && !/=|: /.test(header.key) ? [`${header.key}=${value.text}`] : [];
+  const value = shown(header.value);
+  return value?.isPlain && !/[\r\n]/.test(header.key + value.text) && !/=|: /.test(header.key) ? [`${header.key}=${value.text}`] : [];
 }).join('\n');
 
 /** JSON with line breaks. Numbers keep their text, such as `12.50`. @param {string} text */
@@ -64,7 +69,7 @@ export function pretty(text) {
 }
 
 /** Emphasizes the strings in JSON. @param {string} text */
-function colored(text) {
+export function colored(text) {
   if (text.length > COLORED_MAX || !/^[[{]/.test(text)) return text;
   const parts = text.split(/("(?:[^"\\]|\\.)*")/);
   return parts.map((part, i) => (i % 2 ? html`<span class=${parts[i + 1].startsWith(':') ? 'faint' : 'string'}>${part}</span>` : part));
@@ -89,12 +94,13 @@ export function records(topic, search) {
   let partition = search.get('partition') ?? '', from = search.get('from') ?? 'newest', place = search.get('offset') ?? '';
   let selected = search.has('offset') && partition !== '' ? `${partition}:${place}` : '';
   if (selected) from = 'offset';
-  let partitions = 1;
+  let partitions = 1, isRaw = search.has('raw');
+  const format = () => (isRaw ? 'base64' : 'decoded');
   /** @type {EventSource | null} */ let source = null;
   /** @type {Row[]} */ let rows = [];
 
-  const readFrom = (/** @type {number} */ id, /** @type {string | number} */ offset, /** @type {number} */ maxRecords) =>
-    call(path`/api/v1/topics/${topic}/partitions/${id}/records` + query({ offset: String(offset), maxRecords, format: 'base64' }));
+  const readFrom = (/** @type {number} */ id, /** @type {string | number} */ offset, /** @type {number} */ maxRecords, wanted = format()) =>
+    call(path`/api/v1/topics/${topic}/partitions/${id}/records` + query({ offset: String(offset), maxRecords, format: wanted }), { parse: parseRecords });
   /** Reads the newest records. A response has at most 1 MiB, so it may end before the last one. @param {number} id @param {number} number */
   const readNewest = async (id, number) => {
     const { logStartOffset, highWatermark } = await readFrom(id, 'latest', 1);
@@ -119,18 +125,20 @@ export function records(topic, search) {
   });
 
   /** @type {{abort: AbortController, progress: import('./search.js').Progress | null, error: string} | null} */ let running = null;
-  let key = '', text = '';
+  let key = '', text = '', hasEncodedKeys = false;
   const stop = () => { source?.close(); source = null; running?.abort.abort(); running = null; };
   const everywhere = () => (partition === '' ? Array.from({ length: partitions }, (_, id) => id) : [Number(partition)]);
   /** Searches for the key where producers write it, or in the given partitions. @param {number[]} [places] */
   const find = async places => {
     stop();
+    // The partition of an encoded key depends on its bytes.
+    hasEncodedKeys ||= rows.some(row => row.keySchema);
     rows = [];
     selected = '';
     if (!key && !text) { app.update(); return found.refresh(); }
     const current = { abort: new AbortController(), progress: /** @type {any} */ (null), error: '' };
     running = current;
-    const byKey = key && partition === '' ? [partitionOfKey(new TextEncoder().encode(key), partitions)] : everywhere();
+    const byKey = key && partition === '' && !hasEncodedKeys ? [partitionOfKey(new TextEncoder().encode(key), partitions)] : everywhere();
     const report = (/** @type {import('./search.js').Progress} */ progress) => {
       if (running !== current) return;
       current.progress = progress;
@@ -138,7 +146,7 @@ export function records(topic, search) {
       app.update();
     };
     try {
-      await searchTopic({ topic, partitions: places ?? byKey, key, text, signal: current.abort.signal, report });
+      await searchTopic({ topic, partitions: places ?? byKey, key, text, format: format(), signal: current.abort.signal, report });
     } catch (failure) {
       if (!current.abort.signal.aborted) current.error = failure instanceof Error ? failure.message : String(failure);
     }
@@ -158,15 +166,23 @@ export function records(topic, search) {
     const isFollowing = Boolean(source);
     stop();
     if (isFollowing) return app.update();
-    source = new EventSource(path`/api/v1/topics/${topic}/stream` + query({ partition, format: 'base64' }));
+    source = new EventSource(path`/api/v1/topics/${topic}/stream` + query({ partition, format: format() }));
     source.onmessage = event => {
       if (!event.data) return;
-      rows = newestFirst([JSON.parse(event.data), ...rows]).slice(0, ROWS);
+      rows = newestFirst([parseRecords(event.data), ...rows]).slice(0, ROWS);
       app.update();
     };
     app.update();
   };
   const change = () => { stop(); rows = []; selected = ''; app.update(); if (from === 'newest' || from === 'earliest' || place) found.refresh(); };
+  const switchFormat = () => {
+    isRaw = !isRaw;
+    if (running) return find(running.progress?.partitions);
+    const isFollowing = Boolean(source);
+    stop();
+    found.refresh();
+    if (isFollowing) follow();
+  };
   const choose = (/** @type {Row} */ row) => { selected = idOf(row) === selected ? '' : idOf(row); app.update(); };
   /** The record in `trace`. */ let traced = '';
   const trace = resource(() => {
@@ -219,17 +235,24 @@ export function records(topic, search) {
     <form class="find-records" @submit=${(/** @type {Event} */ event) => { event.preventDefault(); find(); }}>
       <input aria-label="Key" placeholder="Key" .value=${key} spellcheck="false" autocomplete="off" @input=${(/** @type {any} */ event) => { key = event.target.value; }}>
       <input aria-label="Text in the value, or a condition" placeholder="Text, or value.total&gt;100" .value=${text} spellcheck="false" autocomplete="off" @input=${(/** @type {any} */ event) => { text = event.target.value; }}><button>Search</button></form>
+    <label class="dim" title="Do not decode records with their schemas"><input type="checkbox" .checked=${isRaw} @change=${switchFormat}> Raw bytes</label>
     <button class="right" aria-pressed=${String(Boolean(source))} @click=${follow}>${source ? 'Stop' : 'Follow new records'}</button></div>`;
 
+  /** Reads the record again, because only base64 keeps the line breaks of JSON. @param {Row} row */
+  const produceAgain = async row => {
+    const [found] = await readFrom(row.partition, row.offset, 1, 'base64').then(page => page.records, () => []);
+    const stored = found?.offset === row.offset ? found : row;
+    openForm(produce(topic, shown(stored.key)?.text, shown(stored.value)?.text, headerLines(stored)));
+  };
   const detail = (/** @type {Row} */ row) => {
     const { key, value, text } = contentOf(row), rest = value && !value.isBinary ? value.text.length - TEXT_MAX : 0;
-    const link = path`/topics/${topic}` + query({ partition: row.partition, offset: row.offset });
-    return html`<aside class="panel rec" aria-label="Record"><h2>${topic}-${row.partition}, offset ${exact(row.offset)}<span>${bytes(value?.size ?? 0)}</span><button class="plain link" @click=${() => choose(row)}>Close</button></h2>
-      <p class="dim" title=${utc(row.timestamp)}>${moment(row.timestamp)}</p><h3>Key</h3><pre tabindex="0">${key?.text ?? 'none'}</pre>
-      <h3>Value${value?.isBinary ? ', hexadecimal' : ''}</h3><pre tabindex="0">${text}</pre>${rest > 0 ? html`<p class="dim">and ${exact(rest)} more characters</p>` : nothing}
-      ${row.headers?.length ? html`<h3>Headers</h3><table class="pairs"><tbody>${row.headers.map(it => html`<tr><th scope="row">${it.key}</th><td><code>${decode(it.value)?.text ?? 'null'}</code></td></tr>`)}</tbody></table>` : nothing}
+    const link = path`/topics/${topic}` + query({ partition: row.partition, offset: row.offset, raw: isRaw });
+    return html`<aside class="panel rec" aria-label="Record"><h2>${topic}-${row.partition}, offset ${exact(row.offset)}<span>${sizeOf(value)}</span><button class="plain link" @click=${() => choose(row)}>Close</button></h2>
+      <p class="dim" title=${utc(row.timestamp)}>${moment(row.timestamp)}</p><h3>Key</h3>${schemaNote(row.keySchema)}<pre tabindex="0">${key?.text ?? 'none'}</pre>
+      <h3>Value${value?.isBinary ? ', hexadecimal' : ''}</h3>${schemaNote(row.valueSchema)}<pre tabindex="0">${text}</pre>${rest > 0 ? html`<p class="dim">and ${exact(rest)} more characters</p>` : nothing}
+      ${row.headers?.length ? html`<h3>Headers</h3><table class="pairs"><tbody>${row.headers.map(it => html`<tr><th scope="row">${it.key}</th><td><code>${shown(it.value)?.text ?? 'null'}</code></td></tr>`)}</tbody></table>` : nothing}
       <h3>Written by</h3><p role="status">${origin(row)}</p>${trace.data ? journey(trace.data) : nothing}<h3>Read by</h3>${readerList()}
-      <div class="buttons">${value?.isBinary || key?.isBinary ? nothing : html`<button @click=${() => openForm(produce(topic, key?.text, value?.text, headerLines(row)))}>Produce again…</button>`}
+      <div class="buttons">${[key, value].some(it => it && !it.isPlain) ? nothing : html`<button @click=${() => produceAgain(row)}>Produce again…</button>`}
         <button @click=${() => copy(location.origin + link, 'link')}>Copy link</button></div></aside>`;
   };
 
@@ -242,26 +265,29 @@ export function records(topic, search) {
       if (count > PARTITIONS_MAX && partition === '') partition = '0';
     },
     command: () => {
-      const [selectedId, selectedOffset] = selected.split(':');
-      if (selected) return read(path`/api/v1/topics/${topic}/partitions/${selectedId}/records` + query({ offset: selectedOffset, maxRecords: 1 }), `dmq consume ${shell(topic)} -p ${shell(selectedId)} --from ${shell(selectedOffset)} -n 1`);
+      const [selectedId, selectedOffset] = selected.split(':'), consume = `dmq consume ${shell(topic)}${isRaw ? ' --raw' : ''}`, format = isRaw ? '' : 'decoded';
+      if (selected) return read(path`/api/v1/topics/${topic}/partitions/${selectedId}/records` + query({ offset: selectedOffset, maxRecords: 1, format }), `${consume} -p ${shell(selectedId)} --from ${shell(selectedOffset)} -n 1`);
       const id = partition || (rows[0]?.partition ?? 0), offset = from === 'newest' ? 'earliest' : position();
       if (key || text) {
         const filter = filterOf(text), options = Object.entries({ partition, key, grep: filter.contains, where: filter.where }).filter(([, value]) => value);
-        return read(path`/api/v1/topics/${topic}/partitions/${id}/records` + query({ offset, key, ...filter }), `dmq consume ${shell(topic)} ${options.map(([name, value]) => `--${name} ${shell(value)}`).join(' ')}`);
+        return read(path`/api/v1/topics/${topic}/partitions/${id}/records` + query({ offset, key, ...filter, format }), `${consume} ${options.map(([name, value]) => `--${name} ${shell(value)}`).join(' ')}`);
       }
       const place = from === 'newest' ? '--tail 100' : `--from ${shell(offset.replace('timestamp:', ''))}`;
-      return read(path`/api/v1/topics/${topic}/partitions/${id}/records` + query({ offset }), `dmq consume ${shell(topic)} ${place}${partition ? ` -p ${shell(partition)}` : ''}`);
+      return read(path`/api/v1/topics/${topic}/partitions/${id}/records` + query({ offset, format }), `${consume} ${place}${partition ? ` -p ${shell(partition)}` : ''}`);
     },
     view() {
       const current = rows.find(row => idOf(row) === selected), missing = found.data?.missing ?? [];
+      const hasSchemas = rows.some(row => row.keySchema ?? row.valueSchema), hasSizes = !rows.length || rows.some(row => row.value?.size !== undefined || !row.value?.text);
       return html`${controls()}${status()}${histogram(running?.progress)}${found.error ? html`<p class="t-bad" role="alert">${found.error.message}</p>` : nothing}
         ${missing.length ? html`<p class="t-warn" role="status">Partitions without a response: ${missing.join(', ')}</p>` : nothing}
-        <div class=${current ? 'with-panel' : ''}><table class="records"><thead><tr><th>Time</th><th class="num wide">Partition</th><th class="num wide">Offset</th><th class="wide">Key</th><th>Value</th><th class="num">Size</th></tr></thead>
+        <div class=${current ? 'with-panel' : ''}><table class="records"><thead><tr><th>Time</th><th class="num wide">Partition</th><th class="num wide">Offset</th><th class="wide">Key</th><th>Value</th>${hasSchemas ? html`<th class="wide">Schema</th>` : nothing}${hasSizes ? html`<th class="num">Size</th>` : nothing}</tr></thead>
         <tbody>${repeat(rows, idOf, row => {
-          const key = decode(row.key, SHOWN_CHARS), value = decode(row.value, SHOWN_CHARS);
+          const key = shown(row.key, SHOWN_CHARS), value = shown(row.value, SHOWN_CHARS);
+          const schema = row.valueSchema ?? row.keySchema, error = row.valueSchema?.error ?? row.keySchema?.error;
           return html`<tr class=${idOf(row) === selected ? 'sel' : ''} @click=${() => choose(row)}><td><button data-row class="plain" aria-expanded=${String(idOf(row) === selected)} title=${utc(row.timestamp)}>${exactTime(row.timestamp)}</button></td>
             <td class="num dim wide">${row.partition}</td><td class="num dim wide">${exact(row.offset)}</td><td class="cut wide"><code>${key?.text ?? ''}</code></td>
-            <td class="cut"><code>${value?.text ?? 'null'}</code></td><td class="num dim">${bytes(value?.size ?? 0)}</td></tr>`;
+            <td class="cut">${error ? html`<span class="t-warn" title=${error}>Not decoded </span>` : nothing}<code>${value?.text ?? 'null'}</code></td>${
+              hasSchemas ? html`<td class="cut dim wide">${schema ? schemaName(schema) : ''}</td>` : nothing}${hasSizes ? html`<td class="num dim">${sizeOf(value)}</td>` : nothing}</tr>`;
         })}</tbody></table>${current ? detail(current) : nothing}</div>
         ${found.data && !rows.length && !running ? html`<p class="dim">There are no records here.</p>` : nothing}`;
     },

@@ -1,6 +1,7 @@
 // @ts-check
 /** Searches a topic backwards from its end. Each step reads a small part. Brokers limit the rate. */
 import { call, path, query } from './api.js';
+import { parseRecords } from './decoding.js';
 import { interleave } from './format.js';
 import { sample } from './histogram.js';
 
@@ -45,12 +46,12 @@ export function newestFirst(records) {
 /**
  * Finds the newest records with a key, a text in their value, or a condition. Reports the progress
  * after each step.
- * @param {{topic: string, partitions: number[], key: string, text: string, signal: AbortSignal, report: (progress: Progress) => void}} request
+ * @param {{topic: string, partitions: number[], key: string, text: string, format: string, signal: AbortSignal, report: (progress: Progress) => void}} request
  * @returns {Promise<void>} Resolves when the search and its histogram are complete.
  */
-export async function search({ topic, partitions, key, text, signal, report }) {
+export async function search({ topic, partitions, key, text, format, signal, report }) {
   const get = (/** @type {number} */ id, /** @type {string} */ offset, /** @type {number} */ maxRecords, /** @type {Record<string, string>} */ filter = {}) =>
-    call(path`/api/v1/topics/${topic}/partitions/${id}/records` + query({ offset, maxRecords, format: 'base64', ...filter }), { signal });
+    call(path`/api/v1/topics/${topic}/partitions/${id}/records` + query({ offset, maxRecords, format: 'base64', ...filter }), { signal, parse: parseRecords });
 
   /** The part of each partition that is left. */
   const left = await Promise.all(partitions.map(async id => {
@@ -77,7 +78,7 @@ export async function search({ topic, partitions, key, text, signal, report }) {
     if (!part) break;
     const begin = Math.max(part.start, part.end - STEP);
     for (let next = begin; next < part.end;) {
-      const page = await get(part.id, String(next), STEP, { key, ...filterOf(text) });
+      const page = await get(part.id, String(next), STEP, { format, key, ...filterOf(text) });
       matches = newestFirst([...matches, ...page.records.filter((/** @type {any} */ record) => record.offset < part.end)]);
       // Without progress, the rest was deleted in the meantime.
       if (page.nextOffset <= next) break;

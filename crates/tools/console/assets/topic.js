@@ -11,6 +11,7 @@ import { readHistory } from './events.js';
 import { changeSetting, settingsTable } from './settings.js';
 import { readersOf, readerTable } from './readers.js';
 import { client, records } from './records.js';
+import { topicSchemas } from './schemas.js';
 
 /** Brokers ask all leaders for the lag, so the pause is longer than the requests by this factor. */
 const PAUSE_FACTOR = 20;
@@ -57,7 +58,7 @@ export function topicPage(name, search) {
   const writers = resource(() => call(path`/api/v1/topics/${name}/writers`));
   const logs = resource(() => call(`/api/v1/lists/partitions${query({ topic: name })}`));
   const readers = resource(() => readersOf(name));
-  const list = records(name, search);
+  const list = records(name, search), schemas = topicSchemas(name);
   let isStarted = false, readersDue = 0;
 
   const partitions = () => html`${partitionTable(topic.data.partitions, '', logs.data ?? {})}
@@ -92,6 +93,8 @@ export function topicPage(name, search) {
     title: name, section: '/topics', parent: '/topics', interval: 5000, close: list.close,
     async reload() { isStarted = false; await page.refresh?.(); },
     async refresh() {
+      // The records do not wait for the registry.
+      schemas.refresh();
       await Promise.all([topic.refresh(), row.refresh(), tab === 'partitions' && logs.refresh()]);
       if (topic.data) list.setPartitions(topic.data.partitions.length);
       if (tab === 'producers') await writers.refresh();
@@ -114,7 +117,7 @@ export function topicPage(name, search) {
           <p>${row.data?.recordsIn ? `${count(data.partitions.length, 'partition')}, replication` : 'Replication'} factor ${data.replicationFactor}${row.data?.sizeBytes ? `, ${row.data.isPartial ? 'at least ' : ''}${bytes(row.data.sizeBytes)}` : ''}${
             row.data?.groupCount ? `, ${count(row.data.groupCount, 'consumer group')}` : ''}.${offline ? html` <span class="t-bad">${count(offline, 'partition')} without a leader.</span>` : nothing}${
             lacking ? html` <span class="t-warn">Replicas are missing from ${count(lacking, 'partition')}.</span>` : nothing}</p>
-          ${error ? html`<p class="t-warn" role="alert">Not up to date: ${error.message}</p>` : nothing}</section>
+          ${schemas.view(data.configs)}${error ? html`<p class="t-warn" role="alert">Not up to date: ${error.message}</p>` : nothing}</section>
         <nav class="tabs" aria-label="Parts of the topic">${TABS.map(it => html`<a href=${path`/topics/${name}` + (it === 'records' ? '' : `?tab=${it}`)} aria-current=${it === tab ? 'page' : nothing}>${it[0].toUpperCase() + it.slice(1)}${
           it === 'groups' && row.data?.groupCount ? html`<small>${exact(row.data.groupCount)}</small>` : it === 'partitions' ? html`<small>${data.partitions.length}</small>` : it === 'settings' ? html`<small>${Object.keys(data.configs).length}</small>` : nothing}</a>`)}</nav>
         <section>${content()}</section>`;

@@ -5,12 +5,13 @@ use std::{error::Error, time::Duration};
 use axum::{
     body::{Body, Bytes, HttpBody as _, to_bytes},
     extract::Request,
-    http::{HeaderMap, HeaderName, Method, StatusCode, header, request::Parts},
+    http::{HeaderMap, HeaderName, Method, StatusCode, Uri, header, request::Parts},
     response::Response,
 };
 use http_api::{
     ErrorCode, Problem, headers,
     rights::{self, Right},
+    schemas::paths::is_registry_path,
 };
 use http_body_util::{BodyExt as _, Full};
 use http_server::read_body;
@@ -29,6 +30,9 @@ use crate::{
     login::Login,
     upstream::{Upstream, controller_in},
 };
+
+/// Precedes the paths of the schema registry, because the root of the console has its pages.
+const REGISTRY_PREFIX: &str = "/api/v1/registry";
 
 /// The maximum size of a request to a metadata node. Metadata nodes enforce the same limit.
 const METADATA_BYTES_MAX: usize = 4 << 20;
@@ -95,12 +99,18 @@ enum RequestBody {
 /// # Errors
 /// Returns a [`Problem`] if no process has handled the request.
 pub(crate) async fn forward(console: &Console, request: Request) -> Result<Response, Problem> {
-    let (parts, body) = request.into_parts();
+    let (mut parts, body) = request.into_parts();
+    if let Some(uri) = registry_uri(&parts.uri) {
+        parts.uri = uri;
+    }
     let found = rights::find_request(parts.method.as_str(), parts.uri.path());
     let Some((template, _)) = found.filter(|(_, right)| *right != Right::Node) else {
         return Err(Problem::new(ErrorCode::NotFound, unknown_request(&parts)));
     };
-    console.check_change(&parts.method)?;
+    // A compatibility test is a POST that changes nothing.
+    if !template.starts_with("/compatibility/") {
+        console.check_change(&parts.method)?;
+    }
     let login = console.sessions.login(&parts.method, &parts.headers)?;
     console.login_attempts.begin(&login).await;
     let is_for_broker = !["/api/v1/metadata/", "/api/v1/raft/", "/api/v1/access/"]
@@ -141,6 +151,12 @@ pub(crate) async fn read_json<T: DeserializeOwned>(
         return Err(serde_json::from_slice(&bytes).unwrap_or_else(|error| invalid(&error)));
     }
     serde_json::from_slice(&bytes).map_err(|error| invalid(&error))
+}
+
+/// Returns the URI at a broker for a request below [`REGISTRY_PREFIX`].
+fn registry_uri(uri: &Uri) -> Option<Uri> {
+    let rest = uri.path_and_query()?.as_str().strip_prefix(REGISTRY_PREFIX)?;
+    rest.parse().ok().filter(|uri: &Uri| rest.starts_with('/') && is_registry_path(uri.path()))
 }
 
 fn unknown_request(parts: &Parts) -> String {

@@ -33,6 +33,7 @@ const PAGES: &[&str] = &[
     "",
     "topics",
     "groups",
+    "schemas",
     "clients",
     "jobs",
     "keys",

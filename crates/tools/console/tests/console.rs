@@ -220,6 +220,26 @@ async fn requests_of_users_are_forwarded() {
     assert_eq!(console.cluster.changes.lock().unwrap().len(), 1);
 }
 
+/// sr#1446, sr#1874
+#[tokio::test]
+async fn requests_for_the_schema_registry_lose_only_their_prefix() {
+    let console = Fixture::start(false, false).await;
+    let path = "/subjects/a%2Fb/versions?normalize=true";
+    let response = console.send(Method::POST, &format!("/api/v1/registry{path}"), &[], json!({})).await;
+    assert_eq!(response.status, StatusCode::CREATED);
+    assert_eq!(console.cluster.changes.lock().unwrap()[0].request, format!("POST {path}"));
+    let other = console.send(Method::POST, "/api/v1/registry/api/v1/transactions", &[], json!({})).await;
+    assert_eq!(code(&other), ErrorCode::NotFound);
+}
+
+#[tokio::test]
+async fn a_read_only_console_compares_schemas_but_registers_none() {
+    let console = Fixture::start(false, true).await;
+    let send = |path| console.send(Method::POST, path, &[], json!({}));
+    assert_eq!(code(&send("/api/v1/registry/subjects/a/versions").await), ErrorCode::ReadOnly);
+    assert!(send("/api/v1/registry/compatibility/subjects/a/versions/1").await.status.is_success());
+}
+
 #[tokio::test]
 async fn a_read_only_console_refuses_all_changes() {
     let console = Fixture::start(false, true).await;

@@ -12,6 +12,8 @@ const { recordBody, resetBody } = await import('../../assets/actions.js');
 const { restoreSettings } = await import('../../assets/settings.js');
 const { forecast } = await import('../../assets/group.js');
 const { pretty } = await import('../../assets/records.js');
+const { parseRecords, shown } = await import('../../assets/decoding.js');
+const { difference } = await import('../../assets/difference.js');
 const { entries } = await import('../../assets/quorum.js');
 const { summarize } = await import('../../assets/report.js');
 const { newestFirst, partitionOfKey, search } = await import('../../assets/search.js');
@@ -119,6 +121,26 @@ test('missing values interrupt a line', () => {
   assert.equal(line([0, 10, null, 5], 10), 'M0.00 100.00L33.33 0.00M100.00 50.00');
   assert.equal(area([null, 10, 10, null], 10), 'M33.33 100L33.33 0.00L66.67 0.00L66.67 100z');
   assert.deepEqual([0, 3, 10, 4321].map(ceiling), [1, 4, 10, 5000]);
+});
+
+test('decoded records keep all digits, and other records their bytes', () => {
+  const value = String.raw`{"value":[9007199254740993,12.50,{"key":"\"}"}],"base64":"!"}`;
+  const headers = '[{"key":"value","value":{"a":1.0}},{"key":"b","value":{"base64":"/w=="}},{"key":"c"}]';
+  const { records: [first, second] } = parseRecords(`{"records":[{"key":7,"keyFormat":"decoded","value":${value},"valueFormat":"decoded","headers":${headers}},
+    {"key":"é","keyFormat":"text","value":"\\u0000\\u0007{}","valueFormat":"text"}],"nextOffset":2}`);
+  assert.deepEqual([first.key, first.value, ...first.headers.map(it => it.value)].map(it => shown(it)?.text), ['7', value, '{"a":1.0}', 'ff', undefined]);
+  assert.deepEqual([shown(first.value).isPlain, first.headers[0].key], [false, 'value']);
+  assert.deepEqual(shown(second.key), { text: 'é', size: 2, isBinary: false, isPlain: true });
+  assert.deepEqual(shown(second.value), { text: String.raw`\x00\x07{}`, size: 4, isBinary: false, isPlain: false });
+});
+
+test('a difference has the changed lines and their surroundings', () => {
+  const signs = { same: '', removed: '-', added: '+', skipped: '' };
+  const changes = (old, now) => difference(old.replaceAll(' ', '\n'), now.replaceAll(' ', '\n')).map(it => signs[it.kind] + it.text).join(' ');
+  assert.equal(changes('a b c d e f g', 'a b c d e x g, h'), '… c d e -f +x g, +h');
+  assert.equal(changes('a b', 'a b'), '');
+  const many = name => Array.from({ length: 3000 }, (_, i) => name + i).join('\n');
+  assert.equal(difference(many('a'), many('b')).length, 6000);
 });
 
 test('records keep the text of their values', () => {

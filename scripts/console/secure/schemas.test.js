@@ -1,0 +1,115 @@
+/** The page Schemas, and records that are decoded with their schemas. */
+const assert = require('node:assert/strict');
+const { test } = require('node:test');
+const { ADMIN, GUEST, addUser, button, call, checkPage, dmq, headline, logIn, refusal, row, runShownCommand, settle, until, useSecureCluster, visit } = require('./support.js');
+
+const REGISTRY = '/api/v1/registry', TOPIC = 'schemas-orders', SUBJECT = `${TOPIC}-value`;
+const pageOf = subject => `/schemas?subject=${encodeURIComponent(subject)}`;
+const register = (subject, schema, schemaType) => call(`${REGISTRY}/subjects/${encodeURIComponent(subject)}/versions`, { schema: JSON.stringify(schema), schemaType });
+const order = (scale, ...fields) => ({
+  type: 'record', name: 'Order', fields: [{ name: 'id', type: 'long' }, { name: 'total', type: { type: 'bytes', logicalType: 'decimal', precision: 9, scale } }, ...fields],
+});
+
+useSecureCluster();
+
+test('an empty registry explains how it gets schemas', async () => {
+  const page = await logIn(ADMIN, '/schemas');
+  await headline('The registry has no subjects');
+  await page.getByText('dmq schema add').waitFor();
+  await checkPage(page);
+});
+
+test('records are decoded and searched as JSON, or shown as bytes with the reason', async () => {
+  const { id } = await register(SUBJECT, order(2));
+  dmq(['topic', 'create', TOPIC, '-p', '1', '-c', 'confluent.value.schema.validation=true', '-c', 'schema.validation.mode=report']);
+  await settle();
+  dmq(['produce', TOPIC, '--schema', SUBJECT], { input: '{"id":9007199254740993,"total":"19.90"}\n{"id":2,"total":"5.00"}\n' });
+  await call(`/api/v1/topics/${TOPIC}/records`, { records: [{ value: { base64: Buffer.from([0, 0, 0, 0, id, 0x80]).toString('base64') } }] });
+  await until(`/api/v1/topics/${TOPIC}/partitions/0/records?offset=earliest&format=decoded`, ({ records }) => records.length === 3 && records[0].valueFormat === 'decoded');
+
+  const page = await logIn(ADMIN, `/topics/${TOPIC}`), panel = page.getByRole('complementary', { name: 'Record' });
+  await page.getByText('Validation mode report: brokers accept and report values').waitFor();
+  await row('Not decoded').click();
+  await panel.getByText(/^Not decoded: .*Order\.id/).waitFor();
+  await checkPage(page, 'a record that fails');
+  await row('{"id":9007199254740993,"total":"19.90"}').click();
+  await panel.getByRole('link', { name: `${SUBJECT}, version 1` }).waitFor();
+  assert.equal(await button('Produce again…').count(), 0);
+  await checkPage(page, 'a decoded record');
+  assert.equal(await runShownCommand(page, 'dmq'), '{"id":9007199254740993,"total":"19.90"}\n');
+  assert.equal(JSON.parse(await runShownCommand(page, 'curl')).records[0].value.total, '19.90');
+
+  await page.getByLabel('Raw bytes').check();
+  await panel.getByText(/^00 00 00 00 \w\w 82 80/).waitFor();
+  await page.getByLabel('Raw bytes').uncheck();
+  await page.getByLabel('Text in the value, or a condition').fill('value.id<5');
+  await button('Search').click();
+  await page.getByText('Searched 3 of 3 offsets in partition 0, 1 match.').waitFor();
+  await row('"total":"5.00"').waitFor();
+
+  await page.locator('.answer').getByRole('link', { name: SUBJECT }).click();
+  await headline(`${SUBJECT} has 1 version.`);
+});
+
+/** sr#1446, sr#1874: subjects with a slash. */
+test('two versions are compared with their findings', async () => {
+  const subject = 'schemas/shop/order.avsc', config = `${REGISTRY}/config/${encodeURIComponent(subject)}`;
+  await call(config, { compatibility: 'NONE' }, 'PUT');
+  for (const schema of [order(2), order(4), order(4, { name: 'currency', type: 'string' })]) await register(subject, schema);
+  await call(config, { compatibility: 'BACKWARD' }, 'PUT');
+
+  const page = await logIn(ADMIN, '/schemas');
+  await row(new RegExp(`${subject}\\s*Avro\\s*3`)).waitFor();
+  await checkPage(page, 'subjects');
+  assert.match(await runShownCommand(page, 'dmq'), /schemas\/shop\/order/);
+  await row(subject).getByRole('link').click();
+  await page.getByText('New consumers must read the records of the previous version.').waitFor();
+  await page.getByText('"currency"').waitFor();
+  await checkPage(page, 'a subject');
+  assert.match(await runShownCommand(page, 'dmq'), /currency/);
+  assert.equal(JSON.parse(await runShownCommand(page, 'curl')).version, 3);
+
+  await page.getByLabel('Compare with').selectOption('1');
+  await headline(`Version 3 of ${subject} is not compatible with version 1.`);
+  await page.locator('.why li', { hasText: /Error at Order\.currency.*Fix: /s }).waitFor();
+  await page.locator('.diff .removed', { hasText: '"scale": 2' }).waitFor();
+  await checkPage(page, 'a difference');
+  assert.match(await runShownCommand(page, 'curl'), /"version": 1.*"version": 3/s);
+
+  await page.getByRole('combobox', { name: /^Version/ }).selectOption('2');
+  await page.waitForURL(/version=2&compare=1/);
+  await page.reload();
+  await headline(`Version 2 of ${subject} is compatible with version 1, with 1 warning.`);
+  assert.match(await runShownCommand(page, 'dmq'), /scale/);
+});
+
+test('20,000 subjects are listed in pages, and found by the search', async () => {
+  const json = Array.from({ length: 20_000 }, (_, i) => `many/${String(i).padStart(5, '0')}`);
+  const page = await logIn(ADMIN, '/schemas', { [`${REGISTRY}/subjects`]: route => route.fulfill({ json }) });
+  await headline('The registry has 20,000 subjects');
+  await button('Next').click();
+  await row('many/00050').waitFor();
+  assert.equal(await page.locator('main tbody tr').count(), 50);
+  await page.keyboard.press('Control+k');
+  await page.keyboard.type('19999');
+  await page.getByRole('option', { name: 'many/19999' }).click();
+  await page.getByRole('alert').getByText("Subject 'many/19999' not found.").waitFor();
+});
+
+test('a user sees the subjects of their topics, and which permission is missing', async () => {
+  const guest = await logIn(GUEST, '/schemas');
+  await headline('The registry has no subjects that you may read.');
+  await visit(pageOf(SUBJECT));
+  await refusal(guest, `--subject ${SUBJECT}`);
+  await checkPage(guest);
+
+  await addUser('schemas-reader');
+  dmq(['acl', 'add', 'schemas-reader', 'read', '--topic', TOPIC]);
+  await settle();
+  const page = await logIn('schemas-reader', '/schemas');
+  await headline('The registry has 1 subject that you may read.');
+  await row(SUBJECT).getByRole('link').click();
+  await page.getByText('"total"').waitFor();
+  await refusal(page, 'DescribeConfigs');
+  await checkPage(page);
+});
