@@ -240,6 +240,10 @@ impl Settings {
         TopicOptions::of_jobs(&self.config, self.brokers)
     }
 
+    pub fn schemas_topic(&self) -> TopicOptions {
+        TopicOptions::of_schemas(&self.config, self.brokers)
+    }
+
     /// The settings of the link to the controller.
     pub fn link(&self) -> LinkConfig {
         LinkConfig {

@@ -40,10 +40,12 @@ pub enum Mutant {
     ReuseJournalEarly,
     /// Recovery replays journal entries from before a truncation.
     ReplayAcrossTruncation,
+    /// A new owner of the schema registry continues after the highest id that still exists.
+    ForgetNextSchemaId,
 }
 
 impl Mutant {
-    pub const ALL: [Self; 14] = [
+    pub const ALL: [Self; 15] = [
         Self::RestoreLeader,
         Self::ReadWithoutQuorum,
         Self::ExpireSessions,
@@ -58,6 +60,7 @@ impl Mutant {
         Self::AcknowledgeBeforeJournalSync,
         Self::ReuseJournalEarly,
         Self::ReplayAcrossTruncation,
+        Self::ForgetNextSchemaId,
     ];
 
     /// Adds the bug to this process. A process can have only one.

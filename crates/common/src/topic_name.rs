@@ -18,12 +18,20 @@ pub const TRANSACTION_STATE_TOPIC: &str = "__transaction_state";
 pub const SHARE_GROUP_STATE_TOPIC: &str = "__share_group_state";
 /// The topic in which job queues are stored.
 pub const JOBS_TOPIC: &str = "__jobs";
+/// The topic in which the schema registry stores its state.
+pub const SCHEMA_REGISTRY_TOPIC: &str = "__schema_registry";
 /// The audit log.
 pub const AUDIT_TOPIC: &str = "__audit";
 /// The log of Kafka's controllers. Our controllers do not use it, but the name is reserved.
 pub const CLUSTER_METADATA_TOPIC: &str = "__cluster_metadata";
-pub const INTERNAL_TOPICS: [&str; 5] =
-    [CONSUMER_OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC, SHARE_GROUP_STATE_TOPIC, JOBS_TOPIC, AUDIT_TOPIC];
+pub const INTERNAL_TOPICS: [&str; 6] = [
+    CONSUMER_OFFSETS_TOPIC,
+    TRANSACTION_STATE_TOPIC,
+    SHARE_GROUP_STATE_TOPIC,
+    JOBS_TOPIC,
+    SCHEMA_REGISTRY_TOPIC,
+    AUDIT_TOPIC,
+];
 
 /// A valid topic name, as in Kafka: `[a-zA-Z0-9._-]{1,249}`, except `.` and `..`. Cheap to clone.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, ToSchema)]

@@ -1,4 +1,4 @@
-//! The group, transaction and job coordinators.
+//! The group, transaction and job coordinators, and the state of the [schema registry](schemas).
 //!
 //! This crate is pure: it uses no log, network, clock or randomness. A [`Coordinator`] manages the
 //! groups of one partition of `__consumer_offsets`. [`Transactions`](transactions::Transactions)
@@ -30,6 +30,7 @@
 pub mod api;
 pub mod jobs;
 pub mod records;
+pub mod schemas;
 pub mod share_records;
 pub mod transactions;
 

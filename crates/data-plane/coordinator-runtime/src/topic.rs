@@ -12,7 +12,10 @@ use cluster_link::{
 use common::{
     BrokerId, PartitionId, Topic,
     limits::PARTITIONS_PER_TOPIC_MAX,
-    topic_name::{CONSUMER_OFFSETS_TOPIC, JOBS_TOPIC, SHARE_GROUP_STATE_TOPIC, TRANSACTION_STATE_TOPIC},
+    topic_name::{
+        CONSUMER_OFFSETS_TOPIC, JOBS_TOPIC, SCHEMA_REGISTRY_TOPIC, SHARE_GROUP_STATE_TOPIC,
+        TRANSACTION_STATE_TOPIC,
+    },
 };
 use http_api::TopicInfo;
 use metadata_client::{CallError, MetadataClient, api};
@@ -32,6 +35,8 @@ const CATCH_UP_WAIT: Duration = Duration::from_secs(3);
 const JOBS_PARTITIONS: i32 = 12;
 
 const JOBS_SEGMENT_BYTES: i32 = 100 << 20;
+
+const SCHEMAS_SEGMENT_BYTES: i32 = 32 << 20;
 
 /// The name of an internal topic, and the options for creating it. They do not change while a
 /// broker runs.
@@ -96,6 +101,17 @@ impl TopicOptions {
             name: JOBS_TOPIC,
             partitions: JOBS_PARTITIONS,
             segment_bytes: JOBS_SEGMENT_BYTES,
+            ..Self::of_transactions(config, configured_brokers)
+        }
+    }
+
+    /// Returns the options of `__schema_registry`. It has as many replicas as
+    /// `__transaction_state`.
+    pub fn of_schemas(config: &BrokerConfig, configured_brokers: usize) -> Self {
+        Self {
+            name: SCHEMA_REGISTRY_TOPIC,
+            partitions: 1,
+            segment_bytes: SCHEMAS_SEGMENT_BYTES,
             ..Self::of_transactions(config, configured_brokers)
         }
     }
@@ -268,8 +284,9 @@ impl CoordinatorTopic {
         let Shared { creator, options, .. } = &*self.shared;
         let min_insync_replicas = options.min_insync_replicas.map(|min| min.min(replication_factor));
         // These topics need clean leader elections. If a transaction's decision were lost, it could
-        // commit in some partitions and abort in others. Likewise, a finished job could reappear.
-        let is_clean = matches!(options.name, TRANSACTION_STATE_TOPIC | JOBS_TOPIC);
+        // commit in some partitions and abort in others. Likewise, a finished job could reappear,
+        // and the id of a schema could be assigned again.
+        let is_clean = matches!(options.name, TRANSACTION_STATE_TOPIC | JOBS_TOPIC | SCHEMA_REGISTRY_TOPIC);
         let configs = [
             ("cleanup.policy", Some("compact".to_owned())),
             ("compression.type", Some("producer".to_owned())),

@@ -16,7 +16,10 @@ use axum::{
 use cluster_link::{startup_sync::SyncProgress, state_machine::LinkStatus, wall_clock::ClockState};
 use common::{
     BrokerStatus, PartitionId,
-    topic_name::{CONSUMER_OFFSETS_TOPIC, JOBS_TOPIC, SHARE_GROUP_STATE_TOPIC, TRANSACTION_STATE_TOPIC},
+    topic_name::{
+        CONSUMER_OFFSETS_TOPIC, JOBS_TOPIC, SCHEMA_REGISTRY_TOPIC, SHARE_GROUP_STATE_TOPIC,
+        TRANSACTION_STATE_TOPIC,
+    },
 };
 use coordinator_runtime::{Groups, JobQueues, MemoryUsage, ShareGroupStates, Transactions};
 use http_api::{Check, Readiness};
@@ -26,6 +29,7 @@ use replica_manager::{
     partition::{Partition, Partitions},
 };
 use runtime::{clock, metrics};
+use schema_service::SchemaService;
 use settings::broker_config;
 
 use super::context::Context;
@@ -72,6 +76,7 @@ pub(super) async fn readyz(
         transactions(&context.transactions, &context.partitions),
         share_groups(&context.shares.share_states),
         jobs(&context.jobs.queues),
+        schemas(&context.schemas),
         clients(&context),
         wall_clock(context.partitions.services().wall_clock().state()),
         shutdown(&link),
@@ -107,6 +112,7 @@ pub(super) async fn metrics_text(State(context): State<Arc<Context>>, RawQuery(q
         gateway.disk_free.set(i64::try_from(free_bytes).unwrap_or(i64::MAX));
         gateway.disk_size.set(i64::try_from(total_bytes).unwrap_or(i64::MAX));
     }
+    gateway.schemas.refresh(&context);
     if !has_flag(query.as_deref(), "local") {
         tokio::join!(gateway.groups.refresh(&context), gateway.jobs.refresh(&context));
     }
@@ -294,6 +300,10 @@ fn share_groups(states: &ShareGroupStates) -> Check {
 
 fn jobs(queues: &JobQueues) -> Check {
     coordinators("jobs", JOBS_TOPIC, queues.coordinated(), &queues.load_errors())
+}
+
+fn schemas(registry: &SchemaService) -> Check {
+    coordinators("schemas", SCHEMA_REGISTRY_TOPIC, registry.coordinated(), &registry.load_errors())
 }
 
 /// Checks the partitions of an internal topic. The check passes even if one cannot be loaded,

@@ -1,0 +1,53 @@
+//! Parses schemas. These functions block, so call them in
+//! [`compute`](super::SchemaService::compute).
+
+use common::schemas::SchemaFormat;
+use coordinator::schemas::{References, SchemaDraft, SchemaText};
+use http_api::schemas::{RegistryError, SchemaDetails, TextForm};
+use schema_formats::{InvalidSchema, ReferencedSchema, Schema};
+
+/// Parses a schema that the owner has returned. It blocks.
+///
+/// # Errors
+/// Returns [`InvalidSchema`] for a schema that was imported although it is invalid.
+pub fn parse_details(details: &SchemaDetails) -> Result<Schema, InvalidSchema> {
+    let referenced =
+        details.referenced.iter().map(|it| ReferencedSchema { name: &it.name, text: &it.schema });
+    Schema::parse(details.schema.schema_type, &details.schema.schema, &referenced.collect::<Vec<_>>())
+}
+
+pub(super) fn parse(
+    format: SchemaFormat,
+    text: &SchemaText,
+    references: &References,
+) -> Result<Schema, InvalidSchema> {
+    let mut texts = Vec::with_capacity(references.all.len());
+    for referenced in &references.all {
+        if referenced.schema.format != format {
+            let (name, other) = (&referenced.name, referenced.schema.format);
+            return Err(InvalidSchema(format!("reference `{name}` is {other}, not {format}")));
+        }
+        texts.push((referenced.name.as_str(), referenced.schema.text.unescape()));
+    }
+    let referenced: Vec<_> = texts.iter().map(|(name, text)| ReferencedSchema { name, text }).collect();
+    Schema::parse(format, &text.unescape(), &referenced)
+}
+
+/// Parses a draft, and gives it its printed text and its fingerprints.
+pub(super) fn parse_draft(draft: &mut SchemaDraft) -> Result<Schema, RegistryError> {
+    let schema =
+        parse(draft.format, &draft.received, &draft.references).map_err(RegistryError::invalid_schema)?;
+    let text = schema.text(schema_formats::TextForm::Stored);
+    draft.set_parsed(&text, &schema.normal_form(), &schema.lookup_forms())?;
+    drop(text);
+    Ok(schema)
+}
+
+/// Returns the form to print, unless it is the stored text.
+pub(super) fn printed_form(format: SchemaFormat, form: TextForm) -> Option<schema_formats::TextForm> {
+    match (format, form) {
+        (SchemaFormat::Avro, TextForm::Resolved) => Some(schema_formats::TextForm::Resolved),
+        (SchemaFormat::Protobuf, TextForm::Serialized) => Some(schema_formats::TextForm::Serialized),
+        _ => None,
+    }
+}

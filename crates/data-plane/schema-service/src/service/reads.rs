@@ -1,0 +1,167 @@
+//! Reads subjects, versions and schemas.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use common::{SchemaId, schemas::SchemaKey};
+use coordinator::schemas::{Deleted, Registry, StoredVersion};
+use http_api::schemas::{
+    ContextName, RegistryError, RegistryQuery, SchemaDetails, SchemaVersion, Scope, Subject, SubjectPrefix,
+    TextForm, VersionSelector,
+};
+
+use super::{
+    SchemaService,
+    parsing::{parse, parse_details, printed_form},
+};
+
+/// The most text that is copied on an async worker, in bytes.
+const INLINE_BYTES_MAX: usize = 256 << 10;
+
+/// The most text in one list of schemas, in bytes.
+const LIST_BYTES_MAX: usize = 64 << 20;
+
+impl SchemaService {
+    /// Returns a version. A soft-deleted one needs `deleted`.
+    pub async fn version(
+        &self,
+        subject: &Subject,
+        version: VersionSelector,
+        deleted: bool,
+        form: TextForm,
+    ) -> Result<SchemaVersion, RegistryError> {
+        let name = subject.clone();
+        let found = self.store.read(move |registry| registry.version(&name, version, deleted)).await?;
+        self.respond(subject, found, form).await
+    }
+
+    /// Returns the newest version whose metadata has all these properties.
+    pub async fn version_with_metadata(
+        &self,
+        subject: &Subject,
+        properties: Vec<(String, String)>,
+        deleted: bool,
+        form: TextForm,
+    ) -> Result<SchemaVersion, RegistryError> {
+        let (name, properties) = (subject.clone(), BTreeSet::from_iter(properties));
+        let found = self.store.read(move |it| it.version_with_metadata(&name, &properties, deleted)).await?;
+        self.respond(subject, found, form).await
+    }
+
+    /// Returns the sorted subjects.
+    pub async fn subjects(
+        &self,
+        prefix: &SubjectPrefix,
+        deleted: Deleted,
+    ) -> Result<Vec<Subject>, RegistryError> {
+        let prefix = prefix.clone();
+        self.store.scan(move |registry| registry.subjects(&prefix, deleted)).await
+    }
+
+    /// Returns the numbers of the versions of a subject.
+    pub async fn versions(&self, subject: &Subject, deleted: Deleted) -> Result<Vec<i32>, RegistryError> {
+        let subject = subject.clone();
+        self.store.read(move |registry| registry.versions(&subject, deleted)).await
+    }
+
+    /// Returns the default context, and those that have versions or settings.
+    pub async fn contexts(&self) -> Result<Vec<ContextName>, RegistryError> {
+        self.store.scan(Registry::contexts).await
+    }
+
+    /// Returns the page of versions that `query` selects from the `readable` subjects.
+    pub async fn list_schemas(
+        &self,
+        prefix: &SubjectPrefix,
+        query: &RegistryQuery,
+        readable: impl Fn(&Subject) -> bool,
+    ) -> Result<Vec<SchemaVersion>, RegistryError> {
+        let (prefix, deleted, latest_only) = (prefix.clone(), Deleted::of(query), query.latest_only);
+        let all = self.store.scan(move |registry| registry.list(&prefix, deleted, latest_only)).await?;
+        let page =
+            query.page(all.into_iter().filter(|(subject, _)| readable(subject)).flat_map(with_subject));
+        let bytes = page.iter().map(|(_, version)| version.schema.content_bytes()).sum();
+        if bytes > LIST_BYTES_MAX {
+            return Err(RegistryError::too_large(format!(
+                "The list has {bytes} bytes of schemas; the maximum is {LIST_BYTES_MAX}. Read it in pages \
+                 with `offset` and `limit`."
+            )));
+        }
+        let respond = move || page.iter().map(|(subject, version)| version.to_response(subject)).collect();
+        Ok(self.copy(bytes, respond).await)
+    }
+
+    /// Returns a schema with its versions and references. `hint` selects the context.
+    pub async fn schema(&self, key: SchemaKey, hint: &Scope) -> Result<SchemaDetails, RegistryError> {
+        let hint = hint.clone();
+        let found = self.store.read(move |registry| registry.schema(key, &hint)).await?;
+        Ok(self.copy(found.text_bytes(), move || found.into_details()).await)
+    }
+
+    /// Returns the text of a schema in `form`, or as it is stored if it cannot be parsed. Any
+    /// broker can call it.
+    pub async fn print(&self, details: &SchemaDetails, form: TextForm) -> Result<String, RegistryError> {
+        let Some(form) = printed_form(details.schema.schema_type, form) else {
+            return Ok(details.schema.schema.clone());
+        };
+        let details = details.clone();
+        let print = move || match parse_details(&details) {
+            Ok(schema) => schema.text(form).into_owned(),
+            Err(_) => details.schema.schema,
+        };
+        Ok(self.compute(print).await)
+    }
+
+    /// Returns the ids of the live versions that reference a version directly.
+    pub async fn referenced_by(
+        &self,
+        subject: &Subject,
+        version: VersionSelector,
+    ) -> Result<Vec<SchemaId>, RegistryError> {
+        let subject = subject.clone();
+        self.store.read(move |registry| registry.referenced_by(&subject, version)).await
+    }
+
+    /// Returns the subjects that reference a version, or any version, directly or indirectly.
+    pub async fn referring_subjects(
+        &self,
+        subject: &Subject,
+        version: Option<VersionSelector>,
+    ) -> Result<Vec<Subject>, RegistryError> {
+        let subject = subject.clone();
+        self.store.read(move |registry| Ok(registry.referring_subjects(&subject, version))).await
+    }
+
+    /// Returns a version with its text in `form`, or as it is stored if it cannot be parsed.
+    pub(super) async fn respond(
+        &self,
+        subject: &Subject,
+        version: StoredVersion,
+        form: TextForm,
+    ) -> Result<SchemaVersion, RegistryError> {
+        let (name, schema) = (subject.clone(), Arc::clone(&version.schema));
+        let mut response = self.copy(schema.content_bytes(), move || version.to_response(&name)).await;
+        let Some(form) = printed_form(schema.format, form) else { return Ok(response) };
+        let (context, direct) = (subject.context().clone(), schema.references.clone());
+        // References do not change while their referrer exists.
+        let Ok(references) = self.store.peek(move |it| it.resolve(&context, &direct)).await? else {
+            return Ok(response);
+        };
+        let print =
+            move || parse(schema.format, &schema.text, &references).map(|it| it.text(form).into_owned());
+        if let Ok(text) = self.compute(print).await {
+            response.schema.schema = text;
+        }
+        Ok(response)
+    }
+
+    /// Runs work whose time is proportional to `bytes`.
+    async fn copy<T: Send + 'static>(&self, bytes: usize, work: impl FnOnce() -> T + Send + 'static) -> T {
+        if bytes <= INLINE_BYTES_MAX { work() } else { self.compute(work).await }
+    }
+}
+
+fn with_subject(
+    (subject, versions): (Subject, Vec<StoredVersion>),
+) -> impl Iterator<Item = (Arc<Subject>, StoredVersion)> {
+    std::iter::repeat(Arc::new(subject)).zip(versions)
+}

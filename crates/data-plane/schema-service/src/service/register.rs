@@ -1,0 +1,158 @@
+//! Registers and looks up schemas.
+
+use std::sync::Arc;
+
+use common::pool::Owner;
+use coordinator::schemas::{Basis, CheckedSchema, References, Registration, SchemaDraft, StoredSchema};
+use http_api::schemas::{RegistryCode, RegistryError, SchemaRequest, SchemaVersion, Subject, TextForm};
+use runtime::{budget::Turn, connections::current_client};
+use schema_formats::Schema;
+
+use super::{SchemaService, compatibility::compare, parsing::parse_draft};
+
+/// How often a registration starts again because a deletion or a setting has overtaken it.
+const ATTEMPTS_MAX: usize = 3;
+
+/// The result of a registration.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Registered {
+    pub version: SchemaVersion,
+    /// False if the subject already had the schema.
+    pub is_new: bool,
+}
+
+/// The schema of a request.
+pub(super) struct ParsedRequest {
+    pub(super) subject: Subject,
+    pub(super) draft: SchemaDraft,
+    /// An invalid schema can still be the text of an imported version.
+    pub(super) schema: Result<Schema, RegistryError>,
+    _turn: Turn,
+}
+
+impl ParsedRequest {
+    fn schema(&self) -> Result<&Schema, RegistryError> {
+        self.schema.as_ref().map_err(RegistryError::clone)
+    }
+
+    /// Returns the schema to store if it is valid and compatible. It blocks.
+    fn check(&self, basis: &Basis) -> Result<Arc<StoredSchema>, RegistryError> {
+        let schema = self.schema()?;
+        if basis.is_import {
+            return Ok(Arc::new(self.draft.to_imported()));
+        }
+        schema.check_new().map_err(RegistryError::invalid_schema)?;
+        let report = compare(schema, basis);
+        if !report.is_compatible() {
+            return Err(RegistryError::incompatible(&self.subject, report));
+        }
+        Ok(Arc::new(self.draft.to_stored(basis.attachments.clone())))
+    }
+}
+
+impl SchemaService {
+    /// Returns the live version that has the schema, or adds one if `may_write` is set.
+    pub async fn register(
+        &self,
+        subject: &Subject,
+        request: SchemaRequest,
+        may_write: bool,
+        form: TextForm,
+    ) -> Result<Registered, RegistryError> {
+        let request = Arc::new(request);
+        for _ in 0..ATTEMPTS_MAX {
+            let parsed = self.parse_request(subject, Arc::clone(&request)).await?;
+            let (version, is_new) = match self.try_register(parsed, may_write).await? {
+                Registration::Existing(version) => (version, false),
+                Registration::Added(version) => (version, true),
+                Registration::Outdated => continue,
+            };
+            return Ok(Registered { version: self.respond(subject, version, form).await?, is_new });
+        }
+        Err(RegistryError::unavailable(format!("Subject '{subject}' changed during each check. Try again.")))
+    }
+
+    async fn try_register(
+        &self,
+        request: Arc<ParsedRequest>,
+        may_write: bool,
+    ) -> Result<Registration, RegistryError> {
+        // Producers register at each start, so this must work in any mode and without a lock.
+        let it = Arc::clone(&request);
+        if let Some(version) =
+            self.store.read(move |registry| Ok(registry.existing(&it.subject, &it.draft))).await?
+        {
+            return Ok(Registration::Existing(version));
+        }
+        if !may_write {
+            let subject = &request.subject;
+            let message = format!(
+                "Subject '{subject}' does not have this schema, and adding it needs Write on the subject"
+            );
+            return Err(RegistryError::new(RegistryCode::DENIED, message));
+        }
+        request.schema()?;
+        let _writer = self.writers.acquire(request.subject.clone(), 1).await;
+        // Without a basis, the write finds the version of an earlier writer, or returns the error.
+        let it = Arc::clone(&request);
+        let basis = self.store.peek(move |registry| {
+            let is_new = registry.existing(&it.subject, &it.draft).is_none();
+            is_new.then(|| registry.basis(&it.subject, &it.draft).ok()).flatten()
+        });
+        let it = Arc::clone(&request);
+        let checked = match basis.await? {
+            Some(basis) => {
+                Some(self.compute(move || CheckedSchema { schema: it.check(&basis), basis }).await)
+            }
+            None => None,
+        };
+        let user = match current_client().0 {
+            Owner::User(name) => Some(name.to_string().into()),
+            _ => None,
+        };
+        let it = Arc::clone(&request);
+        self.store
+            .write(move |registry, time| registry.register(&it.subject, &it.draft, checked, time, user))
+            .await
+    }
+
+    /// Returns the version that has the schema.
+    pub async fn look_up(
+        &self,
+        subject: &Subject,
+        request: SchemaRequest,
+        deleted: bool,
+        form: TextForm,
+    ) -> Result<SchemaVersion, RegistryError> {
+        let it = self.parse_request(subject, Arc::new(request)).await?;
+        let found = self.store.read(move |registry| {
+            registry.look_up(&it.subject, &it.draft, deleted).map_err(|missing| match it.schema() {
+                Err(invalid) if missing.code == RegistryCode::SCHEMA_NOT_FOUND => invalid,
+                _ => missing,
+            })
+        });
+        self.respond(subject, found.await?, form).await
+    }
+
+    /// Resolves the references of a request, and parses its schema.
+    pub(super) async fn parse_request(
+        &self,
+        subject: &Subject,
+        request: Arc<SchemaRequest>,
+    ) -> Result<Arc<ParsedRequest>, RegistryError> {
+        let turn = self.drafts.take(&current_client().0).await;
+        let references = if request.references.is_empty() {
+            References::default()
+        } else {
+            let (context, request) = (subject.context().clone(), Arc::clone(&request));
+            self.store.read(move |registry| registry.resolve(&context, &request.references)).await?
+        };
+        let subject = subject.clone();
+        self.compute(move || {
+            let mut draft = SchemaDraft::new(subject.context(), &request, references)?;
+            let schema = parse_draft(&mut draft);
+            Ok(Arc::new(ParsedRequest { subject, draft, schema, _turn: turn }))
+        })
+        .await
+    }
+}
