@@ -11,7 +11,7 @@ use crate::{
     features::Feature,
     groups, intruder, jobs, keys, operator,
     plan::Plan,
-    quorum, records,
+    quorum, records, schemas,
     topic_client::TopicClient,
     topics,
     waiting::{dead_letters, delay_topic, schedule},
@@ -77,6 +77,9 @@ pub(crate) async fn run(plan: Plan, history: History, synced: SyncedRecords) {
     }
     if plan.has(Feature::Schedule) {
         clients.spawn_local(topic_client("schedule").run(schedule::run));
+    }
+    if plan.has(Feature::Schemas) {
+        clients.spawn_local(topic_client("schemas").run(schemas::run));
     }
     clients.join_all().await;
 }

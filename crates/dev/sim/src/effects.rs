@@ -30,9 +30,12 @@ pub(crate) enum Effect {
     InvalidDelays,
     DeadLetters,
     ScheduledJobs,
+    SchemasRegistered,
+    SchemasDeleted,
+    RecordsValidated,
 }
 
-const ALL: [Effect; 20] = [
+const ALL: [Effect; 23] = [
     Effect::SettingsChanged,
     Effect::RefusedByProtection,
     Effect::RecordsDeletedOnRequest,
@@ -53,6 +56,9 @@ const ALL: [Effect; 20] = [
     Effect::InvalidDelays,
     Effect::DeadLetters,
     Effect::ScheduledJobs,
+    Effect::SchemasRegistered,
+    Effect::SchemasDeleted,
+    Effect::RecordsValidated,
 ];
 
 /// The number of times that each effect occurred.

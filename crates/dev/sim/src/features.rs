@@ -26,6 +26,8 @@ pub(crate) enum Feature {
     DelayTopic,
     DeadLetters,
     Schedule,
+    /// Schemas are registered and deleted, and a topic validates their ids.
+    Schemas,
 }
 
 impl Plan {
@@ -47,6 +49,7 @@ impl Plan {
             (Feature::DeadLetters, random.u8(0..6) == 0),
             // Schedules follow a wrong clock, so there would be nothing to check.
             (Feature::Schedule, random.u8(0..5) == 0 && !self.has_wrong_clocks()),
+            (Feature::Schemas, stream(self.seed, 12).u8(0..5) == 0),
         ];
         self.features.extend(choices.into_iter().filter_map(|(feature, is_on)| is_on.then_some(feature)));
         let removes_tombstones = has_cleanup || self.has(Feature::ShortTombstones);

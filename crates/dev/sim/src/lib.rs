@@ -39,6 +39,7 @@ mod quorum;
 mod records;
 mod report;
 mod scenario;
+mod schemas;
 mod search;
 mod servers;
 mod shrink;

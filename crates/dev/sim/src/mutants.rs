@@ -7,7 +7,9 @@ use std::{
 
 use common::Mutant;
 
-use crate::{child::Runner, plan::Plan, report::Report, search::Search, triggers::Trigger};
+use crate::{
+    child::Runner, features::Feature, plan::Plan, report::Report, search::Search, triggers::Trigger,
+};
 
 /// Each known bug must be found within this number of seeds.
 const SEEDS_MAX: u64 = 1_000;
@@ -46,6 +48,7 @@ fn can_find(plan: &Plan, mutant: Mutant) -> bool {
         Mutant::ExpireSessions => plan.steady_brokers().next().is_some(),
         Mutant::AcknowledgeWithoutSync | Mutant::ReuseJournalEarly => plan.cuts_power_of_broker(),
         Mutant::LimitBatchesPerLeader => plan.holds_responses_of_broker(),
+        Mutant::ForgetNextSchemaId => plan.has(Feature::Schemas),
         _ => plan.brokers > 0,
     }
 }

@@ -72,7 +72,7 @@ pub(crate) struct TopicClient {
     pub(crate) metadata: MetadataClient,
     pub(crate) cluster: Cluster,
     pub(crate) history: History,
-    producer: Producer,
+    pub(crate) producer: Producer,
     /// The reason for the latest retry.
     obstacle: RefCell<String>,
 }

@@ -27,6 +27,7 @@ mod rest;
 mod restarts;
 mod restores;
 mod retention;
+mod schema_owner;
 mod share_groups;
 mod simulator;
 mod support;

@@ -130,6 +130,30 @@ fn a_replaced_leader_reports_no_gap_in_sequence_numbers() {
     });
 }
 
+/// sr#858, ka#876
+#[test]
+fn a_replaced_owner_of_the_registry_neither_assigns_nor_misses_an_id() {
+    scenario(async |cluster| {
+        let register = async |broker: &BrokerFixture, name: &str| {
+            broker
+                .post(&format!("/subjects/{name}/versions"), &json!({"schema": format!("\"{name}\"")}))
+                .await
+        };
+        let broker = BrokerFixture::start(cluster, &[]).await;
+        assert_eq!(register(&broker, "int").await.status, 200);
+        cluster.start_brokers(&[102], &[]).await;
+        move_topic(cluster, "__schema_registry", &[101, 102]).await;
+        sleep_ms(1_000).await;
+        cluster.partition(1, 101).await;
+        move_topic(cluster, "__schema_registry", &[102]).await;
+        sleep_ms(PUSH_MS).await;
+        assert_eq!(register(&BrokerFixture::of(cluster, 102), "long").await.status, 200);
+        let (read, written) =
+            tokio::join!(broker.get("/subjects/long/versions/1"), register(&broker, "string"));
+        assert_eq!((read.status.as_u16(), written.status.as_u16()), (503, 503));
+    });
+}
+
 #[test]
 fn a_replaced_owner_does_not_report_a_job_as_unknown() {
     scenario(async |cluster| {
