@@ -15,7 +15,7 @@ use bytes::Bytes;
 use common::endpoint::plain_host;
 use http_body_util::{BodyExt as _, Full, combinators::UnsyncBoxBody};
 use hyper_util::{client::legacy::Client, rt::TokioIo};
-use transport::{Stream, Tls};
+use transport::{Stream, Tls, WebConnector};
 
 /// The number of unanswered TCP keepalive probes after which a host counts as lost, and the
 /// interval between them.
@@ -39,8 +39,18 @@ pub(crate) struct Connector {
     pub(crate) timeout: Duration,
     /// The idle time after which the operating system starts to send TCP keepalive probes.
     pub(crate) keepalive_idle: Option<Duration>,
-    /// Certificates to use instead of this process's own.
-    pub(crate) tls: Option<Arc<Tls>>,
+    pub(crate) encryption: Encryption,
+}
+
+/// The TLS settings of connections.
+#[derive(Debug, Clone)]
+pub(crate) enum Encryption {
+    /// Those of this process.
+    Process,
+    /// Certificates of the cluster, in place of this process's own.
+    Cluster(Arc<Tls>),
+    /// For a server outside the cluster. `None` for plain connections.
+    Foreign(Option<WebConnector>),
 }
 
 impl Connector {
@@ -49,10 +59,12 @@ impl Connector {
         let host = plain_host(uri.host().ok_or_else(invalid)?).into_owned();
         let port = uri.port_u16().unwrap_or(80);
         let connecting = async {
-            match &self.tls {
+            match &self.encryption {
+                Encryption::Process => transport::connect(&host, port).await,
                 // Boxed, because the state of a handshake is large.
-                Some(tls) => Box::pin(tls.connect(&host, port)).await,
-                None => transport::connect(&host, port).await,
+                Encryption::Cluster(tls) => Box::pin(tls.connect(&host, port)).await,
+                Encryption::Foreign(Some(tls)) => Box::pin(tls.connect(&host, port)).await,
+                Encryption::Foreign(None) => transport::connect_plain(&host, port).await,
             }
         };
         let stream = tokio::time::timeout(self.timeout, connecting).await.map_err(|_| {

@@ -14,7 +14,7 @@ use tokio::time::timeout;
 use transport::Tls;
 
 use crate::{
-    connector::{ConnectionPool, Connector, RequestBody, in_memory},
+    connector::{ConnectionPool, Connector, Encryption, RequestBody, in_memory},
     http::{
         HttpClient, HttpError, HttpOptions, HttpResponse, POOL_IDLE_TIMEOUT, Sender, classify, parse_url,
         read_body,
@@ -60,7 +60,8 @@ impl ForwardClient {
     /// Creates a client. If `tls` is set, it is used instead of this process's certificates, which
     /// identify a user.
     pub fn new(connect_timeout: Duration, tls: Option<Arc<Tls>>) -> Self {
-        let connector = Connector { timeout: connect_timeout, keepalive_idle: None, tls };
+        let encryption = tls.map_or(Encryption::Process, Encryption::Cluster);
+        let connector = Connector { timeout: connect_timeout, keepalive_idle: None, encryption };
         let inner = Client::builder(TokioExecutor::new())
             .pool_timer(TokioTimer::new())
             .pool_idle_timeout(POOL_IDLE_TIMEOUT)

@@ -32,7 +32,7 @@ use thiserror::Error;
 use tokio::time::timeout;
 
 use crate::{
-    connector::{ConnectionPool, Connector, in_memory},
+    connector::{ConnectionPool, Connector, Encryption, in_memory},
     routes::{Route, Routes, split_url},
 };
 
@@ -223,13 +223,17 @@ pub(crate) enum Sender {
 impl HttpClient {
     /// Creates a client with its own connections.
     pub fn new(options: HttpOptions) -> Self {
-        let connector = Connector { timeout: options.connect_timeout, keepalive_idle: None, tls: None };
+        Self::with_connections(options, Encryption::Process, Sender::Process)
+    }
+
+    pub(crate) fn with_connections(options: HttpOptions, encryption: Encryption, sender: Sender) -> Self {
+        let connector = Connector { timeout: options.connect_timeout, keepalive_idle: None, encryption };
         let inner = Client::builder(TokioExecutor::new())
             .pool_timer(TokioTimer::new())
             .pool_idle_timeout(POOL_IDLE_TIMEOUT)
             .http1_max_buf_size(BUFFER_BYTES_MAX)
             .build(connector);
-        Self::with_pool(inner, options, Sender::Process)
+        Self::with_pool(inner, options, sender)
     }
 
     pub(crate) fn with_pool(inner: ConnectionPool, options: HttpOptions, sender: Sender) -> Self {

@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep};
 use crate::{Call, CallError, HttpClient, HttpError};
 
 /// The pauses between rounds in which every server has failed.
-const BACK_OFF: BackOff = BackOff::new(Duration::from_millis(20), Duration::from_millis(500));
+pub(crate) const BACK_OFF: BackOff = BackOff::new(Duration::from_millis(20), Duration::from_millis(500));
 
 /// Tracks the failed attempts of one request.
 #[derive(Debug, Clone, Copy)]

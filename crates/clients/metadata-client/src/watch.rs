@@ -31,7 +31,7 @@ use thiserror::Error;
 use tokio::time::Instant;
 
 use crate::{
-    connector::{ConnectionPool, Connector},
+    connector::{ConnectionPool, Connector, Encryption},
     http::{HttpError, classify, next_chunk, parse_url},
 };
 
@@ -140,7 +140,7 @@ impl PeerWatch {
         let connector = Connector {
             timeout: options.response_timeout,
             keepalive_idle: Some(options.keepalive_idle),
-            tls: None,
+            encryption: Encryption::Process,
         };
         let inner = Client::builder(TokioExecutor::new()).pool_max_idle_per_host(0).build(connector);
         Self { inner, options }

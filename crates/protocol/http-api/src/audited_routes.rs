@@ -3,7 +3,7 @@
 //! Each request that can change something gets one, unless it is listed here. A new route therefore
 //! needs no code for the audit log.
 
-use crate::paths;
+use crate::{paths, schemas::routes};
 
 /// Paths whose changes reach the audit log through the history of the metadata.
 const IN_HISTORY: [&str; 22] = [
@@ -36,7 +36,7 @@ const OF_KEYS: [&str; 5] =
     [paths::KV_KEY, paths::KV_KEY_ROUTE, paths::KV_BATCH, paths::KV_SESSIONS, paths::KV_SESSION];
 
 /// The frequent requests of producers, consumers, workers, backups and nodes.
-const TRAFFIC: [(&str, &str); 13] = [
+const TRAFFIC: [(&str, &str); 16] = [
     ("POST", paths::RECORDS),
     ("POST", paths::TRANSACTIONS),
     ("POST", paths::GROUP_POLL),
@@ -50,6 +50,9 @@ const TRAFFIC: [(&str, &str); 13] = [
     ("POST", paths::COMPACTION_PAUSE),
     ("POST", paths::HEARTBEAT),
     ("POST", paths::STORAGE_METADATA),
+    ("POST", routes::SUBJECT),
+    ("POST", routes::COMPATIBILITY),
+    ("POST", routes::VERSION_COMPATIBILITY),
 ];
 
 /// Whether the server records a request of a user. `path` is the template of the route.

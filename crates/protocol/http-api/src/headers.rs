@@ -31,6 +31,9 @@ pub const ON_BEHALF_OF: &str = "x-on-behalf-of";
 pub const NEXT_OFFSET: &str = "x-next-offset";
 /// The high watermark of the partition, in responses that contain one record per line.
 pub const HIGH_WATERMARK: &str = "x-high-watermark";
+/// The number of the version that a registration of a schema has added. Absent if the subject
+/// already had the schema.
+pub const ADDED_VERSION: &str = "x-added-version";
 /// Id of the last event that the client received before its stream ended.
 pub const LAST_EVENT_ID: &str = "last-event-id";
 /// Media type of all error responses (RFC 9457).

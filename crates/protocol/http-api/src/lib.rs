@@ -49,6 +49,7 @@ pub mod reassignments;
 pub mod records;
 mod rejection;
 pub mod rights;
+pub mod schemas;
 pub mod storage;
 pub mod suspicions;
 pub mod tiers;

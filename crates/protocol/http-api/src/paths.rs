@@ -423,7 +423,7 @@ pub fn kv_session(id: SessionId) -> String {
 }
 
 /// Percent-encodes a path segment, except for the unreserved characters of RFC 3986.
-fn segment(text: &str) -> String {
+pub(crate) fn segment(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for byte in text.bytes() {
         if byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'_' | b'-' | b'~') {

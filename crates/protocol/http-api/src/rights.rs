@@ -3,7 +3,7 @@
 
 use access::Operation;
 
-use crate::paths;
+use crate::{paths, schemas::routes::REGISTRY_RIGHTS};
 
 /// A permission.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -172,12 +172,17 @@ pub static RIGHTS: &[(&str, &str, Right)] = &[
 /// The operation, on the cluster or on the topic, that is required to create a topic.
 pub const CREATE_TOPICS: Operation = Create;
 
+/// Returns the rows of [`RIGHTS`], followed by those of the schema registry.
+pub fn all() -> impl Iterator<Item = &'static (&'static str, &'static str, Right)> {
+    RIGHTS.iter().chain(REGISTRY_RIGHTS)
+}
+
 /// Returns the permission for a request. `path` is the template of the route.
 pub fn find(method: &str, path: &str) -> Option<Right> {
     // HEAD is handled like GET.
     let method = if method == "HEAD" { "GET" } else { method };
     let path = if path == paths::KV_KEY_ROUTE { paths::KV_KEY } else { path };
-    let found = RIGHTS.iter().find(|(known, template, _)| (*known, *template) == (method, path));
+    let found = all().find(|(known, template, _)| (*known, *template) == (method, path));
     found.map(|(_, _, right)| *right)
 }
 
@@ -185,7 +190,7 @@ pub fn find(method: &str, path: &str) -> Option<Right> {
 /// path, with percent-encoded segments.
 pub fn find_request(method: &str, path: &str) -> Option<(&'static str, Right)> {
     let method = if method == "HEAD" { "GET" } else { method };
-    let found = RIGHTS.iter().find(|(known, template, _)| *known == method && is_instance(path, template));
+    let found = all().find(|(known, template, _)| *known == method && is_instance(path, template));
     found.map(|(_, template, right)| (*template, *right))
 }
 
@@ -252,8 +257,8 @@ mod tests {
 
     #[test]
     fn each_request_has_one_right() {
-        let requests: BTreeSet<_> = RIGHTS.iter().map(|(method, path, _)| (method, path)).collect();
-        assert_eq!(requests.len(), RIGHTS.len());
+        let requests: BTreeSet<_> = all().map(|(method, path, _)| (method, path)).collect();
+        assert_eq!(requests.len(), all().count());
         assert_eq!(find("HEAD", paths::TOPIC), Some(Right::Topic(&[Describe])));
         assert_eq!(find("PUT", paths::TOPIC), None);
         assert_eq!(find("GET", paths::KV_KEY_ROUTE), Some(Right::Key(Read)));

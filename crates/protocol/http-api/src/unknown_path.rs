@@ -24,6 +24,8 @@ const METADATA_NODE_PREFIXES: &[&str] = &["/api/v1/metadata", "/api/v1/raft"];
 const BROKER_PREFIXES: &[&str] = &[
     "/api/v1/storage",
     "/api/v1/topics",
+    "/schemas",
+    "/subjects",
     paths::AUDIT,
     paths::CONNECTIONS,
     paths::GROUPS,

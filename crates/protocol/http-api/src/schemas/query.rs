@@ -1,0 +1,159 @@
+//! The query parameters of all requests. Each request ignores those that it does not use.
+
+use std::fmt::{self, Write as _};
+
+use super::{RegistryCode, RegistryError};
+use crate::paths::segment;
+
+/// The form in which a response has the text of a schema.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum TextForm {
+    /// As it is stored.
+    #[default]
+    Stored,
+    /// `format=resolved`: Avro with all references inlined.
+    Resolved,
+    /// `format=serialized`: a Protobuf descriptor in base64.
+    Serialized,
+}
+
+/// The query of a request. It prints with its `?`, and as nothing if it is the default.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct RegistryQuery {
+    /// Where to look for an id first: a subject, or a context as `:.name:`.
+    pub subject: Option<String>,
+    /// See [`SubjectPrefix`](super::SubjectPrefix).
+    pub subject_prefix: Option<String>,
+    /// The form of the text in the response.
+    pub format: TextForm,
+    /// Include soft-deleted versions.
+    pub deleted: bool,
+    /// Return only soft-deleted versions.
+    pub deleted_only: bool,
+    /// Return only the latest version of each subject.
+    pub latest_only: bool,
+    /// Delete a soft-deleted subject or version for good.
+    pub permanent: bool,
+    /// Return the findings of a compatibility test.
+    pub verbose: bool,
+    /// Return the setting of a larger scope if the scope has none.
+    pub default_to_global: bool,
+    /// Enter IMPORT mode although the scope has schemas.
+    pub force: bool,
+    /// Also return the highest id of the context.
+    pub fetch_max_id: bool,
+    /// Also return `deleted`, `ts` and `user` of versions. Other registries ignore it.
+    pub details: bool,
+    /// The number of items of a list to skip.
+    pub offset: usize,
+    /// The most items of a list to return. `None` for all.
+    pub limit: Option<usize>,
+    /// The pairs of `key` and `value`: properties that the metadata of a version must have.
+    pub properties: Vec<(String, String)>,
+}
+
+impl RegistryQuery {
+    /// Reads decoded parameters. A flag is set if its value is `true` in any case.
+    pub fn from_pairs<S: AsRef<str>>(pairs: impl IntoIterator<Item = (S, S)>) -> Result<Self, RegistryError> {
+        let mut query = Self::default();
+        let (mut keys, mut values) = (Vec::new(), Vec::new());
+        for (name, value) in pairs {
+            let (name, value) = (name.as_ref(), value.as_ref());
+            let is_set = value.eq_ignore_ascii_case("true");
+            match name {
+                "key" => keys.push(value.to_owned()),
+                "value" => values.push(value.to_owned()),
+                "subjectPrefix" => query.subject_prefix = Some(value.to_owned()),
+                _ if value.is_empty() => {}
+                "subject" => query.subject = Some(value.to_owned()),
+                "format" if value.eq_ignore_ascii_case("resolved") => query.format = TextForm::Resolved,
+                "format" if value.eq_ignore_ascii_case("serialized") => query.format = TextForm::Serialized,
+                "deleted" => query.deleted = is_set,
+                "deletedOnly" => query.deleted_only = is_set,
+                "latestOnly" => query.latest_only = is_set,
+                "permanent" => query.permanent = is_set,
+                "verbose" => query.verbose = is_set,
+                "defaultToGlobal" => query.default_to_global = is_set,
+                "force" => query.force = is_set,
+                "fetchMaxId" => query.fetch_max_id = is_set,
+                "details" => query.details = is_set,
+                "offset" => query.offset = count(name, value)?.unwrap_or(0),
+                "limit" => query.limit = count(name, value)?,
+                _ => {}
+            }
+        }
+        if keys.len() != values.len() {
+            return Err(RegistryError::new(RegistryCode::BAD_REQUEST, "Each `key` needs one `value`"));
+        }
+        query.properties = keys.into_iter().zip(values).collect();
+        Ok(query)
+    }
+
+    /// Returns the items that `offset` and `limit` select.
+    pub fn page<T>(&self, items: impl IntoIterator<Item = T>) -> Vec<T> {
+        items.into_iter().skip(self.offset).take(self.limit.unwrap_or(usize::MAX)).collect()
+    }
+}
+
+/// Returns `None` for a negative number.
+fn count(name: &str, value: &str) -> Result<Option<usize>, RegistryError> {
+    let invalid =
+        |_| RegistryError::new(RegistryCode::BAD_REQUEST, format!("`{name}` is not a whole number"));
+    Ok(usize::try_from(value.parse::<i64>().map_err(invalid)?).ok())
+}
+
+impl fmt::Display for RegistryQuery {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let flag = |is_set: bool| is_set.then(|| "true".to_owned());
+        let format = match self.format {
+            TextForm::Stored => None,
+            TextForm::Resolved => Some("resolved".to_owned()),
+            TextForm::Serialized => Some("serialized".to_owned()),
+        };
+        let single = [
+            ("subject", self.subject.clone()),
+            ("subjectPrefix", self.subject_prefix.clone()),
+            ("format", format),
+            ("deleted", flag(self.deleted)),
+            ("deletedOnly", flag(self.deleted_only)),
+            ("latestOnly", flag(self.latest_only)),
+            ("permanent", flag(self.permanent)),
+            ("verbose", flag(self.verbose)),
+            ("defaultToGlobal", flag(self.default_to_global)),
+            ("force", flag(self.force)),
+            ("fetchMaxId", flag(self.fetch_max_id)),
+            ("details", flag(self.details)),
+            ("offset", (self.offset > 0).then(|| self.offset.to_string())),
+            ("limit", self.limit.map(|limit| limit.to_string())),
+        ];
+        let single = single.iter().filter_map(|(name, value)| Some((*name, value.as_ref()?)));
+        let properties = self.properties.iter().flat_map(|(key, value)| [("key", key), ("value", value)]);
+        for (index, (name, value)) in single.chain(properties).enumerate() {
+            f.write_char(if index == 0 { '?' } else { '&' })?;
+            write!(f, "{name}={}", segment(value))?;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn parameters_are_read_leniently_and_printed_encoded() {
+        let pairs = [
+            ("deleted", "True"),
+            ("force", "False"),
+            ("limit", "-1"),
+            ("offset", "2"),
+            ("format", ""),
+            ("subject", "a/b&c"),
+            ("findTags", "x"),
+        ];
+        let query = RegistryQuery::from_pairs(pairs).unwrap();
+        assert_eq!(query.to_string(), "?subject=a%2Fb%26c&deleted=true&offset=2");
+        assert_eq!(query.page(1..5), [3, 4]);
+        assert!(RegistryQuery::from_pairs([("limit", "ten")]).is_err());
+    }
+}

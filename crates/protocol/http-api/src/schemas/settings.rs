@@ -1,0 +1,122 @@
+//! The settings and the mode of a subject, a context or the registry.
+
+use std::collections::BTreeMap;
+
+use common::schemas::{CompatibilityLevel, CompatibilityPolicy, RegistryMode};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::{RegistryError, lenient};
+
+/// Settings of other registries that change results, and therefore cannot be ignored.
+const UNSUPPORTED: [&str; 5] =
+    ["alias", "defaultMetadata", "overrideMetadata", "defaultRuleSet", "overrideRuleSet"];
+
+fn find_unsupported(other: &BTreeMap<String, Value>) -> Vec<&'static str> {
+    let is_set = |value: &Value| !value.is_null() && value != "";
+    UNSUPPORTED.into_iter().filter(|name| other.get(*name).is_some_and(is_set)).collect()
+}
+
+/// The request and the response of `PUT /config`. Absent settings do not change.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct ConfigUpdate {
+    /// The versions that must be able to read each other's records.
+    #[serde(deserialize_with = "lenient::optional_word", skip_serializing_if = "Option::is_none")]
+    pub compatibility: Option<CompatibilityLevel>,
+    /// How strictly JSON Schema objects are compared.
+    #[serde(deserialize_with = "lenient::optional_word", skip_serializing_if = "Option::is_none")]
+    pub compatibility_policy: Option<CompatibilityPolicy>,
+    /// A property in `metadata`. Only versions with the same value are compared.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub compatibility_group: Option<String>,
+    /// Stored and returned. Schemas are always compared in their normal form.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub normalize: Option<bool>,
+}
+
+impl ConfigUpdate {
+    /// Parses the body of a request, and refuses settings that are not supported.
+    pub fn from_json(json: &[u8]) -> Result<Self, RegistryError> {
+        #[derive(Deserialize)]
+        struct Received {
+            #[serde(flatten)]
+            update: ConfigUpdate,
+            #[serde(flatten)]
+            other: BTreeMap<String, Value>,
+        }
+        let Received { update, other } =
+            serde_json::from_slice(json).map_err(RegistryError::invalid_level)?;
+        match find_unsupported(&other).first() {
+            Some(name) => Err(RegistryError::not_permitted(format!("The setting `{name}` is not supported"))),
+            None => Ok(update),
+        }
+    }
+}
+
+/// The response of `GET /config` and `DELETE /config`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct RegistryConfig {
+    /// See [`ConfigUpdate::compatibility`].
+    #[serde(deserialize_with = "lenient::optional_word", skip_serializing_if = "Option::is_none")]
+    pub compatibility_level: Option<CompatibilityLevel>,
+    /// See [`ConfigUpdate::compatibility_policy`].
+    #[serde(deserialize_with = "lenient::optional_word", skip_serializing_if = "Option::is_none")]
+    pub compatibility_policy: Option<CompatibilityPolicy>,
+    /// See [`ConfigUpdate::compatibility_group`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub compatibility_group: Option<String>,
+    /// See [`ConfigUpdate::normalize`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub normalize: Option<bool>,
+    /// The further settings of another registry.
+    #[serde(flatten)]
+    pub other: BTreeMap<String, Value>,
+}
+
+impl RegistryConfig {
+    /// Returns the names of the settings that change results, but are not supported here.
+    pub fn unsupported(&self) -> Vec<&'static str> {
+        find_unsupported(&self.other)
+    }
+}
+
+impl From<ConfigUpdate> for RegistryConfig {
+    fn from(update: ConfigUpdate) -> Self {
+        Self {
+            compatibility_level: update.compatibility,
+            compatibility_policy: update.compatibility_policy,
+            compatibility_group: update.compatibility_group,
+            normalize: update.normalize,
+            other: BTreeMap::new(),
+        }
+    }
+}
+
+impl From<RegistryConfig> for ConfigUpdate {
+    fn from(config: RegistryConfig) -> Self {
+        Self {
+            compatibility: config.compatibility_level,
+            compatibility_policy: config.compatibility_policy,
+            compatibility_group: config.compatibility_group,
+            normalize: config.normalize,
+        }
+    }
+}
+
+/// The requests and responses of `/mode`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ModeSetting {
+    /// The changes that the scope accepts.
+    pub mode: RegistryMode,
+}
+
+impl ModeSetting {
+    /// Parses the body of a request. The mode can be in any case.
+    pub fn from_json(json: &[u8]) -> Result<Self, RegistryError> {
+        let body: Value = serde_json::from_slice(json).map_err(RegistryError::invalid_mode)?;
+        let word = body.get("mode").and_then(Value::as_str).unwrap_or_default();
+        word.parse().map(|mode| Self { mode }).map_err(RegistryError::invalid_mode)
+    }
+}
