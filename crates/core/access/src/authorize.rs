@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 
 use common::{
-    PrincipalName,
+    PrincipalName, TopicName,
     topic_name::{
-        CONSUMER_OFFSETS_TOPIC, INTERNAL_TOPICS, JOBS_TOPIC, SHARE_GROUP_STATE_TOPIC, TRANSACTION_STATE_TOPIC,
+        CONSUMER_OFFSETS_TOPIC, INTERNAL_TOPICS, JOBS_TOPIC, SCHEMA_REGISTRY_TOPIC, SHARE_GROUP_STATE_TOPIC,
+        TRANSACTION_STATE_TOPIC,
     },
 };
 
@@ -70,6 +71,9 @@ pub enum Reason<'a> {
 ///   [`DeniedOn`](crate::AclPrincipal::DeniedOn).
 /// - Internal topics hold the data of all users. Read needs an ALLOW with their exact name, and is
 ///   denied to users who must not see a part of this data.
+///
+/// Read or Write on the topic `T` also allows Read on the subjects `T-key` and `T-value` of the
+/// schema registry, unless a DENY applies to the subject.
 pub fn authorize<'a>(
     policy: &Policy,
     acls: &'a Acls,
@@ -98,6 +102,9 @@ pub fn explain<'a>(
         return Decision { is_allowed: true, reason: Reason::SuperUser };
     }
     let decision = decide_by_name(policy, acls, user, operation, resource_type, name);
+    if (operation, resource_type) == (Operation::Read, ResourceType::Subject) && is_undecided(decision) {
+        return use_of_topic(policy, acls, user, name).unwrap_or(decision);
+    }
     if !decision.is_allowed || resource_type != ResourceType::Topic {
         return decision;
     }
@@ -112,6 +119,47 @@ pub fn explain<'a>(
     decision
 }
 
+/// Whether no ACL allows or denies the operation.
+fn is_undecided(decision: Decision<'_>) -> bool {
+    !decision.is_allowed && !matches!(decision.reason, Reason::Acl(_))
+}
+
+/// Returns the decision that lets the user read or write the topic whose schemas `registry_subject`
+/// holds. The subject can be in any context, because deserializers search all of them.
+fn use_of_topic<'a>(
+    policy: &Policy,
+    acls: &'a Acls,
+    user: Identity<'a>,
+    registry_subject: &'a str,
+) -> Option<Decision<'a>> {
+    let name = match registry_subject.strip_prefix(":.") {
+        Some(qualified) => qualified.split_once(':')?.1,
+        None => registry_subject,
+    };
+    let topic = name.strip_suffix("-value").or_else(|| name.strip_suffix("-key"))?;
+    TopicName::new(topic).ok()?;
+    let decide = |operation| explain(policy, acls, user, operation, ResourceType::Topic, topic);
+    [Operation::Read, Operation::Write].into_iter().map(decide).find(|decision| decision.is_allowed)
+}
+
+/// Decides whether `subject` may read a version of the registry's subject `name`, which the
+/// subjects `referrers` reference. The users of a topic may read all that its subjects reference.
+pub(crate) fn authorize_version(
+    policy: &Policy,
+    acls: &Acls,
+    subject: &Subject,
+    name: &str,
+    mut referrers: impl Iterator<Item = String>,
+) -> bool {
+    let Some(user) = policy.restricted_user(subject) else { return true };
+    let decision = explain(policy, acls, user, Operation::Read, ResourceType::Subject, name);
+    let is_of_own_topic = |referrer: String| {
+        use_of_topic(policy, acls, user, &referrer).is_some()
+            && explain(policy, acls, user, Operation::Read, ResourceType::Subject, &referrer).is_allowed
+    };
+    decision.is_allowed || (is_undecided(decision) && referrers.any(is_of_own_topic))
+}
+
 fn reads_internal_topic(operation: Operation, topic: &str) -> bool {
     operation == Operation::Read && INTERNAL_TOPICS.contains(&topic)
 }
@@ -122,6 +170,7 @@ fn denial_of_content<'a>(acls: &'a Acls, user: Identity<'a>, topic: &str) -> Opt
         JOBS_TOPIC => (ResourceType::Topic, Operation::Read),
         CONSUMER_OFFSETS_TOPIC | SHARE_GROUP_STATE_TOPIC => (ResourceType::Group, Operation::Describe),
         TRANSACTION_STATE_TOPIC => (ResourceType::TransactionalId, Operation::Describe),
+        SCHEMA_REGISTRY_TOPIC => (ResourceType::Subject, Operation::Read),
         _ => return None,
     };
     acls.of_type(user, resource_type).find(|acl| {

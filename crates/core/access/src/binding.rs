@@ -33,6 +33,8 @@ kafka_enum! {
         User = 7,
         /// A key of the key-value store. Kafka does not have this type.
         Key = 100,
+        /// A subject of the schema registry. Kafka does not have this type.
+        Subject = 101,
     }
 }
 

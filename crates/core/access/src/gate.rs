@@ -7,7 +7,7 @@ use common::{TopicName, topic_name::TOPIC_NAME_LENGTH_MAX};
 
 use crate::{
     acls::Acls,
-    authorize::{Policy, authorize, authorize_all, authorize_any},
+    authorize::{Policy, authorize, authorize_all, authorize_any, authorize_version},
     binding::{CLUSTER_NAME, ResourceType},
     operation::Operation,
     role::RoleName,
@@ -306,6 +306,12 @@ impl<'a> Gate<'a> {
         self.mode == Mode::Report || self.is_allowed(operation, resource_type, name)
     }
 
+    /// Whether the ACLs let the sender read a version of a subject of the schema registry, which
+    /// the subjects `referrers` reference. Ignores the mode, and records no denial.
+    pub fn reads_version(&self, name: &str, referrers: impl Iterator<Item = String>) -> bool {
+        authorize_version(self.policy, self.acls, self.subject, name, referrers)
+    }
+
     /// Whether the sender may perform the operation on at least one resource of the type.
     pub fn check_any<O: TypedOperation>(&mut self, resource_type: ResourceType) -> bool {
         self.permits_any(O::OPERATION, resource_type)
@@ -358,7 +364,8 @@ impl<'a> Gate<'a> {
         Err(resource)
     }
 
-    fn is_allowed(&mut self, operation: Operation, resource_type: ResourceType, name: &str) -> bool {
+    /// Whether the ACLs allow the operation. Ignores the mode, and records no denial.
+    pub fn is_allowed(&mut self, operation: Operation, resource_type: ResourceType, name: &str) -> bool {
         // Nodes have all permissions, so no lookup is needed.
         let is_cached = resource_type == ResourceType::Topic && self.subject.name().is_some();
         if is_cached && self.cache.contains(operation, name) {

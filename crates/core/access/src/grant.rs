@@ -97,7 +97,7 @@ impl Activity {
         group: Option<&'a str>,
     ) -> Result<Vec<(ResourceType, &'a str, Operation)>, InvalidGrant> {
         use Operation::{All, Alter, AlterConfigs, Create, Delete, Describe, DescribeConfigs, Read, Write};
-        use ResourceType::{Cluster, Group, Key, Topic, TransactionalId};
+        use ResourceType::{Cluster, Group, Key, Subject, Topic, TransactionalId};
 
         match (self.is_everywhere(), topics.is_empty() && group.is_none()) {
             (true, false) => return Err(InvalidGrant::NeedlessResource),
@@ -119,7 +119,8 @@ impl Activity {
                 both.into_iter().flatten().chain([all(TransactionalId, Describe)]).collect()
             }
             Self::Admin => {
-                let everything = [Cluster, Topic, Group, TransactionalId, Key].map(|kind| all(kind, All));
+                let everything =
+                    [Cluster, Topic, Group, TransactionalId, Key, Subject].map(|kind| all(kind, All));
                 // `*` does not allow reading them, but backups and `dmq audit` need to.
                 everything.into_iter().chain(INTERNAL_TOPICS.map(|name| (Topic, name, Read))).collect()
             }

@@ -28,6 +28,7 @@ pub(crate) fn resource_option(resource_type: ResourceType, name: &str) -> String
         ResourceType::Group => format!("--group {name}"),
         ResourceType::TransactionalId => format!("--transactional-id {name}"),
         ResourceType::Key => format!("--key {name}"),
+        ResourceType::Subject => format!("--subject {name}"),
         ResourceType::Cluster | ResourceType::DelegationToken | ResourceType::User => "--cluster".to_owned(),
     }
 }

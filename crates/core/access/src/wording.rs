@@ -60,6 +60,7 @@ impl AclBinding {
             ResourceType::DelegationToken => "delegation token",
             ResourceType::User => "user",
             ResourceType::Key => "key",
+            ResourceType::Subject => "subject",
         };
         match (self.pattern_type, self.resource_name.as_str(), self.permission) {
             (PatternType::Prefixed, prefix, _) => format!("{noun}s that begin with {prefix}"),

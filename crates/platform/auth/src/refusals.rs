@@ -88,7 +88,7 @@ impl Permissions {
         Err(lacking_any_key(self.user().map_or("USER", PrincipalName::as_str), operation))
     }
 
-    fn denied(&self, operation: Operation, resource_type: ResourceType, name: &str) -> Problem {
+    pub(crate) fn denied(&self, operation: Operation, resource_type: ResourceType, name: &str) -> Problem {
         let user = self.user().map_or("USER", PrincipalName::as_str);
         denied(user, &[operation], resource_type, name)
     }

@@ -9,7 +9,7 @@ import { capital, count, exact } from './format.js';
 export const ACLS = '/api/v1/metadata/acls';
 export const PERMISSIONS = '/api/v1/permissions';
 export const OPERATIONS = ['read', 'write', 'describe', 'create', 'delete', 'alter', 'describe-configs', 'alter-configs', 'idempotent-write', 'cluster-action', 'all'];
-export const RESOURCES = ['topic', 'group', 'transactional-id', 'key', 'cluster'];
+export const RESOURCES = ['topic', 'group', 'transactional-id', 'key', 'subject', 'cluster'];
 const SINGLE = 'one operation';
 const UNDECIDED = 'choose…';
 

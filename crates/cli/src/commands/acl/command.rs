@@ -39,7 +39,7 @@ pub(crate) enum Activity {
     Manage,
     /// View the state and settings of the cluster, all topics and all groups
     Monitor,
-    /// Perform any operation on the cluster, all topics, groups and keys
+    /// Perform any operation on the cluster, all topics, groups, keys and subjects
     Admin,
 }
 
@@ -159,6 +159,9 @@ pub(crate) struct ResourceArgs {
     /// Key in the key-value store; `app/*` means all keys with this prefix
     #[arg(long)]
     key: Option<String>,
+    /// Subject in the schema registry; `orders*` means all subjects with this prefix
+    #[arg(long)]
+    subject: Option<String>,
     /// The cluster
     #[arg(long)]
     cluster: bool,
@@ -166,12 +169,13 @@ pub(crate) struct ResourceArgs {
 
 impl ResourceArgs {
     fn resource(&self) -> (ResourceType, String) {
-        let Self { topic, group, transactional_id, key, cluster: _ } = self;
+        let Self { topic, group, transactional_id, key, subject, cluster: _ } = self;
         let named = [
             (ResourceType::Topic, topic),
             (ResourceType::Group, group),
             (ResourceType::TransactionalId, transactional_id),
             (ResourceType::Key, key),
+            (ResourceType::Subject, subject),
         ];
         let named = named.into_iter().find_map(|(kind, name)| Some((kind, name.clone()?)));
         named.unwrap_or_else(|| (ResourceType::Cluster, CLUSTER_NAME.to_owned()))
@@ -404,7 +408,7 @@ mod tests {
             ]
         );
         assert_eq!(rules(Activity::Produce, &["*"], None), ["Allow User:alice Write on Topic `*` from *"]);
-        assert_eq!(rules(Activity::Admin, &[], None).len(), 5 + INTERNAL_TOPICS.len());
+        assert_eq!(rules(Activity::Admin, &[], None).len(), 6 + INTERNAL_TOPICS.len());
         assert_eq!(rules(Activity::Monitor, &[], None).len(), 7);
     }
 
@@ -442,8 +446,14 @@ mod tests {
             deny: false,
             host: "10.0.0.0/8".to_owned(),
         };
-        let none =
-            || ResourceArgs { topic: None, group: None, transactional_id: None, key: None, cluster: false };
+        let none = || ResourceArgs {
+            topic: None,
+            group: None,
+            transactional_id: None,
+            key: None,
+            subject: None,
+            cluster: false,
+        };
         let rule = command(ResourceArgs { cluster: true, ..none() }).rules().unwrap().remove(0);
         assert_eq!(describe(&rule), "Allow Role:ops Alter on Cluster `kafka-cluster` from 10.0.0.0/8");
         assert_eq!(rule.validate(), Ok(()));

@@ -331,6 +331,7 @@ fn a_deny_hides_the_internal_topic_with_its_data() {
         ("__consumer_offsets", ResourceType::Group),
         ("__share_group_state", ResourceType::Group),
         ("__transaction_state", ResourceType::TransactionalId),
+        ("__schema_registry", ResourceType::Subject),
     ] {
         let mut acls = Acls::default();
         acls.insert(&acl(&format!("allow alice Read {topic}")));
@@ -338,6 +339,31 @@ fn a_deny_hides_the_internal_topic_with_its_data() {
         assert!(may_read(&acls, topic), "{topic}");
         acls.insert(&AclBinding { resource_type, ..acl("deny alice All pay..") });
         assert!(!may_read(&acls, topic), "{topic}");
+    }
+}
+
+#[test]
+fn the_users_of_a_topic_may_read_its_subjects_unless_they_are_denied() {
+    let mut acls = Acls::default();
+    for text in [
+        "allow alice Write orders",
+        "allow alice Read pay..",
+        "deny alice Read payroll",
+        "allow alice Describe a",
+    ] {
+        acls.insert(&acl(text));
+    }
+    acls.insert(&AclBinding { resource_type: ResourceType::Subject, ..acl("deny alice Read payments-key") });
+    let alice =
+        Subject::new(Principal::authenticated(USERS[0].parse().unwrap()), IpAddr::from([10, 0, 0, 1]));
+    let may = |operation, name| {
+        authorize(&Policy::default(), &acls, &alice, operation, ResourceType::Subject, name).is_allowed
+    };
+    for name in ["orders-key", "orders-value", ":.eu:orders-value", "payments-value"] {
+        assert!(may(Operation::Read, name) && !may(Operation::Write, name), "{name}");
+    }
+    for name in ["orders", "orders-value-value", "payments-key", "payroll-value", "a-value", "pay/x-value"] {
+        assert!(!may(Operation::Read, name), "{name}");
     }
 }
 

@@ -41,8 +41,8 @@ fn find(context: &RequestContext, request: &DescribeAclsRequest) -> Result<Vec<A
     };
     let Some(filter) = fields.filter()? else { return Ok(Vec::new()) };
     let mut acls = context.server.image.read(|state| state.access().acls().matching(&filter));
-    // Kafka clients do not recognize this resource type.
-    acls.retain(|acl| acl.resource_type != ResourceType::Key);
+    // Kafka clients do not recognize these resource types.
+    acls.retain(|acl| !matches!(acl.resource_type, ResourceType::Key | ResourceType::Subject));
     Ok(acls)
 }
 

@@ -11,6 +11,7 @@ mod key_request;
 mod login;
 mod permissions;
 mod reported;
+mod schemas;
 mod work_owners;
 
 use std::{fmt, path::PathBuf, sync::Arc};

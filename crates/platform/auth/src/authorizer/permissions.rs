@@ -223,7 +223,13 @@ impl Permissions {
     /// result is not recorded as a denial.
     pub fn has_any(&self) -> bool {
         let ClientRules { acls, subject, .. } = self.read_rules(None);
-        let types = [ResourceType::Topic, ResourceType::Group, ResourceType::Cluster, ResourceType::Key];
+        let types = [
+            ResourceType::Topic,
+            ResourceType::Group,
+            ResourceType::Cluster,
+            ResourceType::Key,
+            ResourceType::Subject,
+        ];
         let operations = [Operation::Describe, Operation::Create, Operation::Read, Operation::Write];
         types.into_iter().any(|resource_type| {
             let is_allowed = |it| authorize_any(&self.authorizer.policy, &acls, &subject, it, resource_type);
