@@ -1,0 +1,202 @@
+//! A parsed Avro schema, its limits and its operations.
+
+use std::borrow::Cow;
+
+use common::schemas::{REFERENCES_MAX, SCHEMA_BYTES_MAX, SchemaFinding};
+
+use super::{
+    check, compare,
+    decode::Decoder,
+    encode,
+    encode::Notation,
+    fault::Fault,
+    input::Input,
+    parse,
+    parse::Parser,
+    print::{Style, is_deeper_than, print},
+    resolve::Resolver,
+    types::{Kind, Type, TypeId, Types},
+    validate::Validator,
+    value::{Value, quoted},
+};
+use crate::{
+    InvalidPayload, InvalidSchema, NESTING_MAX, ReferencedSchema, Steps, TextForm, compatibility::Comparison,
+    steps::OutOfSteps,
+};
+
+/// The deepest nesting of types with all references inlined. It bounds the recursion.
+pub(super) const RESOLVED_NESTING_MAX: usize = NESTING_MAX + REFERENCES_MAX;
+
+const NORMAL: Style = Style { is_normal: true, inlines_references: false, omits_java_string: false };
+
+#[derive(Debug)]
+pub(crate) struct AvroSchema {
+    pub(super) types: Types,
+    pub(super) root: TypeId,
+    stored_text: String,
+}
+
+pub(crate) fn imports(text: &str) -> Result<Vec<String>, InvalidSchema> {
+    let mut parser = Parser::default();
+    parser.add(text, false)?;
+    Ok(parser.take_undefined())
+}
+
+impl AvroSchema {
+    pub(crate) fn parse(text: &str, references: &[ReferencedSchema<'_>]) -> Result<Self, InvalidSchema> {
+        let mut schema = Self::without_text(text, references)?;
+        schema.stored_text = print(&schema, Style::default()).to_string();
+        if schema.stored_text != text {
+            schema.check_stored_text(references)?;
+        }
+        Ok(schema)
+    }
+
+    fn without_text(text: &str, references: &[ReferencedSchema<'_>]) -> Result<Self, InvalidSchema> {
+        let mut parser = Parser::default();
+        let mut add = |text: &str, is_reference: bool| {
+            let root = parser.add(text, is_reference)?;
+            parser.take_undefined().first().map_or(Ok(root), |name| {
+                let name = quoted(name);
+                Err(InvalidSchema(format!(
+                    "the type {name} is not defined; define it or add a reference to it"
+                )))
+            })
+        };
+        for ReferencedSchema { name, text } in references {
+            add(text, true).map_err(|error| InvalidSchema(format!("reference {}: {error}", quoted(name))))?;
+        }
+        let root = add(text, false)?;
+        let schema = Self { types: parser.finish(), root, stored_text: String::new() };
+        for (levels, inlines, scope) in
+            [(NESTING_MAX, false, ""), (RESOLVED_NESTING_MAX, true, " with its references")]
+        {
+            if is_deeper_than(&schema, levels, inlines) {
+                return Err(InvalidSchema(format!(
+                    "the schema{scope} has more than {levels} levels of nesting"
+                )));
+            }
+        }
+        Ok(schema)
+    }
+
+    /// Checks that the stored text can be parsed, and means the same. Java's form can be longer
+    /// and deeper than the original, and its short names can be ambiguous.
+    fn check_stored_text(&self, references: &[ReferencedSchema<'_>]) -> Result<(), InvalidSchema> {
+        let bytes = self.stored_text.len();
+        if bytes > SCHEMA_BYTES_MAX {
+            let reason =
+                format!("the schema has {bytes} bytes in its stored form; the maximum is {SCHEMA_BYTES_MAX}");
+            return Err(InvalidSchema(reason));
+        }
+        parse::parse_json(&self.stored_text)?;
+        let names = || self.types.0.iter().filter(|it| it.named.is_some()).map(Type::full_name);
+        if names().any(|name| name.contains('.')) && names().any(|name| !name.contains('.')) {
+            let again = Self::without_text(&self.stored_text, references);
+            if !again.is_ok_and(|again| again.normal_form() == self.normal_form()) {
+                return Err(InvalidSchema(
+                    "the name of a type without a namespace is ambiguous; give each type a namespace"
+                        .to_owned(),
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) fn check_new(&self) -> Result<(), InvalidSchema> {
+        check::check_new(&self.types)
+    }
+
+    pub(crate) fn text(&self, form: TextForm) -> Cow<'_, str> {
+        match form {
+            TextForm::Stored | TextForm::Serialized => Cow::Borrowed(&self.stored_text),
+            TextForm::Resolved => {
+                print(self, Style { inlines_references: true, ..Style::default() }).to_string().into()
+            }
+            TextForm::Indented => format!("{:#}", print(self, Style::default())).into(),
+        }
+    }
+
+    pub(crate) fn normal_form(&self) -> Vec<u8> {
+        print(self, NORMAL).to_string().into_bytes()
+    }
+
+    pub(crate) fn lookup_forms(&self) -> Vec<Vec<u8>> {
+        let form = |inlines_references| Style { inlines_references, omits_java_string: true, ..NORMAL };
+        [false, true].map(|inlines| print(self, form(inlines)).to_string().into_bytes()).into()
+    }
+
+    pub(crate) fn memory_bytes(&self) -> usize {
+        size_of::<Self>()
+            + self.stored_text.capacity()
+            + self.types.0.iter().map(Type::memory_bytes).sum::<usize>()
+    }
+
+    pub(crate) fn record_name(&self) -> Option<String> {
+        self.types.get(self.root).named.as_ref().map(|named| named.full_name.clone())
+    }
+
+    /// Confluent's serializers write the values of the schema `"bytes"` without their length.
+    pub(super) fn is_raw_bytes(&self) -> bool {
+        matches!(self.types.get(self.root).kind, Kind::Bytes)
+    }
+
+    fn locate(&self, fault: Fault) -> InvalidPayload {
+        let root = self.types.get(self.root);
+        fault.below(if root.named.is_some() { root.short_name() } else { "" })
+    }
+
+    pub(crate) fn validate(&self, payload: &[u8], steps: &mut Steps) -> Result<(), InvalidPayload> {
+        if self.is_raw_bytes() {
+            return Ok(());
+        }
+        let mut validator = Validator { types: &self.types, input: Input(payload), steps };
+        validator
+            .value(self.root, 0)
+            .and_then(|()| validator.input.finish())
+            .map_err(|fault| self.locate(fault))
+    }
+
+    pub(crate) fn decode(&self, payload: &[u8], steps: &mut Steps) -> Result<String, InvalidPayload> {
+        Decoder::new(&self.types, payload, steps).decode(self.root).map_err(|fault| self.locate(fault))
+    }
+
+    pub(crate) fn encode(&self, json: &str, steps: &mut Steps) -> Result<Vec<u8>, InvalidPayload> {
+        let value =
+            Value::parse(json).map_err(|error| InvalidPayload::whole(format!("invalid JSON: {error}")))?;
+        let encoded = encode::encode(&self.types, self.root, &value, Notation::Plain, steps);
+        match encoded {
+            Ok(payload) if self.is_raw_bytes() => Input(&payload).bytes().map(<[u8]>::to_vec),
+            other => other,
+        }
+        .map_err(|fault| self.locate(fault))
+    }
+
+    pub(crate) fn check_reads(
+        &self,
+        writer: &Self,
+        payload: &[u8],
+        steps: &mut Steps,
+    ) -> Result<(), InvalidPayload> {
+        match (self.is_raw_bytes(), writer.is_raw_bytes()) {
+            (true, true) => Ok(()),
+            (false, false) => {
+                let written = Validator { types: &writer.types, input: Input(payload), steps };
+                Resolver::check(&self.types, written, (self.root, writer.root))
+                    .map_err(|fault| self.locate(fault))
+            }
+            _ => Err(InvalidPayload::whole(
+                "only one of the schemas is \"bytes\", whose records have no length",
+            )),
+        }
+    }
+
+    pub(crate) fn compare(
+        &self,
+        new: &Self,
+        comparison: Comparison,
+        steps: &mut Steps,
+    ) -> Result<Vec<SchemaFinding>, OutOfSteps> {
+        compare::compare(self, new, comparison.direction, steps)
+    }
+}
