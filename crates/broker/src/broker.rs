@@ -247,6 +247,8 @@ fn rest_context(
         long_work: services.long_work,
         directories: data_plane.directories.clone(),
         jobs: Arc::clone(&data_plane.jobs),
+        schemas: Arc::clone(&data_plane.schemas),
+        schema_cache: Arc::clone(&data_plane.schema_cache),
         records: Arc::clone(&data_plane.records),
         body_memory: data_plane.body_memory.clone(),
         body_memory_bytes: settings.kafka().limits.rest_body_bytes_max(),
@@ -347,6 +349,7 @@ fn http_server(settings: &Settings, image: &SharedImage) -> HttpServer {
     let (id, image) = (settings.broker_id, Arc::clone(image));
     let own_address = move || Vec::from_iter(image.read(|state| state.broker(id)?.client_address()));
     HttpServer::new(HttpLimits::within(settings.file_shares.http_connections, memory_limit() / 16))
+        .with_schema_registry()
         .with_kafka_addresses(own_address)
 }
 

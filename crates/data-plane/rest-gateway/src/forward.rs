@@ -30,7 +30,7 @@ use futures_util::{future::BoxFuture, stream};
 use http_api::{ErrorCode, ForwardedUser, Problem, headers};
 use metadata_client::{HttpError, OpenResponse, RetryPolicy, http::HttpResponse};
 use record_service::{Peers, problems};
-use serde::Serialize;
+use serde::{Serialize, de::DeserializeOwned};
 use settings::{services_json::AuthorizationMode, topic_config::is_read_only};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -40,7 +40,7 @@ use crate::{context::Context, groups};
 pub(crate) const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Pause between two attempts.
-const RETRY_PAUSE: Duration = Duration::from_millis(50);
+pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
 /// Maximum size of a problem in a response, in bytes.
 const PROBLEM_BYTES_MAX: usize = 64 << 10;
@@ -266,7 +266,7 @@ impl<'a> CoordinatorRequest<'a> {
             return Ok(relay(response));
         }
         let failed = || not_available(format!("the request to broker {coordinator} failed"));
-        Err(read_problem(response).await.unwrap_or_else(failed))
+        Err(read_error(response).await.unwrap_or_else(failed))
     }
 
     fn no_response(&self, coordinator: BrokerId, error: &HttpError) -> Problem {
@@ -342,7 +342,8 @@ where
     }
 }
 
-async fn read_problem(mut response: OpenResponse) -> Option<Problem> {
+/// Reads the body of an error response.
+pub(crate) async fn read_error<E: DeserializeOwned>(mut response: OpenResponse) -> Option<E> {
     let mut body = BytesMut::new();
     while let Some(chunk) = response.next_chunk().await.ok()? {
         if body.len().saturating_add(chunk.len()) > PROBLEM_BYTES_MAX {

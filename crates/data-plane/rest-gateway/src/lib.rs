@@ -12,6 +12,7 @@
 //! | `/api/v1/groups...`: consumer groups | `groups` |
 //! | `/api/v1/queues...`: job queues | `jobs` |
 //! | `/api/v1/kv/...`: the key-value store, at the metadata nodes | `kv` |
+//! | `/subjects...`, `/schemas...`, `/config...` and others: the schema registry | `schemas` |
 //! | `GET /api/v1/connections` | `connections` |
 //! | `GET /api/v1/logs` | `logs` |
 //! | `GET /livez` | `http_server` |
@@ -40,6 +41,7 @@ mod quotas;
 mod records;
 mod recovery;
 mod router;
+mod schemas;
 mod status;
 mod would_refuse;
 

@@ -20,6 +20,7 @@ use tower::{Layer, Service};
 use super::{
     groups::{GroupMetrics, WaitQueues},
     jobs::JobMetrics,
+    schemas::SchemaMetrics,
 };
 
 /// Histogram bucket bounds for request durations, in seconds. They range from a metadata read to a
@@ -48,6 +49,7 @@ pub struct GatewayMetrics {
     pub(super) groups: GroupMetrics,
     /// Job queues on this broker.
     pub(super) jobs: JobMetrics,
+    pub(super) schemas: SchemaMetrics,
     /// Group polls that are waiting for records on this broker.
     polls_waiting: Gauge,
     /// The free space and the size of the disks at the last scrape, in bytes.
@@ -60,6 +62,7 @@ impl GatewayMetrics {
         self.requests.register(registry);
         self.groups.register(registry);
         self.jobs.register(registry);
+        self.schemas.register(registry);
         let help = "Free space on the disks of all data directories";
         registry.register("dmq_disk_free_bytes", help, self.disk_free.clone());
         let help = "Size of the disks of all data directories";

@@ -20,7 +20,7 @@ use axum::{
     middleware::Next,
     response::{IntoResponse as _, Response},
 };
-use http_api::{headers, paths};
+use http_api::{headers, paths, schemas::paths::is_registry_path};
 use http_server::{ProblemResponse, kv_quota_keys, run_within_quotas};
 use runtime::{
     budget::Class,
@@ -63,6 +63,8 @@ fn quota_keys(path: &str, method: &Method) -> &'static [QuotaKey] {
         | paths::REDRIVE_JOBS
         | paths::SCHEDULES
         | paths::SCHEDULE => &[QuotaKey::RequestPercentage],
+        // A producer that has exhausted its byte rate must still get its schemas.
+        _ if !path.is_empty() && is_registry_path(path) => &[QuotaKey::RequestPercentage],
         _ => kv_quota_keys(path, method),
     }
 }

@@ -20,7 +20,7 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 
 use super::{
     audit, compaction_pause, connections, context::Context, groups, health, holds, jobs, kv, logs,
-    marker_hold, push, quotas, records, recovery, status, would_refuse,
+    marker_hold, push, quotas, records, recovery, schemas, status, would_refuse,
 };
 
 /// Default maximum size of a JSON body in bytes. Notifications from the controller are a few
@@ -43,7 +43,8 @@ const KV_ROUTES: [&str; 8] = [
 #[openapi(info(
     title = "DistributedMQ broker",
     description = "The REST API of a broker. Errors are `application/problem+json` with a stable `code`. The \
-                   broker also serves the key-value store, which the document of the metadata nodes describes.",
+                   broker also serves the key-value store, which the document of the metadata nodes describes, \
+                   and a schema registry with Confluent's API.",
     license(name = "Apache-2.0", identifier = "Apache-2.0"),
 ))]
 struct Description;
@@ -87,6 +88,7 @@ pub fn router(context: Arc<Context>, livez: Router) -> Router {
     let routes = KV_ROUTES
         .into_iter()
         .fold(with_document(routes), |routes, path| routes.route(path, any(kv::forward)));
+    let routes = schemas::add_routes(routes);
     let requests = context.gateway_metrics.requests.clone();
     let authorizer = Arc::clone(&context.authorizer);
     let limited = Arc::clone(&context);

@@ -290,7 +290,8 @@ fn parse(value: &HeaderValue) -> Option<Credentials> {
     Some(Credentials::Password(PlainLogin::new(user.to_owned(), password.to_owned())))
 }
 
-fn refuse(problem: Problem) -> Response {
+/// Returns the response for a problem. A missing login also gets the header that asks for one.
+pub fn refuse(problem: Problem) -> Response {
     let must_log_in = problem.code == ErrorCode::NotAuthenticated;
     let mut response = ProblemResponse::from(problem).into_response();
     if must_log_in {

@@ -53,6 +53,7 @@ use super::{
     kafka_clients::KafkaClientWarning,
     request_span,
     responses::{ResponseCharge, ResponseMemory},
+    schema_registry,
 };
 
 /// The parts of a server that its connections share.
@@ -62,6 +63,7 @@ pub(super) struct Service {
     /// The host names by which clients can reach this server.
     pub(super) hosts: KnownHosts,
     pub(super) responses: ResponseMemory,
+    pub(super) has_schema_registry: bool,
 }
 
 /// How long a request may still run after the client's certificate has become invalid.
@@ -155,18 +157,24 @@ fn refuse_plain(socket: &TcpStream, peer: SocketAddr, kafka_clients: &KafkaClien
 }
 
 async fn respond(
-    Service { mut router, hosts, responses }: Service,
-    request: Request<Incoming>,
+    Service { mut router, hosts, responses, has_schema_registry }: Service,
+    mut request: Request<Incoming>,
     client: Client,
     body_stall_timeout: Duration,
     active: ActiveRequest,
 ) -> Result<Response<ActiveBody>, Infallible> {
-    if let Err(problem) = hosts.check(&request) {
+    let host_check = hosts.check(&request);
+    let registry_type = has_schema_registry.then(|| schema_registry::adapt_request(&mut request)).flatten();
+    let finish = async move |mut response: Response<Body>, charge| {
+        if let Some(media_type) = registry_type {
+            response = schema_registry::adapt_response(response, media_type).await;
+        }
+        Ok(response.map(|body| ActiveBody::new(body, charge, active)))
+    };
+    if let Err(problem) = host_check {
         tracing::debug!(event = "http.cross_site", peer = %client.address, "{problem}");
         take_turn_as_guest(client.address).await;
-        return Ok(ProblemResponse::from(problem)
-            .into_response()
-            .map(|body| ActiveBody::new(body, ResponseCharge::None, active)));
+        return finish(ProblemResponse::from(problem).into_response(), ResponseCharge::None).await;
     }
     let mut request = request.map(|body| Body::new(StallTimeoutBody::new(body, body_stall_timeout)));
     let session = session(&request, client.address, client.identity);
@@ -190,7 +198,7 @@ async fn respond(
     if client.is_encrypted {
         encrypt_urls(response.headers_mut());
     }
-    Ok(response.map(|body| ActiveBody::new(body, charge, active)))
+    finish(response, charge).await
 }
 
 /// Charges a request without a known user, such as one for an unknown path, to its address.

@@ -34,9 +34,10 @@ mod quotas;
 mod refusal;
 mod request_span;
 mod responses;
+mod schema_registry;
 
 pub use audit::AuditNote;
-pub use authorize::authorize;
+pub use authorize::{authorize, refuse};
 pub use body_reader::{BodyReader, BodyTransfer, read_body};
 pub use conditional::{ConditionalLayer, ConditionalService, only_if};
 pub use fallback::{method_not_allowed, path_not_found};
@@ -52,6 +53,7 @@ pub use peer_name::PeerName;
 pub use quotas::{kv_quota_keys, run_within_quotas};
 pub use refusal::ProblemResponse;
 pub use responses::FrameBytes;
+pub use schema_registry::{RegistryErrorResponse, RegistryTarget};
 
 #[cfg(test)]
 mod tests;

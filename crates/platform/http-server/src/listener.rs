@@ -32,6 +32,7 @@ pub struct HttpServer {
     connections: ConnectionPool,
     responses: ResponseMemory,
     kafka_clients: KafkaClientWarning,
+    has_schema_registry: bool,
 }
 
 impl HttpServer {
@@ -43,7 +44,14 @@ impl HttpServer {
             connections: ConnectionPool::default(),
             responses,
             kafka_clients: KafkaClientWarning::default(),
+            has_schema_registry: false,
         }
+    }
+
+    /// Applies the conventions of the schema registry to its paths, including the form of errors.
+    #[must_use]
+    pub fn with_schema_registry(self) -> Self {
+        Self { has_schema_registry: true, ..self }
     }
 
     /// Sets the source of the addresses that the log names if a Kafka client connects by mistake.
@@ -70,10 +78,10 @@ impl HttpServer {
     /// Each request has the extension `Arc<ClientSession>`. Requests from web pages of other sites
     /// are rejected; `hosts` contains the names of this server.
     pub fn serve(self, tasks: &Tasks, listener: Listener, router: Router, hosts: KnownHosts) {
-        let Self { limits, connections, responses, mut kafka_clients } = self;
+        let Self { limits, connections, responses, mut kafka_clients, has_schema_registry } = self;
         kafka_clients.port = listener.local_addr().map_or(0, |address| address.port());
         let router = router.layer(DefaultBodyLimit::max(limits.body_bytes_max));
-        let service = Service { router, hosts, responses };
+        let service = Service { router, hosts, responses, has_schema_registry };
         let (kafka_clients, connection_tasks) = (Arc::new(kafka_clients), tasks.clone());
         let start = move |socket, peer, slot: ConnectionSlot| {
             let (service, kafka_clients) = (service.clone(), Arc::clone(&kafka_clients));

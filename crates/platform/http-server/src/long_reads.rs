@@ -11,12 +11,12 @@ use axum::{
     middleware::Next,
     response::Response,
 };
-use http_api::{headers, paths};
+use http_api::{headers, paths, schemas::routes};
 use runtime::budget::{KeyedSemaphore, LongWork, Owner};
 
 /// The reads that have a small, fixed cost, or limit their own memory and work. Reads that wait for
 /// new data must be listed, or they would take all places of their user.
-pub(super) const UNLIMITED_ROUTES: [&str; 13] = [
+pub(super) const UNLIMITED_ROUTES: [&str; 20] = [
     paths::LIVEZ,
     paths::READYZ,
     paths::CONTROLLER,
@@ -30,6 +30,13 @@ pub(super) const UNLIMITED_ROUTES: [&str; 13] = [
     paths::KV_CHANGES,
     paths::KV_STREAM,
     paths::KV_STATUS,
+    routes::ASSOCIATIONS,
+    routes::ID,
+    routes::ID_TEXT,
+    routes::ID_DETAILS,
+    routes::GUID,
+    routes::GUID_DETAILS,
+    routes::VERSION,
 ];
 
 /// The listings that a broker collects from the others for a client, but in its own name. They are

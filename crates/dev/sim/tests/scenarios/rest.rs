@@ -84,13 +84,25 @@ fn invalid_pushes_are_refused_with_the_name_of_the_field() {
 }
 
 #[test]
+fn a_broker_without_metadata_does_not_report_an_empty_registry() {
+    scenario(async |cluster| {
+        let broker = broker_without_quorum(cluster).await;
+        for path in ["/subjects", "/subjects/a/versions/1", "/schemas/ids/1"] {
+            let response = send(&broker, Method::GET, path, None).await;
+            let code = response.json::<Value>().unwrap()["error_code"].take();
+            assert_eq!((response.status.as_u16(), code), (503, json!(50003)), "{path}");
+        }
+    });
+}
+
+#[test]
 fn large_bodies_unknown_paths_and_unsupported_methods_are_refused() {
     scenario(async |cluster| {
         let broker = broker_without_quorum(cluster).await;
         let large = send(&broker, Method::POST, paths::STORAGE_METADATA, Some(vec![b' '; 1 << 20])).await;
         assert_eq!(problem(&large).code, ErrorCode::PayloadTooLarge);
         assert_eq!(problem(&large).fields["bound"], 65_536);
-        for path in ["/", "/api/v1/storage", "/api/v1/storage/metadata/", "/%00", "/api/v1/storage/../x"] {
+        for path in ["/api", "/api/v1/storage", "/api/v1/storage/metadata/", "/%00", "/api/v1/storage/../x"] {
             let response = send(&broker, Method::GET, path, None).await;
             assert_eq!(problem(&response).code, ErrorCode::NotFound, "{path}");
         }

@@ -146,7 +146,7 @@ pub fn peak_memory_bytes(pid: u32) -> Option<usize> {
 
 #[cfg(test)]
 mod tests {
-    use http_api::rights::RIGHTS;
+    use http_api::rights;
     use kafka_wire::registry;
 
     use super::*;
@@ -175,7 +175,7 @@ mod tests {
 
     #[test]
     fn each_route_has_a_case_with_valid_json() {
-        for (method, path, _) in RIGHTS {
+        for (method, path, _) in rights::all() {
             let case = rest_routes::case(method, path).unwrap_or_else(|| panic!("{method} {path}"));
             let body = case.body.replace("$items", case.item).replace("$n", "1");
             let parsed = serde_json::from_str::<serde_json::Value>(&body);

@@ -1,7 +1,7 @@
 //! The worst requests for the table of REST routes, for brokers and metadata nodes.
 
 use bytes::Bytes;
-use http_api::{paths, rights::RIGHTS};
+use http_api::{paths, rights, schemas};
 
 use super::{
     OwnResources, Port, WorstRequest,
@@ -25,7 +25,7 @@ const RESPONSE_BYTES_MAX: usize = 32 << 20;
 /// Returns the requests of all routes.
 pub(super) fn requests(own: &OwnResources) -> Result<Vec<WorstRequest>, DrillError> {
     let mut requests = Vec::new();
-    for (method, path, _) in RIGHTS {
+    for (method, path, _) in rights::all() {
         let missing = || DrillError::failed(format!("{method} {path} has no case in `rest_routes.rs`"));
         let case = rest_routes::case(method, path).ok_or_else(missing)?;
         let of_route = requests_of(method, path, case, own);
@@ -43,6 +43,7 @@ pub(super) fn requests(own: &OwnResources) -> Result<Vec<WorstRequest>, DrillErr
 
 fn ports(path: &str) -> &'static [Port] {
     match path.strip_prefix("/api/v1/").and_then(|rest| rest.split('/').next()) {
+        _ if schemas::paths::is_registry_path(path) => &[Port::Broker],
         Some("metadata" | "raft") => &[Port::MetadataNode],
         Some("kv" | "logs" | "access") | None => &[Port::Broker, Port::MetadataNode],
         Some(_) => &[Port::Broker],
@@ -86,11 +87,19 @@ fn target(path: &str, query: &str, shape: Shape<'_>, number: usize) -> String {
         "{group}" => shape.group_at(3 + number),
         "{key}" => shape.name(&shape.own.key, number),
         "{id}" if path.starts_with(paths::QUEUES) => shape.name(&shape.own.key, number),
+        "{subject}" => shape.topic(number) + "-value",
+        "{version}" => "latest".to_owned(),
         "{partition}" | "{offset}" => "0".to_owned(),
         _ if segment.starts_with('{') => shape.name(ABSENT, 0),
         _ => segment.to_owned(),
     };
-    let path = path.split('/').map(segment).collect::<Vec<_>>().join("/");
+    // The settings of the default context must not change.
+    let context = if matches!(path, schemas::routes::CONFIG | schemas::routes::MODE) {
+        "/contexts/.absent"
+    } else {
+        ""
+    };
+    let path = context.to_owned() + &path.split('/').map(segment).collect::<Vec<_>>().join("/");
     if query.is_empty() { path } else { format!("{path}?{}", expand(query, shape, number)) }
 }
 

@@ -3,7 +3,7 @@
 //! In the templates, `$items` is a list of `item`s. `$n` is the number of an item, and `$topic`,
 //! `$group` and `$key` are its names.
 
-use http_api::{kv, paths, queues, records};
+use http_api::{kv, paths, queues, records, schemas};
 
 /// The largest body with records or jobs.
 const RECORDS_BYTES: usize = 16 << 20;
@@ -61,9 +61,10 @@ const fn download(query: &'static str) -> RouteCase {
 const _: () =
     assert!(records::PAGE_RECORDS_MAX == 10_000 && queues::JOBS_MAX == 1_000 && kv::PAGE_MAX == 1_000);
 
-/// Returns the case of a route in `rights::RIGHTS`. A new route gets `None`.
+/// Returns the case of a route in `rights::all`. A new route gets `None`.
 pub(super) fn case(method: &str, path: &str) -> Option<RouteCase> {
     match method {
+        _ if schemas::paths::is_registry_path(path) => registry_case(method, path),
         "GET" => read_case(path),
         "DELETE" => is_deletion(path).then_some(PLAIN),
         _ => metadata_case(method, path).or_else(|| data_case(method, path)),
@@ -185,6 +186,30 @@ fn data_case(method: &str, path: &str) -> Option<RouteCase> {
             RouteCase { items_max: queues::JOBS_MAX, ..list(r#"{"jobs":[$items]}"#, name, LIST_BYTES) }
         }
         ("PUT", paths::SCHEDULE) => list(r#"{"everyMs":1000,"body":[$items]}"#, "$n", LIST_BYTES),
+        _ => return None,
+    })
+}
+
+#[rustfmt::skip]
+fn registry_case(method: &str, path: &str) -> Option<RouteCase> {
+    use schemas::routes::{
+        COMPATIBILITY, CONFIG, IMPORT, MIRROR, MODE, SCOPE_CONFIG, SCOPE_MODE, SUBJECT, VERSION_COMPATIBILITY, VERSIONS,
+    };
+    Some(match (method, path) {
+        ("GET", _) => query("deleted=true&details=true&format=resolved"),
+        ("DELETE", _) => PLAIN,
+        ("POST", SUBJECT | VERSIONS | COMPATIBILITY | VERSION_COMPATIBILITY) => {
+            let body = r#"{"schema":"{\"type\":\"record\",\"name\":\"R\",\"fields\":[$items]}"}"#;
+            let field = r#"{\"name\":\"f$n\",\"type\":\"int\",\"doc\":\"$key\"}"#;
+            RouteCase { query: "verbose=true", items_max: 20_000, ..list(body, field, 1 << 20) }
+        }
+        ("POST", IMPORT) => {
+            let version = r#"{"subject":"$topic","version":1,"id":1$n,"schema":"\"int\""}"#;
+            list(r#"{"dryRun":true,"versions":[$items]}"#, version, COMMAND_BYTES)
+        }
+        ("PUT", CONFIG | SCOPE_CONFIG | MODE | SCOPE_MODE | MIRROR) => {
+            RouteCase { body: r#"{"compatibility":"$key","mode":"$key","mirror":0}"#, ..PLAIN }
+        }
         _ => return None,
     })
 }

@@ -86,7 +86,7 @@ impl SecureCluster {
         std::fs::copy(directory.join("ca.crt"), certificates.path().join("ca.crt")).unwrap();
         let others = Arc::new(Tls::load(SecurityMode::Required, certificates.path(), None).unwrap());
         let cluster = Self { cluster, administrator, others };
-        for port in [cluster.metadata_port(), cluster.broker_port()] {
+        for port in [cluster.metadata_port()].into_iter().chain(cluster.broker_ports()) {
             eventually("the process is ready", 2 * DEADLINE, async || {
                 let Ok(stream) = cluster.administrator.connect(HOST, port).await else {
                     return Err("it does not accept connections".to_owned());
@@ -115,6 +115,10 @@ impl SecureCluster {
 
     pub(super) fn broker_port(&self) -> u16 {
         self.cluster.config().brokers[0].port
+    }
+
+    pub(super) fn broker_ports(&self) -> Vec<u16> {
+        self.cluster.config().brokers.iter().map(|broker| broker.port).collect()
     }
 
     async fn create_kafka_resources(&self, names: Names) {
@@ -284,14 +288,15 @@ impl SecureCluster {
             version = created["metadataVersion"].as_u64().unwrap();
             tokens.insert(grants, Token { user, token });
         }
-        eventually("the broker knows all users", DEADLINE, async || {
-            let status =
-                self.send(self.broker_port(), Sender::Administrator, "GET", paths::STORAGE_STATUS, None);
-            let status: Value = serde_json::from_str(&status.await.1).unwrap();
-            let known = status["metadataVersion"].as_u64().unwrap();
-            if known >= version { Ok(()) } else { Err(format!("version {known} instead of {version}")) }
-        })
-        .await;
+        for port in self.broker_ports() {
+            eventually("the broker knows all users", DEADLINE, async || {
+                let status = self.send(port, Sender::Administrator, "GET", paths::STORAGE_STATUS, None);
+                let status: Value = serde_json::from_str(&status.await.1).unwrap();
+                let known = status["metadataVersion"].as_u64().unwrap();
+                if known >= version { Ok(()) } else { Err(format!("version {known} instead of {version}")) }
+            })
+            .await;
+        }
         tokens
     }
 }

@@ -7,12 +7,13 @@
 //!
 //! Responses must not show which resources exist to users without permissions on them. The matrix
 //! compares requests for existing and missing resources. `twins` compares two clusters.
-//! `indirect` checks what brokers do for a user.
+//! `indirect` checks what brokers do for a user, and `schemas` the schema registry.
 
 mod cluster;
 mod indirect;
 mod kafka;
 mod rest;
+mod schemas;
 mod share_groups;
 mod twins;
 mod worst_requests;

@@ -148,7 +148,13 @@ async fn the_worst_requests_of_each_api_and_route_stay_within_the_memory_limit()
     runtime::open_files::raise_limit();
     let limit = (MEMORY_LIMIT_VARIABLE.to_owned(), MEMORY_LIMIT_BYTES.to_string());
     let mut cluster = SecureCluster::start_with(|spec| spec.variables.push(limit)).await;
-    let types = [ResourceType::Topic, ResourceType::Group, ResourceType::TransactionalId, ResourceType::Key];
+    let types = [
+        ResourceType::Topic,
+        ResourceType::Group,
+        ResourceType::TransactionalId,
+        ResourceType::Key,
+        ResourceType::Subject,
+    ];
     let honest = Grants::from(types.map(|it| (Operation::All, it, "*")));
     let mut all = honest.clone();
     all.insert((Operation::All, ResourceType::Cluster, CLUSTER_NAME));

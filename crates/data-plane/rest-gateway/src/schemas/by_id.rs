@@ -1,0 +1,81 @@
+//! The requests that name a schema by its id or GUID.
+
+use std::collections::BTreeSet;
+
+use axum::{body::Body, response::Response};
+use http_api::schemas::{
+    ContextId, RegisteredSchema, RegistryError, SchemaDetails, SubjectVersion, TextForm, routes,
+};
+
+use super::{Reply, json, request::RegistryRequest};
+
+/// Returns a schema from the cache of this broker. Each deserializer sends this request.
+pub(super) async fn schema(request: &RegistryRequest) -> Reply {
+    let RegistryRequest { context, permissions, query, .. } = request;
+    let (cache, key, hint) = (&context.schema_cache, request.key()?, request.hint());
+    let checks_references = query.format == TextForm::Resolved && !permissions.is_unlimited();
+    let mut cached = cache.get(key, &hint).await?;
+    // The cache can lack the subject that allows the read.
+    if query.fetch_max_id
+        || (checks_references && !cached.details.referenced.is_empty())
+        || !permissions.sees_schema(&cached.details)
+    {
+        cached = Box::pin(cache.fetch(key, &hint)).await?;
+    }
+    let details = &cached.details;
+    permissions.require_schema(details)?;
+    if checks_references {
+        permissions.require_references(details)?;
+    }
+    let is_text = request.route() == routes::ID_TEXT;
+    if query.format == TextForm::Stored && !query.fetch_max_id && !is_text {
+        return Ok(json(&details.schema));
+    }
+    let schema = match query.format {
+        TextForm::Stored => details.schema.schema.clone(),
+        form => Box::pin(cache.text(&cached, form)).await?.to_string(),
+    };
+    if is_text {
+        return Ok(Response::new(Body::from(schema)));
+    }
+    let max_id = query.fetch_max_id.then_some(details.max_id);
+    Ok(json(&RegisteredSchema { schema, max_id, ..details.schema.clone() }))
+}
+
+/// Returns the subjects, the versions or the ids that have a schema.
+pub(super) async fn uses(request: &RegistryRequest) -> Reply {
+    let (query, route) = (&request.query, request.route());
+    let mut versions = find(request).await?.versions;
+    versions.retain(|version| {
+        // An id stays valid after a soft deletion.
+        (query.deleted || !version.deleted || route == routes::GUID_IDS)
+            && request.permissions.sees_subject(&version.subject)
+    });
+    let versions = versions.into_iter();
+    Ok(match route {
+        routes::ID_SUBJECTS => json(&query.page(versions.map(|it| it.subject).collect::<BTreeSet<_>>())),
+        routes::ID_VERSIONS => {
+            json(&query.page(versions.map(|it| SubjectVersion { subject: it.subject, version: it.version })))
+        }
+        _ => {
+            let ids = versions.map(|it| ContextId { context: it.subject.context().clone(), id: it.id });
+            json(&query.page(ids.collect::<BTreeSet<_>>()))
+        }
+    })
+}
+
+/// Returns all that is needed to decode records. The caches of other brokers request it.
+pub(super) async fn details(request: &RegistryRequest) -> Reply {
+    let permissions = &request.permissions;
+    let mut details = find(request).await?;
+    permissions.require_references(&details)?;
+    details.versions.retain(|version| permissions.sees_subject(&version.subject));
+    details.referenced_by.retain(|subject| permissions.sees_subject(subject));
+    Ok(json(&details))
+}
+
+async fn find(request: &RegistryRequest) -> Result<SchemaDetails, RegistryError> {
+    let details = request.service().schema(request.key()?, &request.hint()).await?;
+    request.permissions.require_schema(&details)?;
+    Ok(details)
+}

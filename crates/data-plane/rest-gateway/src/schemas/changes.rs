@@ -1,0 +1,147 @@
+//! Registrations, deletions, settings and imports. They run on the owner.
+
+use access::Operation::{AlterConfigs, Delete, DescribeConfigs, Write};
+use axum::{
+    http::{Method, StatusCode},
+    response::{IntoResponse as _, Response},
+};
+use common::schemas::RegistryMode;
+use http_api::{
+    headers,
+    schemas::{
+        ConfigUpdate, ContextName, ModeSetting, RegistryCode, RegistryError, RegistryMirror, Scope,
+        SubjectPrefix, VersionSelector,
+    },
+};
+use schema_service::{Deleted, Registered};
+
+use super::{Reply, body, json, reads::shown, request::RegistryRequest};
+
+/// Adds a version. Read is enough for a schema that the subject already has.
+pub(super) async fn register(request: &RegistryRequest, body: &[u8]) -> Reply {
+    let (service, permissions, form) = (request.service(), &request.permissions, request.query.format);
+    let subject = request.subject()?;
+    let is_reader =
+        !permissions.holds_on_subject(Write, &subject) && request.holds_version(&subject, None).await?;
+    if !is_reader {
+        permissions.require_subject(Write, &subject)?;
+    }
+    let schema = body::parse_schema(request, body).await?;
+    request.require_references(&subject, &schema.references).await?;
+    if is_reader {
+        match service.register(&subject, schema.clone(), false, form).await {
+            Ok(existing) => {
+                let version = VersionSelector::Number(existing.version.version);
+                if request.holds_version(&subject, Some(version)).await? {
+                    return Ok(registered(request, existing));
+                }
+            }
+            Err(error) if error.code == RegistryCode::DENIED => {}
+            Err(error) => return Err(error),
+        }
+        // This passes in `report` mode.
+        permissions.require_subject(Write, &subject)?;
+    }
+    Ok(registered(request, service.register(&subject, schema, true, form).await?))
+}
+
+fn registered(request: &RegistryRequest, Registered { version, is_new }: Registered) -> Response {
+    let number = version.version;
+    let mut response = json(&shown(request, version));
+    if is_new {
+        response.headers_mut().insert(headers::ADDED_VERSION, number.into());
+    }
+    response
+}
+
+/// Deletes a subject or a version.
+pub(super) async fn delete(request: &RegistryRequest) -> Reply {
+    let (service, permanent) = (request.service(), request.query.permanent);
+    let (subject, version) = (request.subject()?, request.version()?);
+    request.permissions.require_subject(Delete, &subject)?;
+    // This read waits for an owner, because the deletion itself must not be retried.
+    let referrers = service.referring_subjects(&subject, version).await?;
+    let deleted = match version {
+        Some(version) => service.delete_version(&subject, version, permanent).await.map(|it| json(&it)),
+        None => service.delete_subject(&subject, permanent).await.map(|it| json(&it)),
+    };
+    deleted.map_err(|error| match error.code {
+        RegistryCode::UNAVAILABLE => RegistryError::outcome_unknown(error),
+        RegistryCode::STILL_REFERENCED
+            if !referrers.iter().all(|it| request.permissions.sees_subject(it)) =>
+        {
+            RegistryError::still_referenced("some are in subjects that you may not read")
+        }
+        _ => error,
+    })
+}
+
+/// Succeeds for a context without subjects. A context exists only through them.
+pub(super) async fn delete_context(request: &RegistryRequest) -> Reply {
+    let context: ContextName = request.parameter("context").unwrap_or_default().parse()?;
+    let prefix = SubjectPrefix { context: Some(context.clone()), name: String::new() };
+    if request.service().subjects(&prefix, Deleted::Included).await?.is_empty() {
+        return Ok(StatusCode::NO_CONTENT.into_response());
+    }
+    let message = format!("The context {context} is not empty; delete its subjects permanently");
+    Err(RegistryError::not_permitted(message))
+}
+
+/// Returns the scope of a setting or a mode, if the user may read or change it.
+fn authorized_scope(request: &RegistryRequest) -> Result<Scope, RegistryError> {
+    let scope = request.scope()?;
+    let operation = if request.parts.method.is_safe() { DescribeConfigs } else { AlterConfigs };
+    request.permissions.require_scope(operation, &scope)?;
+    Ok(scope)
+}
+
+/// Whether a read returns the value of a larger scope. A path without a name always has a value.
+fn inherits(request: &RegistryRequest) -> bool {
+    request.query.default_to_global || request.parameter("subject").is_none()
+}
+
+pub(super) async fn config(request: &RegistryRequest, body: &[u8]) -> Reply {
+    let (service, scope) = (request.service(), authorized_scope(request)?);
+    Ok(match request.parts.method {
+        Method::PUT => {
+            let update = ConfigUpdate::from_json(body)?;
+            service.set_config(&scope, update.clone()).await?;
+            json(&update)
+        }
+        Method::DELETE => json(&service.delete_config(&scope).await?),
+        _ => json(&service.config(&scope, inherits(request)).await?),
+    })
+}
+
+pub(super) async fn mode(request: &RegistryRequest, body: &[u8]) -> Reply {
+    let (service, scope) = (request.service(), authorized_scope(request)?);
+    let mode = match request.parts.method {
+        Method::PUT => {
+            let ModeSetting { mode } = ModeSetting::from_json(body)?;
+            // An import chooses ids, which all subjects of a context share.
+            if mode == RegistryMode::Import {
+                request.permissions.require_scope(AlterConfigs, &Scope::Global)?;
+            }
+            service.set_mode(&scope, mode, request.query.force).await?;
+            mode
+        }
+        Method::DELETE => service.delete_mode(&scope).await?,
+        _ => service.mode(&scope, inherits(request)).await?,
+    };
+    Ok(json(&ModeSetting { mode }))
+}
+
+pub(super) async fn import(request: &RegistryRequest, body: &[u8]) -> Reply {
+    let import = body::parse(request, body).await?;
+    Ok(json(&request.service().import(import).await?))
+}
+
+pub(super) async fn mirror(request: &RegistryRequest, body: &[u8]) -> Reply {
+    let service = request.service();
+    if request.parts.method != Method::PUT {
+        return Ok(json(&RegistryMirror { mirror: service.mirror().await? }));
+    }
+    let state: RegistryMirror = body::parse(request, body).await?;
+    service.set_mirror(state.mirror.clone()).await?;
+    Ok(json(&state))
+}

@@ -1,0 +1,95 @@
+//! The checks of Read that need the references between subjects. They run on the owner.
+
+use std::collections::BTreeSet;
+
+use access::Operation::Read;
+use common::schemas::{REFERENCED_BYTES_MAX, REFERENCES_MAX, SchemaReference};
+use http_api::schemas::{RegistryError, SchemaVersion, Subject, TextForm, VersionSelector};
+
+use super::request::RegistryRequest;
+
+impl RegistryRequest {
+    /// Whether the ACLs allow reading this version, or with `None` at least one. Records no denial.
+    pub(super) async fn holds_version(
+        &self,
+        subject: &Subject,
+        version: Option<VersionSelector>,
+    ) -> Result<bool, RegistryError> {
+        if self.permissions.holds_on_subject(Read, subject) {
+            return Ok(true);
+        }
+        let referrers = self.service().referring_subjects(subject, version).await?;
+        Ok(self.permissions.holds_on_version(subject, &referrers))
+    }
+
+    /// Like [`Self::holds_version`], but returns a denial.
+    pub(super) async fn require_version(
+        &self,
+        subject: &Subject,
+        version: Option<VersionSelector>,
+    ) -> Result<(), RegistryError> {
+        if !self.holds_version(subject, version).await? {
+            self.permissions.require_subject(Read, subject)?;
+        }
+        Ok(())
+    }
+
+    /// Authorizes the result of a search in `subject`. A user who may read only the referenced
+    /// versions cannot tell the others from missing ones.
+    pub(super) async fn authorize_found(
+        &self,
+        subject: &Subject,
+        found: Result<SchemaVersion, RegistryError>,
+    ) -> Result<SchemaVersion, RegistryError> {
+        match &found {
+            Ok(found) => self.require_version(subject, Some(VersionSelector::Number(found.version))).await?,
+            Err(error) if error.is_not_found() => self.permissions.require_subject(Read, subject)?,
+            Err(_) => {}
+        }
+        found
+    }
+
+    /// Requires Read on all versions that a schema of `subject` references, directly or not.
+    /// Otherwise a user could read any schema by referencing it.
+    pub(super) async fn require_references(
+        &self,
+        subject: &Subject,
+        references: &[SchemaReference],
+    ) -> Result<(), RegistryError> {
+        if self.permissions.is_unlimited() {
+            return Ok(());
+        }
+        let (mut known, mut pending, mut bytes) = (BTreeSet::new(), Vec::new(), 0);
+        pending.push((subject.context().clone(), references.to_vec()));
+        while let Some((context, references)) = pending.pop() {
+            for reference in references {
+                // The service reports invalid and missing references.
+                let Ok(subject) = Subject::parse_in(&reference.subject, &context) else { continue };
+                let version = if reference.version > 0 {
+                    VersionSelector::Number(reference.version)
+                } else {
+                    VersionSelector::Latest
+                };
+                if !known.insert((subject.clone(), reference.version)) {
+                    continue;
+                }
+                if known.len() > REFERENCES_MAX || bytes > REFERENCED_BYTES_MAX {
+                    return Err(RegistryError::too_large(format!(
+                        "The schema references more than {REFERENCES_MAX} schemas or {REFERENCED_BYTES_MAX} bytes"
+                    )));
+                }
+                self.require_version(&subject, Some(version)).await?;
+                match self.service().version(&subject, version, reference.version > 0, TextForm::Stored).await
+                {
+                    Ok(found) => {
+                        bytes += found.schema.schema.len();
+                        pending.push((subject.context().clone(), found.schema.references));
+                    }
+                    Err(error) if error.is_not_found() => {}
+                    Err(error) => return Err(error),
+                }
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,115 @@
+//! The requests that read subjects and versions. They run on the owner.
+
+use std::collections::BTreeSet;
+
+use access::Operation::Read;
+use axum::{body::Body, response::Response};
+use common::schemas::SchemaKey;
+use http_api::schemas::{
+    ContextName, SchemaVersion, Scope, SubjectPrefix, TextForm, VersionSelector, routes,
+};
+use schema_service::Deleted;
+
+use super::{Reply, body, json, request::RegistryRequest};
+
+/// Returns a version with the fields that the request asks for.
+pub(super) fn shown(request: &RegistryRequest, version: SchemaVersion) -> SchemaVersion {
+    if request.query.details {
+        version
+    } else {
+        SchemaVersion { deleted: false, ts: None, user: None, ..version }
+    }
+}
+
+/// Returns the version with a number or with certain metadata, or its text.
+pub(super) async fn version(request: &RegistryRequest) -> Reply {
+    let (service, query) = (request.service(), &request.query);
+    let (subject, version) = (request.subject()?, request.version()?);
+    request.require_version(&subject, None).await?;
+    let found = match version {
+        Some(version) => service.version(&subject, version, query.deleted, query.format).await,
+        None => {
+            service
+                .version_with_metadata(&subject, query.properties.clone(), query.deleted, query.format)
+                .await
+        }
+    };
+    let found = request.authorize_found(&subject, found).await?;
+    if query.format == TextForm::Resolved && !request.permissions.is_unlimited() {
+        let details = service.schema(SchemaKey::Id(found.id), &Scope::Subject(subject)).await?;
+        request.permissions.require_references(&details)?;
+    }
+    if request.route() == routes::VERSION_TEXT {
+        return Ok(Response::new(Body::from(found.schema.schema)));
+    }
+    Ok(json(&shown(request, found)))
+}
+
+pub(super) async fn look_up(request: &RegistryRequest, body: &[u8]) -> Reply {
+    let (subject, query) = (request.subject()?, &request.query);
+    request.require_version(&subject, None).await?;
+    let schema = body::parse_schema(request, body).await?;
+    request.require_references(&subject, &schema.references).await?;
+    let found = request.service().look_up(&subject, schema, query.deleted, query.format).await;
+    Ok(json(&shown(request, request.authorize_found(&subject, found).await?)))
+}
+
+pub(super) async fn check_compatibility(request: &RegistryRequest, body: &[u8]) -> Reply {
+    let (subject, version) = (request.subject()?, request.version()?);
+    request.permissions.require_subject(Read, &subject)?;
+    let schema = body::parse_schema(request, body).await?;
+    request.require_references(&subject, &schema.references).await?;
+    Ok(json(&request.service().check_compatibility(&subject, version, schema, request.query.verbose).await?))
+}
+
+pub(super) async fn versions(request: &RegistryRequest) -> Reply {
+    let (subject, query) = (request.subject()?, &request.query);
+    request.permissions.require_subject(Read, &subject)?;
+    Ok(json(&query.page(request.service().versions(&subject, Deleted::of(query)).await?)))
+}
+
+pub(super) async fn referenced_by(request: &RegistryRequest) -> Reply {
+    let (service, permissions) = (request.service(), &request.permissions);
+    let (subject, version) = (request.subject()?, request.version()?.unwrap_or(VersionSelector::Latest));
+    request.require_version(&subject, Some(version)).await?;
+    let ids = service.referenced_by(&subject, version).await?;
+    if permissions.is_unlimited()
+        || service
+            .referring_subjects(&subject, Some(version))
+            .await?
+            .iter()
+            .all(|it| permissions.sees_subject(it))
+    {
+        return Ok(json(&request.query.page(ids)));
+    }
+    let (hint, mut visible) = (Scope::Context(subject.context().clone()), Vec::new());
+    for id in ids {
+        match service.schema(SchemaKey::Id(id), &hint).await {
+            Ok(details) => visible.extend(permissions.sees_schema(&details).then_some(id)),
+            Err(error) if error.is_not_found() => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(json(&request.query.page(visible)))
+}
+
+pub(super) async fn subjects(request: &RegistryRequest) -> Reply {
+    let query = &request.query;
+    let subjects = request.service().subjects(&request.subject_prefix()?, Deleted::of(query)).await?;
+    Ok(json(&query.page(subjects.iter().filter(|subject| request.permissions.sees_subject(subject)))))
+}
+
+pub(super) async fn schemas(request: &RegistryRequest) -> Reply {
+    let (prefix, permissions) = (request.subject_prefix()?, &request.permissions);
+    let versions =
+        request.service().list_schemas(&prefix, &request.query, |it| permissions.sees_subject(it)).await?;
+    Ok(json(&versions.into_iter().map(|version| shown(request, version)).collect::<Vec<_>>()))
+}
+
+pub(super) async fn contexts(request: &RegistryRequest) -> Reply {
+    let subjects = request.service().subjects(&SubjectPrefix::default(), Deleted::Included).await?;
+    let visible = subjects.iter().filter(|subject| request.permissions.sees_subject(subject));
+    let mut contexts = BTreeSet::from([ContextName::DEFAULT]);
+    contexts.extend(visible.map(|subject| subject.context().clone()));
+    Ok(json(&request.query.page(contexts)))
+}
