@@ -8,7 +8,8 @@
 #   kcat -b 127.0.0.1:19092 -C -t orders -e
 #
 # The console is at http://localhost:8080. Give Kafka clients 127.0.0.1, because `localhost` can also mean ::1, where
-# the ports are not published. Clients in other containers use dmq:19192 for Kafka, and dmq:8081 for REST:
+# the ports are not published. Clients in other containers use dmq:19192 for Kafka, dmq:8081 for REST, and
+# http://schema-registry:8081 for the schema registry:
 #
 #   docker run --rm --network dmq-local_default dmq --metadata dmq:9091 topic create payments
 #   docker run --rm --network dmq-local_default dmq consume orders --bootstrap dmq:19192
@@ -34,6 +35,11 @@ services:
     stop_grace_period: 40s
     environment:
       DMQ_SERVICES: /etc/dmq/services.json
+      DMQ_ALLOWED_HOSTS: schema-registry
+    # The usual name in `schema.registry.url`.
+    networks:
+      default:
+        aliases: [schema-registry]
     configs:
       - source: services
         target: /etc/dmq/services.json

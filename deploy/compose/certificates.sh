@@ -16,8 +16,11 @@ issue() {
     echo "created the certificate of $directory"
 }
 
-for node in metadata-* broker-*; do
+for node in metadata-*; do
     issue "$node" 10001 node "$node" --host "$node" --host localhost --host "$PUBLIC_HOST"
+done
+for node in broker-*; do
+    issue "$node" 10001 node "$node" --host "$node" --host localhost --host "$PUBLIC_HOST" --host schema-registry
 done
 issue admin 10001 user admin
 issue prometheus 65534 user prometheus

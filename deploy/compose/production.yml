@@ -92,6 +92,9 @@ x-broker: &broker
   environment:
     <<: *environment
     DMQ_SHUTDOWN_WAIT_MS: "270000"
+    DMQ_ALLOWED_HOSTS: schema-registry
+  # Each broker serves https://schema-registry:8081.
+  networks: { default: { aliases: [schema-registry] } }
   depends_on: [metadata-1, metadata-2, metadata-3]
 
 x-admin: &admin

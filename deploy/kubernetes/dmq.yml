@@ -569,7 +569,7 @@ spec:
             - {name: DMQ_SERVICES, value: /etc/dmq/config/services.json}
             - {name: DMQ_LOG, value: "info"}
             - {name: DMQ_LOG_FORMAT, value: json}
-            - {name: DMQ_ALLOWED_HOSTS, value: "*.dmq.svc,*.dmq.svc.cluster.local,dmq,dmq.dmq"}
+            - {name: DMQ_ALLOWED_HOSTS, value: "*.dmq.svc,*.dmq.svc.cluster.local,dmq,dmq.dmq,schema-registry"}
           ports:
             - {name: http, containerPort: 9091}
           # Recovery after a power failure can be slow, so a start may take an hour.
@@ -692,7 +692,7 @@ spec:
             - {name: DMQ_SERVICES, value: /etc/dmq/config/services.json}
             - {name: DMQ_LOG, value: "info"}
             - {name: DMQ_LOG_FORMAT, value: json}
-            - {name: DMQ_ALLOWED_HOSTS, value: "*.dmq.svc,*.dmq.svc.cluster.local,dmq,dmq.dmq"}
+            - {name: DMQ_ALLOWED_HOSTS, value: "*.dmq.svc,*.dmq.svc.cluster.local,dmq,dmq.dmq,schema-registry"}
             - name: DMQ_RACK
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
             - {name: DMQ_SHUTDOWN_WAIT_MS, value: "270000"}
@@ -797,10 +797,12 @@ spec:
                 - --broker-host=*.dmq.svc.cluster.local
                 - --broker-host=dmq
                 - --broker-host=dmq.dmq
+                - --broker-host=schema-registry
                 - --metadata-host=*.dmq.svc
                 - --metadata-host=*.dmq.svc.cluster.local
                 - --metadata-host=dmq
                 - --metadata-host=dmq.dmq
+                - --metadata-host=schema-registry
 ---
 apiVersion: v1
 kind: ServiceAccount
@@ -915,7 +917,9 @@ spec:
             - --broker-host=*.dmq.svc.cluster.local
             - --broker-host=dmq
             - --broker-host=dmq.dmq
+            - --broker-host=schema-registry
             - --metadata-host=*.dmq.svc
             - --metadata-host=*.dmq.svc.cluster.local
             - --metadata-host=dmq
             - --metadata-host=dmq.dmq
+            - --metadata-host=schema-registry

@@ -94,6 +94,18 @@ impl ServicesFile {
         Ok(addresses)
     }
 
+    /// Base URLs of the brokers' REST APIs.
+    pub(crate) fn broker_urls(&self) -> Vec<String> {
+        let url = |broker: &Value| match broker.get("url").and_then(Value::as_str) {
+            Some(url) => Some(url.trim_end_matches('/').to_owned()),
+            None => {
+                let port = u16::try_from(broker.get("port")?.as_u64()?).ok()?;
+                Some(Endpoint::new(&advertised_host(broker), port).url())
+            }
+        };
+        self.services("storage-services").iter().filter_map(url).collect()
+    }
+
     /// Whether all brokers use `storage-defaults`, so that only the cluster knows their addresses.
     pub(crate) fn has_only_broker_defaults(&self) -> bool {
         self.services("storage-services").is_empty()

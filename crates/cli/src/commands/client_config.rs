@@ -14,7 +14,7 @@ use itertools::Itertools as _;
 use serde::Serialize;
 
 use crate::{
-    connection::ConnectionArgs,
+    connection::{ConfiguredCluster, ConnectionArgs},
     exit::Failure,
     kafka::BootstrapArgs,
     output::{Render, say},
@@ -23,6 +23,13 @@ use crate::{
 
 /// Stands for the password, which is never printed.
 const PASSWORD: &str = "PASSWORD";
+
+/// The property of Confluent's serializers.
+const REGISTRY_URL: &str = "schema.registry.url";
+
+/// The REST APIs of the brokers that `dmq up` starts by default.
+const DEFAULT_REGISTRY: [&str; 3] =
+    ["http://localhost:8081", "http://localhost:8082", "http://localhost:8083"];
 
 /// The arguments of `dmq client-config`.
 #[derive(Debug, Args)]
@@ -59,7 +66,14 @@ impl ClientConfigCommand {
         let login_user = connection.login_user.clone().filter(|_| has_password);
         let addresses =
             self.bootstrap.addresses(&ConnectionArgs { login_user, ..connection.clone() }).await?;
-        let mut settings = vec![("bootstrap.servers", addresses.iter().join(","))];
+        let brokers = addresses.iter().join(",");
+        let registry = registry_url(connection, &brokers);
+        let mut settings = vec![("bootstrap.servers", brokers)];
+        match (registry, self.client) {
+            // librdkafka refuses properties that it does not know.
+            (Some(url), ClientKind::Librdkafka) => say!("the schema registry is at {url}"),
+            (url, _) => settings.extend(url.map(|url| (REGISTRY_URL, url))),
+        }
         settings.extend(self.client.security_settings(&security));
         if let Some(user) = &security.user {
             say!("replace {PASSWORD} with the password of `{user}`; an API token needs the mechanism PLAIN");
@@ -68,11 +82,23 @@ impl ClientConfigCommand {
             ClientKind::Java | ClientKind::Librdkafka => (name.to_owned(), value),
             ClientKind::Env => {
                 let value = if connection.output.is_structured() { value } else { shell_word(&value) };
-                (format!("KAFKA_{}", name.replace('.', "_").to_uppercase()), value)
+                let prefix = if name == REGISTRY_URL { "" } else { "KAFKA_" };
+                (format!("{prefix}{}", name.replace('.', "_").to_uppercase()), value)
             }
         };
         connection.output.emit(&ClientSettings(settings.into_iter().map(entry).collect()))
     }
+}
+
+/// Returns the URLs of the schema registry, if the configuration lists these Kafka brokers with
+/// their REST ports.
+fn registry_url(connection: &ConnectionArgs, brokers: &str) -> Option<String> {
+    let urls = match connection.cluster().ok().filter(|cluster| cluster.has_brokers(brokers))? {
+        ConfiguredCluster::Services(file) => file.broker_urls(),
+        ConfiguredCluster::Default => DEFAULT_REGISTRY.map(str::to_owned).to_vec(),
+        ConfiguredCluster::Context(_) => Vec::new(),
+    };
+    (!urls.is_empty()).then(|| urls.iter().map(|url| transport::client_url(url)).join(","))
 }
 
 impl ClientKind {

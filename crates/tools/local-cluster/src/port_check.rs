@@ -20,6 +20,9 @@ use crate::{
 /// a connection closes.
 const CONNECTION_DEADLINE: Duration = Duration::from_secs(65);
 
+/// The usual port of schema registries, and the REST port of the first broker.
+const SCHEMA_REGISTRY_PORT: u16 = 8081;
+
 /// The reason why no process can listen on an address.
 #[derive(Debug, Error)]
 pub enum ListenError {
@@ -100,7 +103,13 @@ fn find_errors(addresses: &[ListenAddress]) -> Vec<(&ListenAddress, ListenError)
 fn describe(errors: &[(&ListenAddress, ListenError)]) -> Vec<String> {
     let messages = errors.iter().map(|(address, error)| {
         let endpoint = Endpoint::new(&address.host, address.port);
-        format!("{} cannot listen on {endpoint}: {error}", address.name)
+        let is_registry = address.port == SCHEMA_REGISTRY_PORT && matches!(error, ListenError::Process(_));
+        let hint = if is_registry {
+            "; this is probably another schema registry, which the brokers replace"
+        } else {
+            ""
+        };
+        format!("{} cannot listen on {endpoint}: {error}{hint}", address.name)
     });
     messages.collect()
 }
@@ -130,6 +139,15 @@ mod tests {
     use std::net::TcpStream;
 
     use super::*;
+
+    #[test]
+    fn a_server_on_8081_is_probably_a_schema_registry() {
+        let has_hint = |port| {
+            let address = ListenAddress { name: "broker-101".to_owned(), host: "localhost".to_owned(), port };
+            describe(&[(&address, ListenError::Process(String::new()))])[0].contains("schema registry")
+        };
+        assert!(has_hint(8081) && !has_hint(8082));
+    }
 
     #[test]
     fn a_port_of_a_connection_differs_from_one_of_a_server() {

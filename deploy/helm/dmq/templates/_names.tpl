@@ -45,7 +45,7 @@ and pods independent of the number of brokers.
 {{- define "dmq.internalHosts" -}}
 {{- $name := include "dmq.name" . -}}
 {{- $domain := include "dmq.domain" . -}}
-*.{{ $domain }},*.{{ $domain }}.{{ .Values.clusterDomain }},{{ $name }},{{ $name }}.{{ .Release.Namespace }}
+*.{{ $domain }},*.{{ $domain }}.{{ .Values.clusterDomain }},{{ $name }},{{ $name }}.{{ .Release.Namespace }},schema-registry
 {{- end }}
 
 {{/* Takes the root and the id of a broker, or `bootstrap`. */}}

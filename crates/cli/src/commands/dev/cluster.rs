@@ -76,11 +76,12 @@ pub(super) struct Addresses {
 
 impl Addresses {
     /// Returns the addresses as environment variables.
-    pub(super) fn variables(&self) -> [(&'static str, &str); 3] {
+    pub(super) fn variables(&self) -> [(&'static str, &str); 4] {
         [
             ("DMQ_BOOTSTRAP", &self.bootstrap),
             ("DMQ_REST_URL", &self.rest_url),
             ("DMQ_METADATA", &self.metadata_url),
+            ("SCHEMA_REGISTRY_URL", &self.rest_url),
         ]
     }
 }

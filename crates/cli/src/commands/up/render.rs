@@ -32,6 +32,9 @@ pub(super) struct UpView {
     /// The URL of the web console.
     #[serde(skip_serializing_if = "Option::is_none")]
     console: Option<String>,
+    /// The value for `schema.registry.url`. Each broker serves the registry.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    schema_registry: Option<String>,
     metadata_nodes: Vec<Endpoint>,
     brokers: Vec<Endpoint>,
     directory: PathBuf,
@@ -61,12 +64,13 @@ impl UpView {
         console: Option<&LocalConsole>,
     ) -> Self {
         let config = cluster.config();
+        // Show `https` only if the cluster requires TLS.
+        let scheme = if config.security.mode == SecurityMode::Required { "https" } else { "http" };
+        let client_url = |url: &str| url.replacen("http", scheme, 1);
         let endpoint = |name: String, url: &str, kafka| {
             let member = cluster.process(&name).ok().map(local_cluster::Process::member);
-            // Show `https` only if the cluster requires TLS.
-            let scheme = if config.security.mode == SecurityMode::Required { "https" } else { "http" };
             Endpoint {
-                url: url.replacen("http", scheme, 1),
+                url: client_url(url),
                 kafka,
                 pid: member.as_ref().and_then(|member| member.pid),
                 log: member.map(|member| relative(&member.log)).unwrap_or_default(),
@@ -79,6 +83,7 @@ impl UpView {
             cluster_id: config.cluster_id.to_string(),
             ready_ms: runtime::clock::as_ms(start_time),
             console: console.map(LocalConsole::url),
+            schema_registry: config.brokers.first().map(|broker| client_url(&broker.url)),
             metadata_nodes: nodes
                 .map(|node| endpoint(format!("metadata-{}", node.id), &node.url, None))
                 .collect(),
@@ -150,8 +155,12 @@ impl Render for UpView {
             ]);
         }
         table.write(out)?;
+        writeln!(out)?;
         if let Some(console) = &self.console {
-            writeln!(out, "\nconsole  {console}")?;
+            writeln!(out, "console  {console}")?;
+        }
+        if let Some(url) = &self.schema_registry {
+            writeln!(out, "schemas  {url} (schema.registry.url)")?;
         }
         writeln!(out, "\nTry:")?;
         for example in self.examples() {
@@ -265,6 +274,7 @@ mod tests {
                 cluster_id: String::new(),
                 ready_ms: 0,
                 console: None,
+                schema_registry: None,
                 metadata_nodes: Vec::new(),
                 brokers: Vec::new(),
                 directory: directory.into(),

@@ -89,9 +89,13 @@ async fn deleted_prefix(shell: &Shell) {
 
 async fn client_settings(shell: &Shell) {
     let properties = succeed(shell, "client-config").await.stdout;
-    let brokers = properties.trim().strip_prefix("bootstrap.servers=").unwrap();
+    let (brokers, registry) = properties.trim().split_once("\nschema.registry.url=").unwrap();
+    let brokers = brokers.strip_prefix("bootstrap.servers=").unwrap();
+    let types = reqwest::get(format!("{}/schemas/types", registry.split(',').next().unwrap())).await.unwrap();
+    assert_eq!(types.status(), 200);
     assert_eq!(succeed(shell, &format!("consume eu --bootstrap {brokers}")).await.stdout, "a\n");
     let variables = succeed(shell, "client-config env --user ann -o json").await.json();
     assert_eq!(variables["KAFKA_BOOTSTRAP_SERVERS"], brokers);
+    assert_eq!(variables["SCHEMA_REGISTRY_URL"], registry);
     assert_eq!(variables["KAFKA_SASL_USERNAME"], "ann");
 }
