@@ -3,7 +3,7 @@
 use std::{
     any::Any,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc, Mutex, OnceLock, PoisonError,
         atomic::{AtomicUsize, Ordering},
     },
 };
@@ -50,6 +50,13 @@ impl Delivery {
     /// The result, if it is known.
     pub fn try_acked(&self) -> Option<Result<Ack, ProduceError>> {
         self.batch.outcome.get().map(|outcome| self.ack(outcome))
+    }
+
+    /// The reason why the broker rejected this record. `None` if the batch was rejected only
+    /// because of its other records, or if the broker did not name any.
+    pub fn record_error(&self) -> Option<&str> {
+        let errors = self.batch.record_errors.get()?;
+        errors.iter().find(|(index, _)| *index == self.index).map(|(_, reason)| &**reason)
     }
 
     pub fn partition(&self) -> PartitionId {
@@ -123,6 +130,8 @@ struct BatchResult {
     topic: Arc<str>,
     partition: PartitionId,
     outcome: SetOnce<BatchOutcome>,
+    /// See [`Delivery::record_error`]. It is set before `outcome`.
+    record_errors: OnceLock<Vec<(i32, Arc<str>)>>,
     /// See [`Delivery::hold`]. It is cleared after `outcome` is set.
     held: Mutex<Vec<Arc<dyn Any + Send + Sync>>>,
 }
@@ -188,8 +197,9 @@ pub(super) struct BatchCompletion {
 impl BatchCompletion {
     pub(super) fn new(topic: Arc<str>, partition: PartitionId, buffer: Arc<BufferUsage>) -> Self {
         buffer.unfinished_batches.fetch_add(1, Ordering::Relaxed);
+        let (outcome, record_errors) = (SetOnce::new(), OnceLock::new());
         let batch =
-            Arc::new(BatchResult { topic, partition, outcome: SetOnce::new(), held: Mutex::default() });
+            Arc::new(BatchResult { topic, partition, outcome, record_errors, held: Mutex::default() });
         Self { batch, buffer, memory_bytes: 0, maybe_written: false }
     }
 
@@ -202,6 +212,11 @@ impl BatchCompletion {
     /// Reports that the batch was written.
     pub(super) fn succeed(self, base_offset: Option<Offset>) {
         self.finish(Ok(WrittenBatch { base_offset, at: Instant::now() }));
+    }
+
+    /// Stores the index and the reason of each record that the broker named as invalid.
+    pub(super) fn set_record_errors(&self, errors: Vec<(i32, Arc<str>)>) {
+        let _ = self.batch.record_errors.set(errors);
     }
 
     /// Reports that the broker rejected the batch.
@@ -253,6 +268,15 @@ impl Drop for BatchCompletion {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_the_invalid_record_of_a_batch_has_a_reason() {
+        let mut batch = BatchCompletion::new("orders".into(), PartitionId(0), Arc::new(BufferUsage::new(0)));
+        let (valid, invalid) = (batch.add_record(0, 0), batch.add_record(1, 0));
+        batch.set_record_errors(vec![(1, "it has no key".into())]);
+        batch.reject(ErrorCode::INVALID_RECORD, None);
+        assert_eq!((valid.record_error(), invalid.record_error()), (None, Some("it has no key")));
+    }
 
     #[test]
     fn a_value_is_held_exactly_until_its_batch_is_finished() {

@@ -48,6 +48,8 @@ pub(super) struct PreparedRequest {
 pub(super) struct PartitionResult {
     pub(super) code: ErrorCode,
     pub(super) message: Option<Arc<str>>,
+    /// The invalid records of a rejected batch: the index of each, and the reason.
+    pub(super) record_errors: Vec<(i32, Arc<str>)>,
     pub(super) base_offset: Option<Offset>,
     pub(super) hint: Option<LeaderHint>,
     /// Whether the broker guarantees that it did not append the batch.
@@ -154,9 +156,13 @@ impl PartitionResult {
             // If the batch has no error message, use the first invalid record's message.
             result.record_errors.iter().find_map(|error| error.batch_index_error_message.as_deref())
         });
+        let record_errors = result.record_errors.iter().filter_map(|error| {
+            Some((error.batch_index, error.batch_index_error_message.as_deref()?.into()))
+        });
         Self {
             code: result.error_code,
             message: message.map(Into::into),
+            record_errors: record_errors.collect(),
             base_offset: (result.error_code.is_none() && result.base_offset >= 0)
                 .then_some(Offset(result.base_offset)),
             hint,

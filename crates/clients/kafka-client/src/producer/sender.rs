@@ -417,6 +417,7 @@ impl Sender {
             BatchStatus::Rejected { maybe_written } => {
                 queue.batch_finished();
                 batch.completion.maybe_written |= maybe_written;
+                batch.completion.set_record_errors(result.record_errors);
                 batch.completion.reject(code, result.message);
             }
         }
