@@ -28,11 +28,12 @@ use runtime::{
     budget::{Budget, PoolCollector},
     listen::BindError,
 };
+use schema_service::{SchemaCache, SchemaService, SchemaValidator};
 use share_manager::ShareGroupCollector;
 
 use crate::{
     balancer::Balancer,
-    services::{start_jobs, start_services},
+    services::{start_jobs, start_schema_cache, start_schemas, start_services},
     settings::Settings,
 };
 
@@ -45,6 +46,8 @@ pub(crate) struct DataPlane {
     pub(crate) services: Services,
     pub(crate) records: Arc<RecordService>,
     pub(crate) jobs: Arc<QueueService>,
+    pub(crate) schemas: Arc<SchemaService>,
+    pub(crate) schema_cache: Arc<SchemaCache>,
     /// The memory for the bodies of REST requests.
     pub(crate) body_memory: Budget,
     replication: ReplicationMetrics,
@@ -99,19 +102,28 @@ impl DataPlane {
         };
         let replication = replication::start(replication, tasks);
         start_balancer(tasks, &partitions, image, &metadata);
+        let schemas = start_schemas(settings, tasks, image, &partitions, link, &metadata);
         let services = start_services(settings, tasks, image, partitions, link, metadata)?;
         // `Broker::serve` requests this shutdown only after the wait for the controller's grant.
-        let records = Arc::new(RecordService::new(
-            settings.broker_id,
-            image,
-            &services.partitions,
-            http,
-            &Shutdown::new(),
-        ));
+        let (id, shutdown) = (settings.broker_id, Shutdown::new());
+        let records = Arc::new(RecordService::new(id, image, &services.partitions, http, &shutdown));
         let jobs = start_jobs(settings, tasks, image, &services, Arc::clone(&records));
-        let server = Arc::new(Server::new(settings.kafka(), services.clone()));
+        let schema_cache = start_schema_cache(settings, tasks, image, http, &schemas);
+        let validator = Box::new(SchemaValidator(Arc::clone(&schema_cache)));
+        let server = Arc::new(Server::new(settings.kafka(), services.clone(), validator));
         let body_memory = Budget::new("rest_bodies", settings.kafka().limits.rest_body_bytes_max());
-        Ok(Self { directories, server, services, records, jobs, body_memory, replication, listeners })
+        Ok(Self {
+            directories,
+            server,
+            services,
+            records,
+            jobs,
+            schemas,
+            schema_cache,
+            body_memory,
+            replication,
+            listeners,
+        })
     }
 
     /// Adds the metrics of these parts to `/metrics`.

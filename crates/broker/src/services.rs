@@ -7,16 +7,17 @@ use cluster_link::{
     producer_ids::ProducerIds,
 };
 use coordinator_runtime::{
-    CoordinatorMemory, CoordinatorTopic, Groups, JobQueues, MarkerSender, ShareGroupStates, ShareStateClient,
-    TransactionVerifier, Transactions,
+    CoordinatorMemory, CoordinatorTopic, Groups, JobQueues, MarkerSender, SchemaStore, ShareGroupStates,
+    ShareStateClient, TransactionVerifier, Transactions,
 };
 use kafka_client::ConnectionOptions;
 use kafka_server::Services;
-use metadata_client::MetadataClient;
+use metadata_client::{HttpClient, MetadataClient};
 use queue_service::{JobOwnerRules, QueueService};
-use record_service::RecordService;
+use record_service::{Peers, RecordService};
 use replica_manager::partition::Partitions;
 use runtime::{StartError, Tasks, budget::Budget};
+use schema_service::{ClusterSource, SchemaCache, SchemaService};
 use share_manager::{DeadLetterTopics, OwnerRules, ShareManager, ShareServices};
 
 use crate::{client_rules, settings::Settings};
@@ -108,6 +109,35 @@ pub(crate) fn start_jobs(
     let queues =
         JobQueues::start(tasks, partitions.services().config().clone(), image, &partitions, topic, rules);
     QueueService::start(tasks, queues, records, shares, quotas, denials)
+}
+
+/// Starts the schema registry.
+pub(crate) fn start_schemas(
+    settings: &Settings,
+    tasks: &Tasks,
+    image: &SharedImage,
+    partitions: &Partitions,
+    link: &ControllerLink,
+    metadata: &MetadataClient,
+) -> Arc<SchemaService> {
+    let (options, link, metadata) = (settings.schemas_topic(), link.clone(), metadata.clone());
+    let topic = CoordinatorTopic::new(settings.broker_id, options, Arc::clone(image), link, metadata);
+    SchemaService::start(SchemaStore::start(tasks, image, partitions, topic))
+}
+
+/// Creates the cache that serves reads by id, validation and decoding.
+pub(crate) fn start_schema_cache(
+    settings: &Settings,
+    tasks: &Tasks,
+    image: &SharedImage,
+    http: &HttpClient,
+    schemas: &Arc<SchemaService>,
+) -> Arc<SchemaCache> {
+    let (broker_id, local) = (settings.broker_id, Arc::clone(schemas));
+    SchemaCache::new(
+        Arc::new(ClusterSource { broker_id, local, peers: Peers::new(broker_id, image, http) }),
+        tasks,
+    )
 }
 
 fn inherited_denials(

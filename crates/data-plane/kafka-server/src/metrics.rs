@@ -26,6 +26,8 @@ pub(super) struct KafkaMetrics {
     pub(super) messages_in: TopicCounter,
     pub(super) bytes_in: TopicCounter,
     pub(super) bytes_out: TopicCounter,
+    pub(super) rejected_records: TopicCounter,
+    pub(super) reported_records: TopicCounter,
     pub(super) replication_bytes_out: Counter,
     pub(super) produce_requests: Counter,
     pub(super) fetch_requests: Counter,
@@ -43,6 +45,8 @@ impl KafkaMetrics {
             messages_in: TopicCounter::new(image),
             bytes_in: TopicCounter::new(image),
             bytes_out: TopicCounter::new(image),
+            rejected_records: TopicCounter::new(image),
+            reported_records: TopicCounter::new(image),
             replication_bytes_out: Counter::default(),
             produce_requests: Counter::default(),
             fetch_requests: Counter::default(),
@@ -78,6 +82,20 @@ impl KafkaMetrics {
             "dmq_throttled_requests",
             "Kafka requests after which the client had to pause because of a quota",
             self.throttled_requests.clone(),
+        );
+        self.register_topic_counters(registry);
+    }
+
+    fn register_topic_counters(&self, registry: &mut Registry) {
+        registry.register(
+            "dmq_schema_invalid_records",
+            "Invalid records that schema validation has only reported, by topic; at most 100 per batch",
+            self.reported_records.clone(),
+        );
+        registry.register(
+            "dmq_schema_rejected_records",
+            "Invalid records for which a leader has rejected a batch, by topic; at most 100 per batch",
+            self.rejected_records.clone(),
         );
         let topic_counter = [
             ("messagesin", "Records appended for producers, by topic", &self.messages_in),

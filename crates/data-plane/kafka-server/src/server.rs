@@ -14,7 +14,7 @@ use coordinator_runtime::{Groups, TransactionVerifier, Transactions};
 use metadata_client::{Call, CallError, ControllerDiscovery, HttpClient, MetadataClient};
 use prometheus_client::registry::Registry;
 use record_service::ClientActivity;
-use replica_manager::partition::Partitions;
+use replica_manager::partition::{Partitions, RecordValidator};
 use runtime::{
     budget::{Budget, LongWork, PoolCollector},
     connections::{ConnectionLimits, ConnectionPool},
@@ -99,6 +99,8 @@ pub struct Server {
     pub(super) followers: FollowerCheck,
     pub(super) memory: ServerMemory,
     pub(super) http_client_warnings: runtime::WarningLimit,
+    pub(super) validator: Box<dyn RecordValidator>,
+    pub(super) invalid_record_warnings: runtime::WarningLimit,
     /// Identifies users and checks their permissions. The REST API uses it, too.
     authorizer: Arc<Authorizer>,
     /// Limits clients to their quotas. The REST API uses it, too.
@@ -116,7 +118,7 @@ fn connection_limits(config: &LiveConfig, possible: usize) -> ConnectionLimits {
 
 impl Server {
     /// Creates a server without connections.
-    pub fn new(settings: KafkaSettings, services: Services) -> Self {
+    pub fn new(settings: KafkaSettings, services: Services, validator: Box<dyn RecordValidator>) -> Self {
         let limits = settings.limits;
         let config = services.partitions.services().config().clone();
         let image = Arc::clone(config.image());
@@ -142,6 +144,8 @@ impl Server {
             fetch_sessions: FetchSessions::new(limits.fetch_sessions_max, limits.fetch_session_eviction),
             memory: ServerMemory::new(&limits, services.responses, services.long_work),
             http_client_warnings: runtime::WarningLimit::default(),
+            validator,
+            invalid_record_warnings: runtime::WarningLimit::default(),
             open_listeners: AtomicUsize::new(0),
         }
     }

@@ -403,8 +403,7 @@ impl Delivery {
             key: readable(record.key),
             value: readable(record.value),
             headers: headers.collect(),
-            partition: None,
-            timestamp: None,
+            ..NewRecord::default()
         };
         let delayed = DelayedRecord {
             idempotency_key: Uuid::new_v4(),

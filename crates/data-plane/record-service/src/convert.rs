@@ -5,7 +5,10 @@ use common::{Offset, PartitionId};
 use http_api::records::{JsonBytes, ReadRecord, RecordHeader, RequestedFormat};
 use record_batch::{AbortedFilter, Batch, BatchError, ProducerId, Record, buffer_bytes_max};
 
-use crate::condition::Condition;
+use crate::{
+    condition::Condition,
+    decoding::{PageDecoder, RecordView},
+};
 
 /// Maximum size of a batch after decompression, in bytes. It bounds the duration of a read, not its
 /// memory usage.
@@ -93,6 +96,7 @@ pub struct UnreadableRecord {
 pub(crate) fn convert_page(
     pieces: &[Bytes],
     request: &PageRequest,
+    decoder: &mut PageDecoder,
 ) -> Result<ConvertedPage, UnreadableRecord> {
     let mut page = ConvertedPage { records: Vec::new(), next: request.from, bytes: 0 };
     let mut bytes = 0;
@@ -102,7 +106,7 @@ pub(crate) fn convert_page(
         let next = batch.header().next_offset();
         let ended = match aborted.hides(&batch, DECOMPRESSED_BYTES_MAX) {
             Ok(true) => Ok(true),
-            Ok(false) => add(&batch, request, &mut page, &mut bytes),
+            Ok(false) => add(&batch, request, decoder, &mut page, &mut bytes),
             Err(error) => Err(error),
         };
         match ended {
@@ -123,6 +127,7 @@ pub(crate) fn convert_page(
 fn add(
     batch: &Batch<'_>,
     request: &PageRequest,
+    decoder: &mut PageDecoder,
     page: &mut ConvertedPage,
     bytes: &mut usize,
 ) -> Result<bool, BatchError> {
@@ -134,13 +139,14 @@ fn add(
         }
         let Some(record) = records.next() else { break };
         let record = record?;
-        if !request.filter.selects(&record) {
+        let Some(view) = RecordView::new(record, decoder) else { return Ok(false) };
+        if !view.is_selected_by(&request.filter) {
             page.next = record.offset + 1;
             continue;
         }
-        *bytes += check_size(&record)?;
+        *bytes += check_size(&record)? + view.decoded_bytes();
         page.next = record.offset + 1;
-        page.records.push(to_json(&record, request.partition, request.format));
+        page.records.push(view.into_json(request.partition, request.format));
     }
     Ok(true)
 }
@@ -248,6 +254,8 @@ pub fn to_json(record: &Record<'_>, partition: PartitionId, format: RequestedFor
         key_format,
         value,
         value_format,
+        key_schema: None,
+        value_schema: None,
         headers: record.headers.iter().map(header).collect(),
     }
 }
@@ -270,7 +278,7 @@ mod tests {
         let (partition, from, records_max) = (PartitionId(0), Offset(from), 100);
         let (format, filter, aborted) = (RequestedFormat::Auto, RecordFilter::default(), Vec::new());
         let request = PageRequest { partition, from, records_max, format, filter, aborted };
-        match convert_page(pieces, &request) {
+        match convert_page(pieces, &request, &mut None) {
             Ok(page) => Ok((page.records.len(), page.next.0)),
             Err(UnreadableRecord { error, next }) => {
                 Err((matches!(error, BatchError::RecordTooLarge { .. }), next.0))
@@ -307,7 +315,7 @@ mod tests {
             let (partition, from, records_max) = (PartitionId(0), Offset(5), 100);
             let (format, aborted) = (RequestedFormat::Auto, Vec::new());
             let request = PageRequest { partition, from, records_max, format, filter, aborted };
-            let page = convert_page(&pieces, &request).unwrap();
+            let page = convert_page(&pieces, &request, &mut None).unwrap();
             assert_eq!(page.next, Offset(8));
             page.records.iter().map(|record| record.offset.0).collect::<Vec<_>>()
         };

@@ -67,11 +67,9 @@ pub async fn write(
     gateway: &RecordService,
     topic: &Topic,
     records: &[NewRecord],
-    key: Uuid,
+    identity: ProducerIdentity,
 ) -> Vec<RecordOutcome> {
     let (owner, _) = current_client();
-    let source = RequestKind::Keyed.source(&owner);
-    let identity = ProducerIdentity::new(key, topic, &to_json(records), source);
     write_within(gateway, &owner, topic, records, identity, Compression::None, &|_| DELIVERY_TIMEOUT).await
 }
 
@@ -165,13 +163,19 @@ fn add_to_batch(
 
 /// The producer id for an idempotency key and its records.
 #[derive(Debug, Clone, Copy)]
-struct ProducerIdentity {
+pub struct ProducerIdentity {
     hash: u64,
     /// See [`RequestKind::source`].
     source: i16,
 }
 
 impl ProducerIdentity {
+    /// Identifies a request by its records as the client has sent them. Their encoded form can
+    /// differ between attempts, because a subject can get a new version.
+    pub fn of_request(key: Uuid, topic: &Topic, records: &[NewRecord]) -> Self {
+        Self::new(key, topic, &to_json(records), RequestKind::Keyed.source(&current_client().0))
+    }
+
     /// Hashes key, topic and records. The result must be the same on every broker and in every
     /// version.
     fn new(key: Uuid, topic: &Topic, records_json: &[u8], source: i16) -> Self {

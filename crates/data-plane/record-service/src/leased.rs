@@ -10,7 +10,7 @@ use record_batch::BatchError;
 use replica_manager::partition::{DecompressionBusy, DecompressionJob, Partition, ReservedMemory};
 use runtime::budget::Turn;
 
-use crate::{RecordService, convert, local_read::convert_on_thread, problems};
+use crate::{RecordService, convert, decoding::PageDecoder, local_read::convert_on_thread, problems};
 
 /// The range of a partition's leased records to convert.
 #[derive(Debug, Clone, Copy)]
@@ -64,6 +64,7 @@ pub async fn convert_leased(
     log: &Partition,
     batches: Vec<Bytes>,
     range: LeasedRange,
+    mut decoder: PageDecoder,
 ) -> Result<ConvertedRecords, ConversionError> {
     let LeasedRange { partition, first, last, format, is_first } = range;
     let count = (last - first).saturating_add(1);
@@ -79,7 +80,8 @@ pub async fn convert_leased(
     if log.services().decompression().waits_for_client() {
         return Err(ConversionError::Busy(problems::decompression_busy(&DecompressionBusy)));
     }
-    let converted = convert_on_thread(log.services().decompression(), batches.clone(), request).await;
+    let converted =
+        convert_on_thread(log.services().decompression(), batches.clone(), request, &mut decoder).await;
     let (page, _, memory) =
         converted.map_err(|busy| ConversionError::Busy(problems::decompression_busy(&busy)))?;
     let memory = memory.map(|mut reserved| {

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | read a page of any partition | `pages` |
 //! | read and search a local partition | [`local_read`], [`condition`], `search_budget` |
-//! | convert batches to JSON | [`convert`], [`leased`] |
+//! | convert batches to JSON | [`convert`], [`decoding`], [`leased`] |
 //! | write with the producers of a user | `service`, `user_clients`, [`transactional_producers`] |
 //! | write once, with an idempotency key | [`idempotent`] |
 //! | send an HTTP request to another broker | `peers`, [`breaker`] |
@@ -17,6 +17,7 @@ pub mod clients;
 pub mod condition;
 pub mod convert;
 pub mod decoded_record;
+pub mod decoding;
 pub mod idempotent;
 pub mod leased;
 pub mod local_read;

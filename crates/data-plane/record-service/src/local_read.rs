@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use bytes::Bytes;
 use common::{Offset, PartitionId, Topic};
 use http_api::{
-    Problem,
+    ErrorCode, Problem,
     records::{Isolation, PAGE_RECORDS, ReadRecordsQuery, RecordPage, StartOffset},
 };
 use record_batch::Batch;
@@ -20,7 +20,7 @@ use runtime::{
 };
 use tokio::{sync::Notify, time::Instant};
 
-use crate::{RecordService, convert, problems};
+use crate::{RecordService, convert, decoding::PageDecoder, problems};
 
 /// Maximum size of the batches that are read for one page, in bytes.
 pub(crate) const READ_BYTES_MAX: usize = 1 << 20;
@@ -31,6 +31,9 @@ const SMALL_BYTES: usize = 64 << 10;
 /// Maximum memory that a page uses per byte of its batches. A control character takes six bytes in
 /// JSON, and the text is copied once.
 const GROWTH_MAX: usize = 12;
+
+/// The size of compressed records is not known in advance. Decoding assumes this ratio.
+const COMPRESSION_RATIO: usize = 256;
 
 /// How long a read waits for the earlier reads of its client.
 const READ_TURN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -45,15 +48,13 @@ pub async fn read_local(
     partition: PartitionId,
     query: &ReadRecordsQuery,
     filter: &convert::RecordFilter,
+    mut decoder: PageDecoder,
 ) -> Result<(RecordPage, Option<ReservedMemory>), Problem> {
     let name = topic.topic_name.as_str();
     let problem = |error: PartitionError| problems::from_partition_error(&error, name, partition);
     let replica = gateway.partitions.get_by_id(topic.topic_id, partition);
     let replica = replica.ok_or_else(|| problem(PartitionError::Unknown))?;
-    let isolation = match query.isolation {
-        Isolation::ReadUncommitted => replica::Isolation::ReadUncommitted,
-        Isolation::ReadCommitted => replica::Isolation::ReadCommitted,
-    };
+    let isolation = replica_isolation(query.isolation);
     let from = start_offset(&replica, query.offset, isolation).await.map_err(problem)?;
     let mut request = convert::PageRequest {
         partition,
@@ -63,6 +64,7 @@ pub async fn read_local(
         filter: filter.clone(),
         aborted: Vec::new(),
     };
+    let threads = replica.services().decompression();
     let deadline = Instant::now() + Duration::from_millis(query.max_wait_ms);
     let (notify, (owner, _)) = (Arc::new(Notify::new()), current_client());
     // The watch starts before the first read, so no record is missed.
@@ -80,9 +82,10 @@ pub async fn read_local(
             gateway.searches.charge(pieces.iter().map(Bytes::len).sum());
         }
         let (page, memory);
-        (page, request, memory) = convert_on_thread(replica.services().decompression(), pieces, request)
+        (page, request, memory) = convert_on_thread(threads, pieces, request, &mut decoder)
             .await
             .map_err(|busy| problems::decompression_busy(&busy))?;
+        check_search(filter, &decoder)?;
         // Other reads continue while this one waits for new records.
         drop((turn, reading));
         let page = page.map_err(|unreadable| problems::unreadable_record(&unreadable, name, partition))?;
@@ -109,6 +112,19 @@ pub async fn read_local(
     }
 }
 
+fn replica_isolation(isolation: Isolation) -> replica::Isolation {
+    match isolation {
+        Isolation::ReadUncommitted => replica::Isolation::ReadUncommitted,
+        Isolation::ReadCommitted => replica::Isolation::ReadCommitted,
+    }
+}
+
+/// Fails a search whose schemas could not be loaded, because it would skip their records silently.
+fn check_search(filter: &convert::RecordFilter, decoder: &PageDecoder) -> Result<(), Problem> {
+    let failure = decoder.as_ref().and_then(|decoder| decoder.failure()).filter(|_| filter.is_set());
+    failure.map_or(Ok(()), |reason| Err(Problem::new(ErrorCode::NotReady, reason)))
+}
+
 /// Waits until the current client may search. It first needs room for another page, so that it does
 /// not wait for that while it holds a turn that other users need.
 async fn search_turn(gateway: &RecordService, replica: &Partition, owner: &Owner) -> Result<Turn, Problem> {
@@ -131,17 +147,52 @@ pub(crate) async fn convert_on_thread(
     threads: &Decompression,
     pieces: Vec<Bytes>,
     request: convert::PageRequest,
+    decoder: &mut PageDecoder,
 ) -> Result<ConversionResult, DecompressionBusy> {
     let batches = pieces.iter().flat_map(|piece| Batch::all(piece)).flatten();
     let decompression_memory_bytes =
         batches.map(|batch| batch.decompression_memory_bytes()).max().unwrap_or(0);
     let bytes = pieces.iter().map(Bytes::len).sum::<usize>();
-    let Some(job) = conversion_job(bytes, decompression_memory_bytes) else {
-        return Ok((convert::convert_page(&pieces, &request), request, None));
+    let sizes = (bytes, decompression_memory_bytes);
+    let (page, (_, request), memory) =
+        run_conversion(threads, sizes, (pieces, request), decoder, |input, decoder| {
+            convert::convert_page(&input.0, &input.1, decoder)
+        })
+        .await?;
+    Ok((page, request, memory))
+}
+
+/// Runs `convert` on a suitable thread, and repeats it until `decoder` has all its schemas. The
+/// sizes are those of [`conversion_job`]. Returns the result, the input and the reserved memory.
+///
+/// # Errors
+/// Too many jobs are waiting for a thread.
+pub async fn run_conversion<I: Send + 'static, T: Send + 'static>(
+    threads: &Decompression,
+    (bytes, decompression_memory_bytes): (usize, usize),
+    mut input: I,
+    decoder: &mut PageDecoder,
+    convert: fn(&I, &mut PageDecoder) -> T,
+) -> Result<(T, I, Option<ReservedMemory>), DecompressionBusy> {
+    // Like a compressed batch, a few bytes can be decoded to a whole page.
+    let is_decoded = decoder.is_some() && bytes > 0;
+    let Some(job) = conversion_job(bytes, decompression_memory_bytes.max(is_decoded.into())) else {
+        return Ok((convert(&input, decoder), input, None));
     };
-    let convert = move || (convert::convert_page(&pieces, &request), request);
-    let ((page, request), memory) = threads.run(job, convert).await?;
-    Ok((page, request, Some(memory)))
+    let record_bytes =
+        if decompression_memory_bytes > 0 { bytes.saturating_mul(COMPRESSION_RATIO) } else { bytes };
+    loop {
+        let mut own = decoder.take();
+        own.iter_mut().for_each(|decoder| decoder.begin_page(record_bytes));
+        let (converted, memory);
+        ((converted, input, *decoder), memory) =
+            threads.run(job, move || (convert(&input, &mut own), input, own)).await?;
+        let Some(load) = decoder.as_mut().and_then(|decoder| decoder.load()) else {
+            return Ok((converted, input, Some(memory)));
+        };
+        drop((converted, memory));
+        load.await;
+    }
 }
 
 /// Returns the job that converts `bytes` of batches to JSON. `None` if the work is small enough for

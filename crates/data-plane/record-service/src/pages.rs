@@ -29,6 +29,7 @@ use tokio::{
 use crate::{
     RecordService,
     convert::{self, ConvertedPage, PageRequest, RecordFilter, RecordPart, UnreadableRecord},
+    decoding::PageDecoder,
     local_read::{READ_BYTES_MAX, convert_on_thread, read_batches},
     problems,
 };
@@ -150,7 +151,19 @@ impl RecordService {
     ///
     /// # Errors
     /// A page ends before a record that cannot be converted. The next read returns its error.
-    pub async fn read_page(&self, mut query: PageQuery<'_>) -> Result<ConvertedPage, ReadError> {
+    pub async fn read_page(&self, query: PageQuery<'_>) -> Result<ConvertedPage, ReadError> {
+        self.read_decoded_page(query, None).await
+    }
+
+    /// Like [`read_page`](Self::read_page), and decodes the records that name a schema.
+    ///
+    /// # Errors
+    /// Returns the same errors.
+    pub async fn read_decoded_page(
+        &self,
+        mut query: PageQuery<'_>,
+        mut decoder: PageDecoder,
+    ) -> Result<ConvertedPage, ReadError> {
         let deadline = Instant::now() + query.timeout;
         // A leader returns the first batch regardless of the limit.
         let mut bytes_max = if query.records_max == 1 { 1 } else { READ_BYTES_MAX };
@@ -166,7 +179,8 @@ impl RecordService {
                 aborted,
             };
             let converted =
-                convert_on_thread(self.partitions.services().decompression(), batches, request).await;
+                convert_on_thread(self.partitions.services().decompression(), batches, request, &mut decoder)
+                    .await;
             match converted.map_err(|busy| problems::decompression_busy(&busy))?.0 {
                 // Visible records can follow markers and aborted records.
                 Ok(page) if page.records.is_empty() && page.next > from => query.from = page.next,

@@ -146,7 +146,7 @@ pub fn from_partition_error(error: &PartitionError, topic: &str, partition: Part
         PartitionError::DeletionDisabled => ErrorCode::TopicDeletionDisabled,
         PartitionError::NotEnoughReplicas { .. } => ErrorCode::NotEnoughReplicas,
         PartitionError::NotEnoughReplicasAfterAppend | PartitionError::TimedOut => ErrorCode::CommitUnknown,
-        PartitionError::Refused(_) => ErrorCode::InvalidRecord,
+        PartitionError::Refused(_) | PartitionError::InvalidRecords(_) => ErrorCode::InvalidRecord,
         PartitionError::Storage(_) | PartitionError::NothingAppended(_) => ErrorCode::StorageUnavailable,
         PartitionError::StaleBrokerEpoch => ErrorCode::Internal,
     };

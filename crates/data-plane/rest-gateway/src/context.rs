@@ -14,6 +14,7 @@ use runtime::{
     budget::{Budget, LongWork},
     metrics::Metrics,
 };
+use schema_service::{SchemaCache, SchemaService};
 use share_manager::ShareManager;
 
 use super::{
@@ -56,6 +57,9 @@ pub struct Context {
     pub transactions: Transactions,
     /// The job queues that this broker owns.
     pub jobs: Arc<QueueService>,
+    /// The schema registry, if this broker owns it.
+    pub schemas: Arc<SchemaService>,
+    pub schema_cache: Arc<SchemaCache>,
     /// Metrics of the REST API.
     pub gateway_metrics: GatewayMetrics,
     /// Writes and reads records.

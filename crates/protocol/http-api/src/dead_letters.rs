@@ -7,7 +7,7 @@ use utoipa::{IntoParams, ToSchema};
 
 use crate::{
     Problem,
-    records::{DataFormat, JsonBytes, RecordHeader},
+    records::{DataFormat, JsonBytes, RecordHeader, RecordSchema, RequestedFormat},
 };
 
 /// Maximum number of dead letters in a response.
@@ -27,6 +27,10 @@ pub struct DeadLettersQuery {
     /// Pagination cursor: the `next` value from the previous response, or a dead letter id.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<String>,
+    /// Encoding of keys and values.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[param(inline)]
+    pub format: Option<RequestedFormat>,
 }
 
 /// Dead letters of a share group.
@@ -95,6 +99,12 @@ pub struct DeadLetter {
     /// Encoding of the value. Absent for `null`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value_format: Option<DataFormat>,
+    /// With `format=decoded`, the schema that the key names.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key_schema: Option<Box<RecordSchema>>,
+    /// With `format=decoded`, the schema that the value names.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub value_schema: Option<Box<RecordSchema>>,
     /// Headers of the record.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub headers: Vec<RecordHeader>,

@@ -5,7 +5,7 @@
 use std::fmt;
 
 use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
-use common::{BrokerId, LeaderEpoch, Offset, PartitionId, PrincipalName};
+use common::{BrokerId, LeaderEpoch, Offset, PartitionId, PrincipalName, SchemaId, schemas::SchemaFormat};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::value::RawValue;
 use utoipa::{IntoParams, ToSchema};
@@ -28,6 +28,8 @@ pub enum DataFormat {
     Text,
     /// The bytes are encoded in base64.
     Base64,
+    /// The bytes were decoded with their schema. The result can be any JSON value.
+    Decoded,
 }
 
 /// Encoding that a client requests for keys and values.
@@ -39,6 +41,55 @@ pub enum RequestedFormat {
     Auto,
     /// Always base64.
     Base64,
+    /// JSON for keys and values that name a schema in the registry, otherwise as `auto`.
+    Decoded,
+}
+
+/// The schema that a key or value names, in a response with `format=decoded`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct RecordSchema {
+    /// Id of the schema. Absent if the record has a GUID that is not known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<i32>)]
+    pub id: Option<SchemaId>,
+    /// A subject that has the schema, preferably that of the topic.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub subject: Option<String>,
+    /// Version of the schema in that subject.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<i32>,
+    /// Language of the schema.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub schema_type: Option<SchemaFormat>,
+    /// Full name of the Protobuf message.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub message: Option<String>,
+    /// Why the bytes could not be decoded. The response then contains them as with `format=auto`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+}
+
+/// The schema with which the broker encodes a key or value.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
+#[serde(untagged, deny_unknown_fields)]
+#[serde(
+    expecting = "a schema is the name of a subject, or an object with `subject`, `version` and `message`"
+)]
+pub enum SchemaChoice {
+    /// The latest version of this subject.
+    Latest(String),
+    /// A version of a subject.
+    Version {
+        /// Name of the subject.
+        subject: String,
+        /// Default: the latest version.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        version: Option<i32>,
+        /// Name of a Protobuf message. Default: the first one.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        message: Option<String>,
+    },
 }
 
 /// A [`JsonBytes`] value that cannot be decoded.
@@ -67,10 +118,20 @@ impl JsonBytes {
         self.0.get().len()
     }
 
+    /// Wraps the JSON text of a decoded key or value. Returns `None` if it is not valid JSON.
+    pub fn from_json(json: String) -> Option<Self> {
+        RawValue::from_string(json).ok().map(Self)
+    }
+
+    /// Returns the JSON text.
+    pub fn as_json(&self) -> &str {
+        self.0.get()
+    }
+
     /// Encodes bytes for a response and returns the encoding. Returns `None` for null.
     pub fn encode(bytes: Option<&[u8]>, requested: RequestedFormat) -> Option<(Self, DataFormat)> {
         let bytes = bytes?;
-        let text = std::str::from_utf8(bytes).ok().filter(|_| requested == RequestedFormat::Auto);
+        let text = std::str::from_utf8(bytes).ok().filter(|_| requested != RequestedFormat::Base64);
         let json = text.filter(|text| text.starts_with(['{', '['])).and_then(|text| {
             let json = RawValue::from_string(text.trim_end().to_owned()).ok()?;
             if !json.get().contains(['\n', '\r']) {
@@ -130,7 +191,7 @@ pub struct RecordHeader {
 }
 
 /// A record to write.
-#[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct NewRecord {
     /// Key of the record. Records with the same key go to the same partition, as with Kafka's Java
@@ -152,6 +213,12 @@ pub struct NewRecord {
     /// Time of the record in Unix milliseconds. Default: the time at which the broker receives it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timestamp: Option<i64>,
+    /// Encode the key, which is JSON, with this schema.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key_schema: Option<Box<SchemaChoice>>,
+    /// Encode the value, which is JSON, with this schema.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub value_schema: Option<Box<SchemaChoice>>,
 }
 
 /// Deserializes a required field that can be `null`. By default, serde accepts a missing `Option`
@@ -182,6 +249,12 @@ pub struct ProduceRequest {
     /// Which replicas must store the records before the broker responds.
     #[serde(default)]
     pub acks: Acks,
+    /// The `keySchema` of records that have none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key_schema: Option<Box<SchemaChoice>>,
+    /// The `valueSchema` of records that have none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub value_schema: Option<Box<SchemaChoice>>,
 }
 
 /// The result of writing one record: its position or a problem.
@@ -273,6 +346,12 @@ pub struct ReadRecord {
     /// Encoding of the value. Absent for `null`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value_format: Option<DataFormat>,
+    /// With `format=decoded`, the schema that the key names.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key_schema: Option<Box<RecordSchema>>,
+    /// With `format=decoded`, the schema that the value names.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub value_schema: Option<Box<RecordSchema>>,
     /// Headers of the record, in order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub headers: Vec<RecordHeader>,
@@ -590,6 +669,16 @@ mod tests {
         assert!(error.contains("missing field `value`"), "{error}");
         assert!(parse(json!({"records": [{"key": "a", "value": null}]})).unwrap().records[0].value.is_none());
         assert!(parse(json!({"records": [], "acks": "most"})).is_err());
+    }
+
+    #[test]
+    fn a_schema_is_a_subject_or_an_object() {
+        let parse = |json| serde_json::from_value::<SchemaChoice>(json);
+        assert_eq!(parse(json!("a")).unwrap(), SchemaChoice::Latest("a".to_owned()));
+        let second = SchemaChoice::Version { subject: "a".to_owned(), version: Some(2), message: None };
+        assert_eq!(parse(json!({"subject": "a", "version": 2})).unwrap(), second);
+        let error = parse(json!({"subject": "a", "verison": 2})).unwrap_err().to_string();
+        assert!(error.contains("the name of a subject"), "{error}");
     }
 
     #[test]

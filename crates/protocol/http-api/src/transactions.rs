@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::records::{NewRecord, WrittenRecord};
+use crate::records::{NewRecord, SchemaChoice, WrittenRecord};
 
 /// Records that become visible together or not at all.
 #[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
@@ -21,6 +21,12 @@ pub struct TopicRecords {
     pub topic: String,
     /// The records. Records of the same partition are written in this order.
     pub records: Vec<NewRecord>,
+    /// The `keySchema` of records that have none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key_schema: Option<Box<SchemaChoice>>,
+    /// The `valueSchema` of records that have none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub value_schema: Option<Box<SchemaChoice>>,
 }
 
 /// The positions of the records, in request order.

@@ -7,7 +7,7 @@ use http_api::{
     dead_letters::{
         DeadLetter, DeadLetters, DeadLettersQuery, RedriveRequest, RedrivenLetter, UnreadableLetters,
     },
-    records::JsonBytes,
+    records::{JsonBytes, RequestedFormat},
 };
 use metadata_client::api;
 use serde::Serialize;
@@ -15,6 +15,7 @@ use serde::Serialize;
 use super::brokers::Brokers;
 use crate::{
     commands::{
+        schema::describe_schema,
         shared::{
             execution::{ExecutionArgs, print_execution},
             similar_names::{NameKind, warn_if_misspelled},
@@ -45,6 +46,9 @@ pub(crate) enum DeadCommand {
         group: String,
         /// ID of the dead letter, for example `0:17`
         id: String,
+        /// Show the stored bytes of a key or value that has a schema, instead of its JSON
+        #[arg(long)]
+        raw: bool,
     },
     /// Write the records to their topics again; without `--execute`, only show the plan
     ///
@@ -72,7 +76,7 @@ impl DeadCommand {
         let brokers = Brokers::find(connection).await?;
         match self {
             Self::List { group, limit } => {
-                let query = DeadLettersQuery { limit: Some(limit), after: None };
+                let query = DeadLettersQuery { limit: Some(limit), after: None, format: None };
                 let letters = brokers.call(&api::dead_letters(&group, &query)).await?;
                 connection.output.emit(&LetterList(&letters))?;
                 if letters.dead_letters.is_empty() {
@@ -83,8 +87,9 @@ impl DeadCommand {
                 }
                 Ok(())
             }
-            Self::Show { group, id } => {
-                let query = DeadLettersQuery { limit: Some(1), after: Some(before(&id)?) };
+            Self::Show { group, id, raw } => {
+                let format = (!raw).then_some(RequestedFormat::Decoded);
+                let query = DeadLettersQuery { limit: Some(1), after: Some(before(&id)?), format };
                 let mut page = brokers.call(&api::dead_letters(&group, &query)).await?;
                 page.unreadable.retain(|letters| letters.id == id);
                 require_readable(&page.unreadable)?;
@@ -206,6 +211,11 @@ impl Render for LetterView<'_> {
         writeln!(out, "record      {}-{} at offset {}", letter.topic, letter.partition, letter.offset)?;
         writeln!(out, "deliveries  {}", letter.delivery_count)?;
         writeln!(out, "written     {}", utc_or_number(letter.timestamp))?;
+        for (part, schema) in [("key", &letter.key_schema), ("value", &letter.value_schema)] {
+            let Some(schema) = schema else { continue };
+            let error = schema.error.as_ref().map(|error| format!("; not decoded: {error}"));
+            writeln!(out, "schema      {part}: {}{}", describe_schema(schema), error.unwrap_or_default())?;
+        }
         writeln!(out, "key         {}", json(letter.key.as_ref()))?;
         for header in &letter.headers {
             let name = summary(&header.key.as_str().into());

@@ -18,12 +18,17 @@ fn settings_are_sorted_and_their_defaults_are_valid() {
 }
 
 /// Settings that describe the purpose of a single topic.
-const WITHOUT_DEFAULT: [&str; 5] = [
+const WITHOUT_DEFAULT: [&str; 10] = [
+    "confluent.key.schema.validation",
+    "confluent.key.subject.name.strategy",
+    "confluent.value.schema.validation",
+    "confluent.value.subject.name.strategy",
     "deletion.protection",
     "errors.deadletterqueue.group.enable",
     "read.only",
     "remote.log.copy.disable",
     "remote.log.delete.on.disable",
+    "schema.validation.mode",
 ];
 
 /// An operator can set a default for everything else that a topic can set.

@@ -21,6 +21,15 @@ const fn fixed(value: &'static str, why: &'static str) -> ValueKind {
 
 const LONG_MAX: &str = "9223372036854775807";
 
+const STRATEGIES: ValueKind = ValueKind::OneOf(&[
+    "TopicNameStrategy",
+    "RecordNameStrategy",
+    "TopicRecordNameStrategy",
+    "io.confluent.kafka.serializers.subject.TopicNameStrategy",
+    "io.confluent.kafka.serializers.subject.RecordNameStrategy",
+    "io.confluent.kafka.serializers.subject.TopicRecordNameStrategy",
+]);
+
 /// Declares topic settings: name, key, type, allowed values, default, description.
 macro_rules! settings {
     ($($name:literal $key:ident: $type:ty = $kind:expr, $default:expr, $doc:literal;)*) => {
@@ -51,6 +60,18 @@ settings! {
         "Codec of stored batches. `producer` stores each batch as it was sent.";
     "compression.zstd.level" COMPRESSION_ZSTD_LEVEL: i32 = int(-131_072, 22), "3",
         "Compression level for zstd.";
+    "confluent.key.schema.validation" KEY_SCHEMA_VALIDATION: bool = ValueKind::Boolean,
+        "false",
+        "Reject records whose key has no schema in the registry. See `schema.validation.mode`.";
+    "confluent.key.subject.name.strategy" KEY_SUBJECT_NAME_STRATEGY: &'static str = STRATEGIES,
+        "TopicNameStrategy",
+        "Subject that must have the schema of a key: `TOPIC-key`, the record's name, or `TOPIC-NAME`.";
+    "confluent.value.schema.validation" VALUE_SCHEMA_VALIDATION: bool = ValueKind::Boolean,
+        "false",
+        "Reject records whose value has no schema in the registry. See `schema.validation.mode`.";
+    "confluent.value.subject.name.strategy" VALUE_SUBJECT_NAME_STRATEGY: &'static str = STRATEGIES,
+        "TopicNameStrategy",
+        "Subject that must have the schema of a value: `TOPIC-value`, the record's name, or `TOPIC-NAME`.";
     "delete.retention.ms" DELETE_RETENTION_MS: i64 = long(0), "86400000",
         "Time that tombstones remain readable in a compacted topic, in ms.";
     "deletion.protection" DELETION_PROTECTION: bool = ValueKind::Boolean, "false",
@@ -129,6 +150,10 @@ settings! {
         "Delete old segments while a partition is larger than this. -1 disables the limit.";
     "retention.ms" RETENTION_MS: i64 = long(-1), "604800000",
         "Delete segments that are older than this, in ms. -1 keeps them forever.";
+    "schema.validation.mode" SCHEMA_VALIDATION_MODE: &'static str =
+        ValueKind::OneOf(&["id", "payload", "report"]), "id",
+        "Extent of schema validation (not in Kafka). `id` checks the schema id, `payload` also the data. \
+         `report` checks both, but only counts and logs invalid records.";
     "segment.bytes" SEGMENT_BYTES: u32 = int(14, i32::MAX), "1073741824",
         "Size at which a new segment is started, in bytes.";
     "segment.index.bytes" SEGMENT_INDEX_BYTES: u32 = int(4, i32::MAX), "10485760",

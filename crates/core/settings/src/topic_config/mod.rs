@@ -3,6 +3,7 @@
 //!
 //! - `declarations`: each setting, for example `retention.ms`.
 //! - `removal`: compares the settings that can remove records.
+//! - `schemas`: the settings for the validation of records.
 //! - `validation`: checks values before they are stored.
 //! - `values`: [`TopicConfig`], the typed values that brokers work with.
 //!
@@ -19,10 +20,12 @@
 
 mod declarations;
 mod removal;
+mod schemas;
 mod validation;
 mod values;
 
 pub use declarations::SETTINGS;
+pub use schemas::{SchemaValidation, SubjectNameStrategy, ValidationMode};
 pub use validation::{InvalidTopicConfig, validate, validate_change};
 pub use values::{
     CleanupPolicy, Compression, FlushPolicy, ThrottledReplicas, TimestampType, TopicConfig,

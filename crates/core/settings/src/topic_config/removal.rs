@@ -85,6 +85,7 @@ mod tests {
         let harmless = [
             // They apply only to new records, or to the layout of files.
             "compression.",
+            "confluent.",
             "errors.",
             "flush.",
             "index.",
@@ -92,6 +93,7 @@ mod tests {
             "message.",
             "min.insync.replicas",
             "preallocate",
+            "schema.",
             "segment.",
             // They change when records are copied, and where they are read from.
             "follower.replication.",

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use common::{BrokerId, MinInsyncReplicas, PartitionId, Topic};
 
-use super::{BATCH_BYTES_MAX, DEAD_LETTER_DEFAULTS, declarations::*};
+use super::{BATCH_BYTES_MAX, DEAD_LETTER_DEFAULTS, SchemaValidation, declarations::*};
 use crate::{Configs, SettingKey, SettingValue};
 
 /// The effective settings of a topic: its own values, and the defaults where it has none.
@@ -78,6 +78,8 @@ pub struct TopicConfig {
     pub retention_bytes: Option<u64>,
     /// `retention.ms`. `None` means forever.
     pub retention_ms: Option<i64>,
+    /// `schema.validation.mode` and the four settings that begin with `confluent.`.
+    pub schema_validation: SchemaValidation,
     /// `segment.bytes`.
     pub segment_bytes: u32,
     /// `segment.index.bytes`.
@@ -240,6 +242,7 @@ impl TopicConfig {
             remote_storage_enable: reader.get(REMOTE_STORAGE_ENABLE),
             retention_bytes,
             retention_ms,
+            schema_validation: SchemaValidation::new(configs),
             segment_bytes: reader.get(SEGMENT_BYTES),
             segment_index_bytes: reader.get(SEGMENT_INDEX_BYTES),
             segment_jitter_ms: reader.get(SEGMENT_JITTER_MS),
@@ -268,11 +271,11 @@ pub fn unclean_leader_election_enable(configs: &Configs) -> bool {
 }
 
 /// Parses the settings of a topic.
-struct ConfigReader<'a>(&'a Configs);
+pub(super) struct ConfigReader<'a>(pub(super) &'a Configs);
 
 impl ConfigReader<'_> {
     /// Returns the value that the topic sets, or the default.
-    fn get<T: SettingValue>(&self, key: SettingKey<T>) -> T {
+    pub(super) fn get<T: SettingValue>(&self, key: SettingKey<T>) -> T {
         key.read(self.0.get(key.name()).map(String::as_str))
     }
 

@@ -8,6 +8,7 @@
 //!   not notice it otherwise.
 //! - Large batches are prepared on other threads if they must be decompressed, as compacted topics
 //!   and `compression.type` require.
+//! - A topic can validate records against the schema registry; see [`schemas`].
 //! - The first batch of a transaction in a partition waits for the transaction coordinator; see
 //!   [`transactional`].
 //! - Batches for internal topics are rejected, as in Kafka: only coordinators write to them.
@@ -15,6 +16,7 @@
 //!   replica evicts.
 //! - A client that contacted the wrong broker gets the current leader (KIP-951).
 
+mod schemas;
 mod transactional;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -306,8 +308,12 @@ async fn produce(
     }
     let prepared = match partition.prepare_if_quick(&batch)? {
         Some(prepared) => prepared,
-        None => partition.prepare_on_thread(batch, context.memory.bytes()).await?,
+        None => partition.prepare_on_thread(batch.clone(), context.memory.bytes()).await?,
     };
+    if let Some(settings) = partition.schema_validation() {
+        // Boxed, so that other topics do not reserve memory for this future.
+        Box::pin(schemas::validate(context, partition, settings, &batch, &prepared)).await?;
+    }
     match partition.produce_prepared(prepared, acks, guard) {
         Ok(produced) => Ok(produced),
         Err(error) => Err(partition.confirm_refusal(error, context.arrived).await),
@@ -323,6 +329,7 @@ fn failed_partition(index: i32, code: ErrorCode, error: Option<&PartitionError>)
             };
             records.iter().map(record).collect()
         }
+        Some(PartitionError::InvalidRecords(records)) => records.iter().map(schemas::record_error).collect(),
         _ => Vec::new(),
     };
     PartitionProduceResponse {

@@ -7,6 +7,8 @@ use common::{LeaderEpoch, Offset};
 use replica::{FetchError, NotEnoughReplicas, OffsetNotAvailable, ProduceError, WrongEpoch};
 use thiserror::Error;
 
+use super::InvalidRecord;
+
 /// The reason why an operation on a partition failed. `kafka_server::errors` maps each variant to
 /// one Kafka error code.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -63,10 +65,13 @@ pub enum PartitionError {
     TimedOut,
     #[error(transparent)]
     Refused(#[from] RejectedBatch),
+    /// Records do not match the schema settings of the topic. The list is never empty.
+    #[error("{}", InvalidRecord::summary(.0))]
+    InvalidRecords(Vec<InvalidRecord>),
     /// The disk failed, or stored data is damaged.
     #[error("{0}")]
     Storage(String),
-    /// The disk did not accept the batch. It is not in the log.
+    /// The batch is not in the log, and a retry may succeed. For example, the disk is full.
     #[error("{0}; nothing was appended")]
     NothingAppended(String),
 }

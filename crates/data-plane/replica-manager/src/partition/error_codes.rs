@@ -22,6 +22,7 @@ impl PartitionError {
             Self::NotEnoughReplicasAfterAppend => ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND,
             Self::TimedOut => ErrorCode::REQUEST_TIMED_OUT,
             Self::Refused(refused) => from_refused_batch(refused),
+            Self::InvalidRecords(_) => ErrorCode::INVALID_RECORD,
             Self::Storage(_) | Self::NothingAppended(_) => ErrorCode::KAFKA_STORAGE_ERROR,
         }
     }

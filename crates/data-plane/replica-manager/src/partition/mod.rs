@@ -79,6 +79,10 @@ pub use serve::{
     prepare::PreparedBatch,
     produce::ProducedBatch,
     producer_memory::{ProducerPools, RequestKind},
+    schemas::{
+        BatchValidation, INVALID_RECORDS_MAX, InvalidRecord, RecordValidator, SchemaCheck, ValidationEffort,
+        ValidationVerdict,
+    },
     throttle::{Quota, Throttles},
     watchers::{ChangedPartitions, EventMark, Watch},
 };

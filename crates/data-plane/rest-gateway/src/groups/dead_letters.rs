@@ -33,7 +33,7 @@ use share_manager::DeadLetterOrigin;
 use tokio::time::Instant;
 
 use super::{redrive_marks::RedriveMarks, shared_offsets::OWNER_TIMEOUT};
-use crate::{context::Context, forward::check_metadata};
+use crate::{context::Context, forward::check_metadata, records::schema_decoder};
 
 /// Maximum number of reads per request. The next request continues where this one stopped.
 const READS_MAX: usize = 50;
@@ -96,7 +96,7 @@ pub(crate) async fn list_dead(
             next: None,
         }));
     };
-    let page = queue.read(cursor.as_ref(), limit, RequestedFormat::Auto, |_| true).await?;
+    let page = queue.read(cursor.as_ref(), limit, query.format.unwrap_or_default(), |_| true).await?;
     Ok(Json(DeadLetters {
         topic: Some(queue.topic.topic_name.to_string()),
         dead_letters: page.letters.into_iter().map(Letter::into_json).collect(),
@@ -214,6 +214,8 @@ impl Letter {
             key_format: record.key_format,
             value: record.value,
             value_format: record.value_format,
+            key_schema: record.key_schema,
+            value_schema: record.value_schema,
             headers: record.headers,
         }
     }
@@ -297,6 +299,7 @@ struct Part {
 pub(super) struct DeadLetterQueue<'a> {
     pub(super) topic: Arc<Topic>,
     context: &'a Context,
+    permissions: Permissions,
     group_id: &'a str,
     /// The deadline for responses from the brokers that own the group's state.
     deadline: Instant,
@@ -314,7 +317,7 @@ impl<'a> DeadLetterQueue<'a> {
         permissions.require_topic(Operation::Read, &name)?;
         let topic = context.image.read(|state| state.topic(&name).cloned());
         let deadline = Instant::now() + OWNER_TIMEOUT;
-        Ok(topic.map(|topic| Self { topic, context, group_id, deadline }))
+        Ok(topic.map(|topic| Self { topic, context, permissions: permissions.clone(), group_id, deadline }))
     }
 
     /// Reads dead letters that have not been redriven, in order of position. `format` is the
@@ -389,7 +392,11 @@ impl<'a> DeadLetterQueue<'a> {
         let query = PageQuery::single(&self.topic, partition, from, format);
         let query = PageQuery { records_max: limit, isolation: Isolation::ReadCommitted, ..query };
         let mut large_bytes = None;
-        let read = match records.read_page(query).await {
+        let decoder = (format == RequestedFormat::Decoded).then(|| {
+            let decoder = schema_decoder(self.context, &self.permissions, self.topic.topic_name.as_str());
+            Box::new(decoder.with_topic_header(DeadLetterOrigin::TOPIC_HEADER)) as _
+        });
+        let read = match records.read_decoded_page(query, decoder).await {
             Err(ReadError::TooLarge(large)) => {
                 large_bytes = Some(large.size_bytes);
                 let read = records.read_large(query, large.offset, RecordPart::Headers).await;

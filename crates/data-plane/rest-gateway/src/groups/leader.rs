@@ -148,7 +148,7 @@ pub(super) async fn lease(
     sender: &GroupSender,
     request: &PollRequest,
 ) -> Result<(PollResponse, Vec<RecordMemory>), Problem> {
-    let GroupSender { context, group_id, .. } = sender;
+    let GroupSender { context, group_id, permissions, .. } = sender;
     let (mut partitions, mut problem) = led_partitions(sender, &request.topics).await?;
     let first = usize::try_from(clock::unix_ms()).unwrap_or(0) % partitions.len().max(1);
     partitions.rotate_left(first);
@@ -158,6 +158,7 @@ pub(super) async fn lease(
     let started_ms = context.partitions.services().wall_clock().now().ms;
     let mut poll = LeaderPoll {
         context,
+        permissions,
         group_id,
         request,
         guard: LeaseGuard { owner: owner(id), leased: Vec::new() },
@@ -188,6 +189,7 @@ pub(super) async fn lease(
 /// A poll in progress.
 struct LeaderPoll<'a> {
     context: &'a Context,
+    permissions: &'a auth::Permissions,
     group_id: &'a str,
     request: &'a PollRequest,
     guard: LeaseGuard,
@@ -228,10 +230,12 @@ impl LeaderPoll<'_> {
         self.bytes += batches.iter().map(bytes::Bytes::len).sum::<usize>();
         let (format, is_first) = (self.request.format, self.records.is_empty());
         let range = LeasedRange { partition: *id, first: first.first, last: last.last, format, is_first };
-        let converted = match convert_leased(&self.context.records, shared.log(), batches, range).await {
-            Ok(converted) => converted,
-            Err(error) => return Err(give_up(shared, &owner, &ranges, error)),
-        };
+        let decoder = crate::records::page_decoder(self.context, self.permissions, topic_name, format);
+        let converted =
+            match convert_leased(&self.context.records, shared.log(), batches, range, decoder).await {
+                Ok(converted) => converted,
+                Err(error) => return Err(give_up(shared, &owner, &ranges, error)),
+            };
         self.memory.extend(converted.memory);
         let is_leased = |offset: Offset| find(&ranges, offset).is_some();
         let offsets: Vec<Offset> = converted.records.iter().map(|record| record.offset).collect();

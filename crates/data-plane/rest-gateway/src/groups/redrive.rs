@@ -408,7 +408,7 @@ async fn write(
         value: original.value,
         headers: original.headers,
         partition: partition.map(|_| PartitionId(origin.partition)),
-        timestamp: None,
+        ..NewRecord::default()
     };
     let key = idempotency_key(dead_letter_topic.topic_id, position);
     let (owner, _) = current_client();

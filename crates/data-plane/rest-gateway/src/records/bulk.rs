@@ -20,7 +20,11 @@ use http_server::{BodyReader, BodyTransfer};
 use record_service::RecordService;
 use tokio::time::Instant;
 
-use super::produce::PendingRecord;
+use super::{
+    produce::PendingRecord,
+    schemas::{self, RecordEncoder},
+};
+use crate::context::Context;
 
 /// Maximum length of a line in bytes.
 const LINE_BYTES_MAX: usize = 4 << 20;
@@ -40,13 +44,14 @@ const PROBLEMS_MAX: usize = 100;
 
 /// Writes every line of `body` with `acks=all`. An invalid line is reported as a problem. If the
 /// body ends unexpectedly, all complete lines are written. The request is aborted if the client
-/// loses its permission.
+/// loses its permission, or if a schema cannot be loaded.
 pub(super) async fn write(
-    gateway: &RecordService,
+    context: &Context,
     topic: &Topic,
     permissions: &Permissions,
     body: BodyTransfer,
 ) -> Result<BulkProduceResponse, Problem> {
+    let (gateway, mut encoder) = (&*context.records, RecordEncoder::new(context, permissions));
     let mut lines = LineReader::new(body);
     let mut bulk = Bulk::default();
     let mut default_partition = gateway.next_partition(topic);
@@ -74,12 +79,16 @@ pub(super) async fn write(
             default_partition = gateway.next_partition(topic);
             admissions.renew();
         }
-        let pending = match parse(&line) {
+        let pending = match prepare(context, topic, &mut encoder, &line).await {
             Ok(record) => {
                 PendingRecord::send(gateway, &mut admissions, topic, &record, default_partition, Acks::All)
                     .await
             }
-            Err(problem) => Err(problem),
+            Err(problem) if problem.code == ErrorCode::InvalidRecord => Err(problem),
+            Err(problem) => {
+                bulk.add_problem(number, problem);
+                break;
+            }
         };
         match pending {
             Ok(record) => bulk.pending.push_back((number, record)),
@@ -96,8 +105,18 @@ pub(super) async fn write(
     Ok(bulk.response)
 }
 
-fn parse(line: &[u8]) -> Result<NewRecord, Problem> {
-    serde_json::from_slice(line).map_err(|error| Problem::new(ErrorCode::InvalidRecord, error.to_string()))
+/// Parses, encodes and validates a line.
+async fn prepare(
+    context: &Context,
+    topic: &Topic,
+    encoder: &mut RecordEncoder<'_>,
+    line: &[u8],
+) -> Result<NewRecord, Problem> {
+    let parsed = serde_json::from_slice(line);
+    let mut record = parsed.map_err(|error| Problem::new(ErrorCode::InvalidRecord, error.to_string()))?;
+    encoder.encode(std::slice::from_mut(&mut record), &[None, None]).await?;
+    schemas::validate(context, topic, std::slice::from_ref(&record)).await?;
+    Ok(record)
 }
 
 #[derive(Default)]

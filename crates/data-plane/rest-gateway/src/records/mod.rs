@@ -11,6 +11,7 @@
 //! | the limits of reads with `key`, `contains` or `where` | `record_service::search_budget` |
 //! | `GET .../partitions/{p}/records/{offset}/trace`: the client that wrote a record | [`trace`] |
 //! | `GET /api/v1/topics/{topic}/writers`: the clients that write to a topic | [`writers`] |
+//! | `format=decoded`, `valueSchema`, and validation before a write | [`schemas`] |
 //! | `GET /api/v1/topics/{topic}/stream`, server-sent events | [`stream`] |
 //!
 //! Every broker accepts every request. Writes use Kafka producers that all requests of a user
@@ -26,6 +27,7 @@ mod page_body;
 mod produce;
 mod read;
 mod request_body;
+mod schemas;
 mod stream;
 mod trace;
 mod transaction;
@@ -35,6 +37,7 @@ pub(super) use import::{__path_import, import};
 pub(super) use produce::{__path_produce, produce};
 pub(super) use read::{__path_read, read};
 pub(super) use request_body::process_bytes;
+pub(super) use schemas::{page_decoder, schema_decoder};
 pub(super) use stream::{__path_stream, stream};
 pub(super) use trace::{__path_trace, describe_client, trace};
 pub(super) use transaction::{__path_write_transaction, write_transaction};

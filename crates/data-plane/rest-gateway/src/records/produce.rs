@@ -19,12 +19,15 @@ use kafka_client::{Delivery, ProduceError, producer::estimate_size};
 use record_service::{
     Admissions, RecordService,
     decoded_record::DecodedRecord,
-    idempotent,
+    idempotent::{self, ProducerIdentity},
     problems::{self, DESCRIBED_PROBLEMS_MAX, ProblemLimit},
 };
 use uuid::Uuid;
 
-use super::{bulk, request_body};
+use super::{
+    bulk, request_body,
+    schemas::{self, RecordEncoder},
+};
 use crate::context::Context;
 
 /// Write records
@@ -62,10 +65,9 @@ pub(crate) async fn produce(
     permissions: Permissions,
     request: Request,
 ) -> Result<Response, ProblemResponse> {
-    let gateway = &context.records;
     let content_type = request.headers().get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok());
     let is_lines = content_type.is_some_and(|kind| kind.starts_with("application/x-ndjson"));
-    let topic = gateway.topic(&topic).await?;
+    let topic = context.records.topic(&topic).await?;
     let idempotency_key = idempotency_key(request.headers())?;
     if is_lines {
         if idempotency_key.is_some() {
@@ -73,28 +75,37 @@ pub(crate) async fn produce(
         }
         let (parts, body) = request.into_parts();
         let reader = BodyReader::new(&context.body_memory, &parts);
-        let response = bulk::write(gateway, &topic, &permissions, reader.transfer(body)).await?;
+        let response = bulk::write(&context, &topic, &permissions, reader.transfer(body)).await?;
         return Ok(Json(response).into_response());
     }
-    request_body::process(&context, request, |body| produce_json(gateway, &topic, idempotency_key, body))
-        .await
+    request_body::process(&context, request, |body| {
+        produce_json(&context, &permissions, &topic, idempotency_key, body)
+    })
+    .await
 }
 
 async fn produce_json(
-    gateway: &RecordService,
+    context: &Context,
+    permissions: &Permissions,
     topic: &Topic,
     idempotency_key: Option<Uuid>,
-    ProduceRequest { records, acks }: ProduceRequest,
+    ProduceRequest { mut records, acks, key_schema, value_schema }: ProduceRequest,
 ) -> Result<Response, ProblemResponse> {
     if records.is_empty() {
         let problem = Problem::new(ErrorCode::InvalidRequest, "`records` is empty; send at least one record");
         return Err(problem.with("field", "records").into());
     }
-    match idempotency_key {
-        Some(_) if acks != Acks::All => Err(unsupported_key("a request without `acks: all`").into()),
-        Some(key) => respond(idempotent::write(gateway, topic, &records, key).await),
-        None => respond(write(gateway, topic, &records, acks).await),
+    if idempotency_key.is_some() && acks != Acks::All {
+        return Err(unsupported_key("a request without `acks: all`").into());
     }
+    let identity = idempotency_key.map(|key| ProducerIdentity::of_request(key, topic, &records));
+    RecordEncoder::new(context, permissions).encode(&mut records, &[key_schema, value_schema]).await?;
+    // These batches are not shared. Only their leaders know if they are retries, which always pass.
+    if let Some(identity) = identity {
+        return respond(idempotent::write(&context.records, topic, &records, identity).await);
+    }
+    schemas::validate(context, topic, &records).await?;
+    respond(write(&context.records, topic, &records, acks).await)
 }
 
 pub(super) fn unsupported_key(request: &str) -> Problem {

@@ -25,7 +25,7 @@ use replica_manager::partition::{DecompressionBusy, ReservedMemory};
 use runtime::clock;
 use tokio::time::Instant;
 
-use super::page_body::PageBody;
+use super::{page_body::PageBody, page_decoder};
 use crate::context::Context;
 
 /// How long to retry while the leader changes.
@@ -79,9 +79,10 @@ pub(crate) async fn read(
         let started = Instant::now();
         let result = match RecordService::leader(&topic, partition) {
             Ok(leader) if leader == gateway.broker_id => {
+                let decoder = page_decoder(&context, &permissions, topic.topic_name.as_str(), query.format);
                 let read = tokio::select! {
                     biased;
-                    read = read_local(gateway, &topic, partition, &query, &filter) => read,
+                    read = read_local(gateway, &topic, partition, &query, &filter, decoder) => read,
                     () = tokio::time::sleep_until(wait_end + FORWARDED_TIMEOUT), if is_forwarded => {
                         Err(problems::decompression_busy(&DecompressionBusy))
                     }

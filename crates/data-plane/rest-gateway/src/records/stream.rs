@@ -30,12 +30,14 @@ use record_batch::BatchError;
 use record_service::{
     RecordService,
     convert::{self, UnreadableRecord},
-    local_read::conversion_job,
+    decoding::{PageDecoder, RecordView},
+    local_read::run_conversion,
     problems,
 };
 use replica_manager::partition::ReservedMemory;
 use tokio::time::Instant;
 
+use super::page_decoder;
 use crate::context::Context;
 
 /// A comment is sent after this time without events, so that proxies do not close the connection.
@@ -300,23 +302,17 @@ impl EventStream {
     /// Creates events until their size reaches [`EVENTS_BYTES`]. Large or compressed batches are
     /// converted on another thread.
     async fn convert(&mut self, fetched: FetchedRecords) -> Result<Bytes, Problem> {
-        let format = self.format;
-        let mut next = std::mem::take(&mut self.next);
-        let job = conversion_job(fetched.bytes(), fetched.decompression_memory_bytes());
-        let create_events = move || {
-            let events = events(&fetched, format, &mut next);
-            (events, fetched, next)
-        };
-        let ((events, mut fetched, next), memory) = if let Some(job) = job {
-            let decompression = self.context.records.partitions.services().decompression();
-            let created = decompression.run(job, create_events).await;
-            let (created, memory) = created.map_err(|busy| problems::decompression_busy(&busy))?;
-            (created, Some(memory))
-        } else {
-            (create_events(), None)
-        };
+        let threads = self.context.partitions.services().decompression();
+        let mut decoder = page_decoder(&self.context, &self.permissions, &self.topic, self.format);
+        let sizes = (fetched.bytes(), fetched.decompression_memory_bytes());
+        let input = (fetched, self.format, std::mem::take(&mut self.next));
+        let created =
+            run_conversion(threads, sizes, input, &mut decoder, |(fetched, format, next), decoder| {
+                events(fetched, *format, decoder, next.clone())
+            });
+        let (Events { mut text, next, has_more, error }, (mut fetched, ..), memory) =
+            created.await.map_err(|busy| problems::decompression_busy(&busy))?;
         self.next = next;
-        let Events { mut text, has_more, error } = events;
         if let Some(error) = error {
             text.push_str(&self.skip_unreadable(&fetched, error)?);
         }
@@ -433,6 +429,8 @@ fn leader_epochs(topic: &Topic) -> Vec<LeaderEpoch> {
 /// Events with records of one partition.
 struct Events {
     text: String,
+    /// The next offset of each partition, after these events.
+    next: BTreeMap<PartitionId, Offset>,
     /// Whether some records did not fit.
     has_more: bool,
     error: Option<BatchError>,
@@ -442,9 +440,10 @@ struct Events {
 fn events(
     fetched: &FetchedRecords,
     format: RequestedFormat,
-    next: &mut BTreeMap<PartitionId, Offset>,
+    decoder: &mut PageDecoder,
+    next: BTreeMap<PartitionId, Offset>,
 ) -> Events {
-    let mut events = Events { text: String::new(), has_more: false, error: None };
+    let mut events = Events { text: String::new(), next, has_more: false, error: None };
     let mut too_large = None;
     let ended = fetched.for_each_record(|record| {
         events.has_more = events.text.len() >= EVENTS_BYTES;
@@ -452,11 +451,15 @@ fn events(
         if events.has_more || too_large.is_some() {
             return false;
         }
-        next.insert(fetched.partition, record.offset + 1);
-        let record = convert::to_json(&record, fetched.partition, format);
+        let Some(view) = RecordView::new(record, decoder) else {
+            events.has_more = true;
+            return false;
+        };
+        events.next.insert(fetched.partition, record.offset + 1);
+        let record = view.into_json(fetched.partition, format);
         // Serializing the API's own types cannot fail, and their JSON contains no line feeds.
         let data = serde_json::to_string(&record).unwrap_or_default();
-        let _ = write!(events.text, "id: {}\ndata: {data}\n\n", id(next));
+        let _ = write!(events.text, "id: {}\ndata: {data}\n\n", id(&events.next));
         true
     });
     if !events.has_more {
@@ -527,7 +530,10 @@ mod tests {
         let mut frames = Vec::new();
         while !decompression.waits_for_client() {
             assert!(frames.len() < 200, "the largest pool has 512 MiB");
-            let ((), memory) = decompression.run(conversion_job(1, 1).unwrap(), || ()).await.unwrap();
+            let ((), memory) = decompression
+                .run(record_service::local_read::conversion_job(1, 1).unwrap(), || ())
+                .await
+                .unwrap();
             frames.push(to_frame("x".repeat(3 * EVENTS_BYTES), Some(memory)));
         }
         drop(frames);

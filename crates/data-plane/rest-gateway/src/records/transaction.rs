@@ -23,6 +23,7 @@ use runtime::connections::current_client;
 use super::{
     produce::{idempotency_key, unsupported_key},
     request_body,
+    schemas::{self, RecordEncoder},
 };
 use crate::context::Context;
 
@@ -53,25 +54,29 @@ pub(crate) async fn write_transaction(
     if idempotency_key(request.headers())?.is_some() {
         return Err(unsupported_key("a transaction").into());
     }
-    request_body::process(&context, request, |body| check_and_commit(&context.records, &permissions, body))
-        .await
+    request_body::process(&context, request, |body| check_and_commit(&context, &permissions, body)).await
 }
 
 async fn check_and_commit(
-    gateway: &RecordService,
+    context: &Context,
     permissions: &Permissions,
-    TransactionRequest { topics }: TransactionRequest,
+    TransactionRequest { mut topics }: TransactionRequest,
 ) -> Result<Json<TransactionResponse>, ProblemResponse> {
     if topics.iter().all(|topic| topic.records.is_empty()) {
         let problem = Problem::new(ErrorCode::InvalidRequest, "`topics` has no records; send at least one");
         return Err(problem.with("field", "topics").into());
     }
     let mut known = Vec::with_capacity(topics.len());
-    for TopicRecords { topic, records } in &topics {
-        permissions.require_topic(Operation::Write, topic)?;
-        known.push((gateway.topic(topic).await?, records.as_slice()));
+    let mut encoder = RecordEncoder::new(context, permissions);
+    for TopicRecords { topic: name, records, key_schema, value_schema } in &mut topics {
+        permissions.require_topic(Operation::Write, name)?;
+        let topic = context.records.topic(name).await?;
+        let encoded = encoder.encode(records, &[key_schema.take(), value_schema.take()]).await;
+        encoded.map_err(|problem| problem.with("topicName", name.as_str()))?;
+        schemas::validate(context, &topic, records).await?;
+        known.push((topic, records.as_slice()));
     }
-    Ok(Json(commit(gateway, &known).await?))
+    Ok(Json(commit(&context.records, &known).await?))
 }
 
 /// Writes the records and commits. After an error other than COMMIT_UNKNOWN, no record is visible.

@@ -62,6 +62,9 @@ pub struct DeadLetterOrigin {
 }
 
 impl DeadLetterOrigin {
+    /// The header that names the topic of the original record.
+    pub const TOPIC_HEADER: &str = TOPIC;
+
     /// Returns the fingerprint of a record. It is short, to reveal little about confidential ones.
     pub fn fingerprint_of(timestamp_ms: i64, key: Option<&[u8]>, value: Option<&[u8]>) -> u32 {
         let mut hash = Sha256::new_with_prefix(timestamp_ms.to_be_bytes());

@@ -208,8 +208,8 @@ impl GroupPartition {
                     "a dead letter is larger than {bytes_max} bytes; raise `max.message.bytes` of topic `{name}`"
                 ))
             }
-            // No setting lets a topic accept the copy.
-            code @ ErrorCode::RECORD_LIST_TOO_LARGE if is_copied => {
+            // No retry would succeed. A topic that validates schemas accepts a null key and value.
+            code @ (ErrorCode::RECORD_LIST_TOO_LARGE | ErrorCode::INVALID_RECORD) if is_copied => {
                 let origin = origin.without_copy(&code.to_string());
                 match self.send(topic, Vec::new(), origin, charge).await? {
                     ErrorCode::NONE | ErrorCode::DUPLICATE_SEQUENCE_NUMBER => Ok(()),

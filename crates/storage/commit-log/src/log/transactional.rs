@@ -97,6 +97,12 @@ impl Log {
         })
     }
 
+    /// Whether a client's batch is a retry of one that the log has.
+    pub fn has_batch(&self, batch: &[u8]) -> bool {
+        let admission = BatchHeader::parse(batch).map(|header| self.check_producer(batch, &header, None));
+        matches!(admission, Ok(Ok(Admission::Duplicate { .. })))
+    }
+
     /// Checks the epoch, the sequence number and the transaction of a client's batch.
     pub(super) fn check_producer(
         &self,

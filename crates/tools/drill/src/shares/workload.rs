@@ -113,7 +113,7 @@ impl ShareWorkload {
     async fn read_letters(&self, history: &mut ShareHistory) -> Result<(), RestFailure> {
         let mut after = None;
         loop {
-            let query = DeadLettersQuery { limit: Some(DEAD_LETTERS_MAX), after };
+            let query = DeadLettersQuery { limit: Some(DEAD_LETTERS_MAX), after, format: None };
             let page = self.state.rest.call(api::dead_letters(&self.state.target.group, &query)).await?;
             for letter in page.dead_letters {
                 history.add_letter((letter.partition, letter.offset), letter.error);

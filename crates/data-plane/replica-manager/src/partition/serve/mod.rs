@@ -2,6 +2,7 @@
 //!
 //! - [`produce`] appends batches. [`prepare`] and [`timestamps`] check and convert them first,
 //!   without the partition's lock. [`acks`] holds the producers that wait for an acknowledgement.
+//! - [`schemas`] validates batches against the schema registry.
 //! - [`confirmations`] remembers when each replica confirmed the latest records.
 //! - [`transactions`] appends transactional batches and markers.
 //! - [`fetch`] reads batches, [`offsets`] finds and deletes them. [`watchers`] wakes long polls.
@@ -24,6 +25,7 @@ pub(super) mod offsets;
 pub(super) mod prepare;
 pub(super) mod produce;
 pub(super) mod producer_memory;
+pub(super) mod schemas;
 pub(super) mod throttle;
 mod timestamps;
 mod transactions;

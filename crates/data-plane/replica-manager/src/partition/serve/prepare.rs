@@ -24,9 +24,9 @@ const ANY: i16 = -1;
 
 /// Limits for a batch whose records are checked on the caller's thread: its size, its decompressed
 /// size and its number of records.
-const SMALL_BYTES: usize = 64 << 10;
-const SMALL_DECOMPRESSED_BYTES: usize = 128 << 10;
-const SMALL_RECORDS: i32 = 10_000;
+pub(super) const SMALL_BYTES: usize = 64 << 10;
+pub(super) const SMALL_DECOMPRESSED_BYTES: usize = 128 << 10;
+pub(super) const SMALL_RECORDS: i32 = 10_000;
 
 /// Memory that a conversion reserves for its result: the default of `max.message.bytes`.
 const CONVERTED_BYTES: usize = 1 << 20;
@@ -37,6 +37,7 @@ const CONVERTED_BYTES: usize = 1 << 20;
 pub(in crate::partition) struct RequiredWork {
     codec: AtomicI16,
     checks_records: AtomicBool,
+    validates_schemas: AtomicBool,
 }
 
 /// A client's batch that is ready to be appended.
@@ -49,7 +50,11 @@ pub struct PreparedBatch {
 
 impl RequiredWork {
     pub(in crate::partition) fn new(config: &TopicConfig) -> Self {
-        let work = Self { codec: AtomicI16::new(ANY), checks_records: AtomicBool::new(false) };
+        let work = Self {
+            codec: AtomicI16::new(ANY),
+            checks_records: AtomicBool::new(false),
+            validates_schemas: AtomicBool::new(false),
+        };
         work.set(config);
         work
     }
@@ -58,6 +63,11 @@ impl RequiredWork {
         let code = codec_of(config.compression).map_or(ANY, |target| target.codec.code());
         self.codec.store(code, Ordering::Relaxed);
         self.checks_records.store(config.cleanup_policy.compact, Ordering::Relaxed);
+        self.validates_schemas.store(config.schema_validation.is_enabled(), Ordering::Relaxed);
+    }
+
+    pub(super) fn validates_schemas(&self) -> bool {
+        self.validates_schemas.load(Ordering::Relaxed)
     }
 
     /// Whether the batch's codec differs from the topic's. `false` if the header is invalid.
@@ -111,15 +121,19 @@ impl Partition {
         request_bytes: usize,
     ) -> Result<PreparedBatch, PartitionError> {
         let memory_bytes = self.decompression_memory_bytes(&batch);
-        let threads = self.services.decompression.threads_per_partition();
-        let partition = self.decompressing.get_or_init(|| Arc::new(tokio::sync::Semaphore::new(threads)));
-        let job = DecompressionJob::Append { memory_bytes, request_bytes, partition };
+        let job = DecompressionJob::Append { memory_bytes, request_bytes, partition: self.thread_permits() };
         let own = Arc::clone(self);
         let prepared = self.services.decompression.run(job, move || own.prepare(batch)).await;
         match prepared {
             Ok((prepared, _memory)) => prepared,
             Err(busy) => Err(PartitionError::NothingAppended(busy.to_string())),
         }
+    }
+
+    /// Returns the limit for the threads that the batches of this partition use.
+    pub(super) fn thread_permits(&self) -> &Arc<tokio::sync::Semaphore> {
+        let threads = self.services.decompression.threads_per_partition();
+        self.decompressing.get_or_init(|| Arc::new(tokio::sync::Semaphore::new(threads)))
     }
 
     /// Prepares a batch of any size. Blocks for up to hundreds of milliseconds.
@@ -164,12 +178,12 @@ impl Partition {
     }
 }
 
-fn invalid(error: impl Into<InvalidBatch>) -> PartitionError {
+pub(super) fn invalid(error: impl Into<InvalidBatch>) -> PartitionError {
     PartitionError::Refused(RejectedBatch::Invalid(error.into()))
 }
 
 /// Returns the only batch in `bytes`.
-fn single(bytes: &Bytes) -> Result<Batch<'_>, InvalidBatch> {
+pub(super) fn single(bytes: &Bytes) -> Result<Batch<'_>, InvalidBatch> {
     match Batch::split_first(bytes) {
         Ok((batch, [])) => Ok(batch),
         Ok(_) => Err(InvalidBatch::Malformed("it contains more than one batch")),

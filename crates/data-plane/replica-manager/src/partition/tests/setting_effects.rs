@@ -48,6 +48,13 @@ const EFFECTS: &[Effect] = &[
         others: &[("compression.type", "zstd")],
         ..effect("compression.zstd.level", ["-50", "19"], stored_format)
     },
+    effect("confluent.key.schema.validation", ["false", "true"], schema_checks),
+    Effect { others: VALIDATED, ..effect("confluent.key.subject.name.strategy", STRATEGIES, schema_checks) },
+    effect("confluent.value.schema.validation", ["false", "true"], schema_checks),
+    Effect {
+        others: VALIDATED,
+        ..effect("confluent.value.subject.name.strategy", STRATEGIES, schema_checks)
+    },
     Effect { others: COMPACTED, ..effect("delete.retention.ms", ["0", FOR_EVER], after_compaction) },
     effect("deletion.protection", ["false", "true"], deletes_records),
     effect("deletion.retention.ms", ["0", "60000"], restorable_topics),
@@ -76,6 +83,7 @@ const EFFECTS: &[Effect] = &[
     Effect { others: EXPIRED, ..effect("remote.storage.enable", ["false", "true"], after_retention) },
     Effect { others: SMALL, ..effect("retention.bytes", ["2000", "-1"], after_retention) },
     Effect { others: SMALL, ..effect("retention.ms", ["1000", "-1"], after_retention) },
+    Effect { others: VALIDATED, ..effect("schema.validation.mode", ["id", "payload"], schema_checks) },
     effect("segment.bytes", ["300", "100000"], segments_by_time),
     effect("segment.index.bytes", ["128", "10485760"], segments_by_time),
     Effect {
@@ -87,6 +95,9 @@ const EFFECTS: &[Effect] = &[
 ];
 
 const COMPACTED: &[(&str, &str)] = &[("cleanup.policy", "compact"), ("segment.bytes", "1000")];
+const VALIDATED: &[(&str, &str)] =
+    &[("confluent.key.schema.validation", "true"), ("confluent.value.schema.validation", "true")];
+const STRATEGIES: [&str; 2] = ["TopicNameStrategy", "RecordNameStrategy"];
 const INTERVAL: &[(&str, &str)] = &[("flush.policy", "interval")];
 const SMALL: &[(&str, &str)] = &[("segment.bytes", "1000")];
 const COPIED: &[(&str, &str)] = &[("remote.storage.enable", "true"), ("segment.bytes", "1000")];
@@ -137,6 +148,11 @@ fn a_topic_without_a_cleanup_policy_keeps_everything() {
 
 fn leader_with_configs(settings: &Configs) -> Arc<Partition> {
     partition(&SimDisk::new(), settings, &[], &[ME], &[ME])
+}
+
+/// Returns what the validator is asked to check. The tests of `schema-service` cover its verdicts.
+fn schema_checks(settings: &Configs) -> String {
+    format!("{:?}", leader_with_configs(settings).schema_validation())
 }
 
 /// A batch with one record.

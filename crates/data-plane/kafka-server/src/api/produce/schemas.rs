@@ -1,0 +1,49 @@
+//! Validates batches against the schema registry, and counts and logs their invalid records.
+//!
+//! While a batch waits for a schema, later requests of its connection wait too.
+
+use bytes::Bytes;
+use kafka_wire::messages::produce::BatchIndexAndErrorMessage;
+use replica_manager::partition::{InvalidRecord, Partition, PartitionError, PreparedBatch, SchemaCheck};
+use settings::topic_config::SchemaValidation;
+
+use crate::api::shared::RequestContext;
+
+pub(super) async fn validate(
+    context: &RequestContext,
+    partition: &Partition,
+    settings: SchemaValidation,
+    sent: &Bytes,
+    prepared: &PreparedBatch,
+) -> Result<(), PartitionError> {
+    let (server, topic) = (&context.server, partition.name().topic.as_str());
+    let (validator, request_bytes) = (&*server.validator, context.memory.bytes());
+    let check = SchemaCheck { validator, arrived: context.arrived, request_bytes };
+    let reported =
+        partition.validate_schemas(check, settings, sent, prepared).await.inspect_err(|error| {
+            if let PartitionError::InvalidRecords(records) = error {
+                server.metrics.rejected_records.add(topic, records.len() as u64);
+            }
+        })?;
+    if reported.is_empty() {
+        return Ok(());
+    }
+    server.metrics.reported_records.add(topic, reported.len() as u64);
+    if server.invalid_record_warnings.try_acquire() {
+        let client = context.client.writer(context.client_id());
+        tracing::warn!(
+            event = "schemas.invalid_record", topic, partition = partition.name().partition.0,
+            client_id = ?client.client_id, address = %client.address, user = %client.user,
+            reason = ?InvalidRecord::summary(&reported),
+            "a batch with invalid records was accepted, because validation only reports them",
+        );
+    }
+    Ok(())
+}
+
+pub(super) fn record_error(record: &InvalidRecord) -> BatchIndexAndErrorMessage {
+    BatchIndexAndErrorMessage {
+        batch_index: i32::try_from(record.index).unwrap_or(i32::MAX),
+        batch_index_error_message: Some(record.reason.clone()),
+    }
+}

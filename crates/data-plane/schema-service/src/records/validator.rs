@@ -1,0 +1,231 @@
+//! [`SchemaValidator`]: checks the records of producers against the registry.
+
+use std::{sync::Arc, time::Duration};
+
+use common::{
+    TopicName,
+    schemas::{SchemaFormat, SchemaKey},
+};
+use futures_util::{FutureExt as _, future::BoxFuture};
+use http_api::schemas::{ContextName, Subject};
+use record_batch::{BatchError, Record, RecordStream};
+use replica_manager::partition::{
+    BatchValidation, INVALID_RECORDS_MAX, InvalidRecord, RecordValidator, ValidationEffort, ValidationVerdict,
+};
+use schema_formats::{Framed, Steps};
+use settings::topic_config::{SchemaValidation, SubjectNameStrategy, ValidationMode};
+use tokio::time::Instant;
+
+use super::{
+    RecordSide,
+    schema_set::{NoSchema, SchemaSet},
+    shorten,
+};
+use crate::{CachedSchema, SchemaCache};
+
+/// How long a batch waits for the owner in mode `report`, which accepts it in any case.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Validates records with the schemas in a cache.
+#[derive(Debug)]
+pub struct SchemaValidator(pub Arc<SchemaCache>);
+
+impl RecordValidator for SchemaValidator {
+    fn begin(&self, topic: &TopicName, settings: SchemaValidation) -> Box<dyn BatchValidation> {
+        let sides = [
+            (RecordSide::Key, settings.checks_keys, settings.key_strategy),
+            (RecordSide::Value, settings.checks_values, settings.value_strategy),
+        ];
+        let sides = sides.into_iter().filter(|(_, is_checked, _)| *is_checked);
+        let sides =
+            sides.map(|(side, _, strategy)| SideCheck::new(&self.0, topic, side, strategy, settings.mode));
+        Box::new(BatchCheck { cache: Arc::clone(&self.0), mode: settings.mode, sides: sides.collect() })
+    }
+}
+
+struct BatchCheck {
+    cache: Arc<SchemaCache>,
+    mode: ValidationMode,
+    sides: Vec<SideCheck>,
+}
+
+/// The reason why a key or value has not passed.
+enum Fault {
+    Invalid(String),
+    NotLoaded,
+    NeedsThread,
+}
+
+impl BatchValidation for BatchCheck {
+    fn check(
+        &mut self,
+        mut records: RecordStream<'_>,
+        effort: ValidationEffort,
+    ) -> Result<ValidationVerdict, BatchError> {
+        let (is_quick, mut steps) = match effort {
+            ValidationEffort::Quick => (true, Steps::for_payloads(0)),
+            ValidationEffort::Full { bytes } => (false, Steps::for_payloads(bytes)),
+        };
+        let (mut invalid, mut index, mut has_skipped) = (Vec::new(), 0, false);
+        while let Some(record) = records.next() {
+            let record = record?;
+            for side in &mut self.sides {
+                let reason = match side.check(&record, is_quick, &mut steps) {
+                    Ok(()) => continue,
+                    Err(Fault::NotLoaded) => {
+                        has_skipped = true;
+                        continue;
+                    }
+                    Err(Fault::NeedsThread) => return Ok(ValidationVerdict::NeedsThread),
+                    Err(Fault::Invalid(reason)) if !steps.is_exhausted() => reason,
+                    Err(Fault::Invalid(_)) if is_quick => return Ok(ValidationVerdict::NeedsThread),
+                    Err(Fault::Invalid(reason)) if index == 0 => reason,
+                    Err(Fault::Invalid(_)) => {
+                        "the records up to this one need too much work; send smaller batches".to_owned()
+                    }
+                };
+                invalid.push(InvalidRecord {
+                    index,
+                    reason: shorten(format!("{}: {reason}", side.side.name())),
+                });
+                break;
+            }
+            if invalid.len() == INVALID_RECORDS_MAX || (!invalid.is_empty() && steps.is_exhausted()) {
+                break;
+            }
+            index += 1;
+        }
+        // A record stays unchecked only if another one has already failed the batch.
+        let has_missing = self.sides.iter_mut().flat_map(SideCheck::sets).any(|set| set.has_missing());
+        if has_missing || (has_skipped && invalid.is_empty()) {
+            return Ok(ValidationVerdict::NeedsSchemas);
+        }
+        Ok(ValidationVerdict::Checked(invalid))
+    }
+
+    fn load(&mut self, mut deadline: Instant) -> BoxFuture<'_, Result<(), String>> {
+        if self.mode == ValidationMode::Report {
+            deadline = deadline.min(self.cache.optional_deadline(REPORT_TIMEOUT));
+        }
+        let sets: Vec<_> = self.sides.iter_mut().flat_map(SideCheck::sets).collect();
+        async move {
+            for set in sets {
+                set.load(deadline).await?;
+            }
+            Ok(())
+        }
+        .boxed()
+    }
+
+    fn is_suspended(&self) -> BoxFuture<'_, bool> {
+        self.cache.is_mirrored().boxed()
+    }
+}
+
+/// The check of the keys or of the values.
+struct SideCheck {
+    side: RecordSide,
+    checks_payload: bool,
+    /// The subject of `TopicNameStrategy`. With other strategies, it only selects the context.
+    topic_subject: Option<Subject>,
+    /// If the subject depends on the record's name: its prefix, and the schemas with the names.
+    named: Option<(String, SchemaSet)>,
+    /// The schemas that their expected subject has.
+    registered: SchemaSet,
+}
+
+impl SideCheck {
+    fn new(
+        cache: &Arc<SchemaCache>,
+        topic: &TopicName,
+        side: RecordSide,
+        strategy: SubjectNameStrategy,
+        mode: ValidationMode,
+    ) -> Self {
+        let checks_payload = mode != ValidationMode::Id;
+        let prefix = match strategy {
+            SubjectNameStrategy::Topic => None,
+            SubjectNameStrategy::Record => Some(String::new()),
+            SubjectNameStrategy::TopicRecord => Some(format!("{topic}-")),
+        };
+        // The context does not matter, because consumers find the subject in any context.
+        let in_subject = |schema: &CachedSchema, subject: &Subject| {
+            schema.details.versions.iter().position(|version| version.subject.name() == subject.name())
+        };
+        Self {
+            side,
+            checks_payload,
+            topic_subject: side.subject_of(topic.as_str()),
+            registered: SchemaSet::new(cache, checks_payload || prefix.is_some(), Box::new(in_subject)),
+            named: prefix.map(|prefix| (prefix, SchemaSet::new(cache, true, Box::new(|_, _| Some(0))))),
+        }
+    }
+
+    fn sets(&mut self) -> impl Iterator<Item = &mut SchemaSet> {
+        self.named.iter_mut().map(|(_, set)| set).chain([&mut self.registered])
+    }
+
+    #[inline]
+    fn check(&mut self, record: &Record<'_>, is_quick: bool, steps: &mut Steps) -> Result<(), Fault> {
+        let Some(framed) = self.side.framed(record) else { return Ok(()) };
+        let framed = framed.map_err(invalid)?;
+        let topic_subject = self.topic_subject.as_ref().ok_or_else(|| invalid("the topic has no subject"))?;
+        let record_subject = match &mut self.named {
+            Some((prefix, schemas)) => Some(record_subject(schemas, prefix, &framed, topic_subject)?),
+            None => None,
+        };
+        let subject = record_subject.as_ref().unwrap_or(topic_subject);
+        let found = self.registered.get(framed.schema, subject);
+        let (schema, _) = found.map_err(|reason| no_schema(reason, framed.schema, subject))?;
+        match schema.details.schema.schema_type {
+            // Its library builds a tree of the document.
+            SchemaFormat::Json if self.checks_payload && is_quick => Err(Fault::NeedsThread),
+            _ if self.checks_payload => {
+                schema.parsed().map_err(invalid)?.validate(&framed, steps).map_err(invalid)
+            }
+            // An imported schema that cannot be parsed still has a valid id.
+            SchemaFormat::Protobuf => {
+                schema.parsed().map_or(Ok(()), |schema| schema.validate_framing(&framed)).map_err(invalid)
+            }
+            SchemaFormat::Avro | SchemaFormat::Json => Ok(()),
+        }
+    }
+}
+
+/// Returns the subject that consists of `prefix` and the name of the record's type.
+fn record_subject(
+    schemas: &mut SchemaSet,
+    prefix: &str,
+    framed: &Framed<'_>,
+    hint: &Subject,
+) -> Result<Subject, Fault> {
+    let key = framed.schema;
+    let (schema, _) = schemas.get(key, hint).map_err(|reason| no_schema(reason, key, hint))?;
+    let schema = schema.parsed().map_err(invalid)?;
+    schema.validate_framing(framed).map_err(invalid)?;
+    let name = schema.record_name(framed).ok_or_else(|| {
+        invalid(format_args!(
+            "schema {key} has no record name, which the topic's subject name strategy needs"
+        ))
+    })?;
+    Subject::new(ContextName::DEFAULT, &format!("{prefix}{name}")).map_err(|error| invalid(error.message))
+}
+
+#[cold]
+fn invalid(reason: impl ToString) -> Fault {
+    Fault::Invalid(reason.to_string())
+}
+
+#[cold]
+fn no_schema(reason: NoSchema, key: SchemaKey, subject: &Subject) -> Fault {
+    match reason {
+        NoSchema::Unknown => invalid(format_args!(
+            "the registry has no schema {key}; check that the producer uses the registry of this cluster"
+        )),
+        NoSchema::NoVersion => {
+            invalid(format_args!("schema {key} is not a version of subject `{subject}`; register it there"))
+        }
+        NoSchema::TooMany => invalid("the batch uses too many schemas; send smaller batches"),
+        NoSchema::NotLoaded => Fault::NotLoaded,
+    }
+}

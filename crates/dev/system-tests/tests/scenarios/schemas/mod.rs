@@ -1,0 +1,8 @@
+//! The schema registry, validation, and the tools that decode records.
+
+mod api;
+mod backups;
+mod commands;
+mod migration;
+mod records;
+mod validation;
