@@ -37,6 +37,7 @@ use crate::{
         quota::QuotaCommand,
         raft::RaftCommand,
         role::RoleCommand,
+        schema::SchemaArgs,
         shared::similar_names::add_suggestion,
         standalone::StandaloneCommand,
         tier::TierCommand,
@@ -121,6 +122,8 @@ enum Command {
     /// Create, list, describe, change and delete topics; move replicas
     #[command(subcommand)]
     Topic(TopicCommand),
+    /// Register, compare and check Avro, Protobuf and JSON schemas
+    Schema(SchemaArgs),
     /// Create, verify, restore and expire backups
     #[command(subcommand)]
     Backup(BackupCommand),
@@ -307,6 +310,7 @@ impl Command {
             Self::Doctor => doctor::run(connection).await,
             Self::Health(command) => command.run(connection).await,
             Self::Topic(command) => command.run(connection).await,
+            Self::Schema(command) => Box::pin(command.run(connection)).await,
             Self::Backup(command) => command.run(connection).await,
             Self::Mirror(command) => Box::pin(command.run(connection)).await,
             Self::Tier(command) => command.run().await,

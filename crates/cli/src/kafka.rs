@@ -66,6 +66,15 @@ impl BootstrapArgs {
         cluster.brokers()
     }
 
+    /// Returns `cluster` if its brokers were named, and may not be those of the metadata nodes.
+    pub(crate) fn unverified(&self, cluster: &Cluster, connection: &ConnectionArgs) -> Option<Cluster> {
+        let variable = || bootstrap_variable().filter(|_| !connection.has_cluster_option());
+        let list = self.bootstrap.clone().or_else(variable)?;
+        let is_configured =
+            |it: ConfiguredCluster| it.has_brokers(&list) && it.has_nodes(&connection.metadata);
+        (!connection.cluster().is_ok_and(is_configured)).then(|| cluster.clone())
+    }
+
     /// Client options that use the `--timeout` value.
     pub(crate) fn cluster_options(connection: &ConnectionArgs) -> ClusterOptions {
         let timeout = connection.retry_time();
@@ -89,7 +98,7 @@ impl BootstrapArgs {
 }
 
 /// Asks the metadata nodes for the Kafka addresses of the brokers.
-async fn registered_brokers(connection: &ConnectionArgs) -> Result<Vec<Address>, Failure> {
+pub(crate) async fn registered_brokers(connection: &ConnectionArgs) -> Result<Vec<Address>, Failure> {
     let brokers = connection.client()?.call(&api::brokers()).await?;
     let addresses = brokers.iter().flat_map(BrokerInfo::kafka_addresses);
     let addresses: Vec<_> = addresses.map(|address| Address::new(address.host(), address.port())).collect();

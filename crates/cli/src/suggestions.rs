@@ -9,6 +9,7 @@ mod options;
 mod plans;
 mod records;
 mod rewrites;
+mod schemas;
 mod search;
 mod similar;
 
@@ -28,6 +29,7 @@ use self::{
     equivalents::COMMANDS,
     plans::{complete_trim, explain_plan, find_extra_names, is_topic},
     rewrites::{add_noun, repeat_for_names, rewrite},
+    schemas::advise_on_schemas,
     search::add_search_results,
     similar::remove_dissimilar,
 };
@@ -101,6 +103,8 @@ pub(crate) fn suggest_command(mut error: clap::Error, args: &[String]) -> clap::
         ErrorKind::InvalidSubcommand | ErrorKind::UnknownArgument => find_tips(&words),
         // Without an address, the user wants to know the health of the cluster.
         ErrorKind::MissingRequiredArgument if words.first() == Some(&"health") => find_tips(&words),
+        // In other tools, `--message` is the value.
+        ErrorKind::MissingRequiredArgument if words.contains(&"--message") => find_tips(&words),
         ErrorKind::InvalidValue | ErrorKind::ValueValidation => correct_value(&words).into_iter().collect(),
         _ => Vec::new(),
     };
@@ -167,7 +171,8 @@ fn find_tips(words: &[&str]) -> Vec<String> {
     if let Some(command) = correct_hosts(words).filter(|command| is_valid(command)) {
         return vec![tip(command)];
     }
-    if let Some(advice) = find_advice(words).or_else(|| correct_password(words)) {
+    let advice = advise_on_schemas(words).or_else(|| find_advice(words));
+    if let Some(advice) = advice.or_else(|| correct_password(words)) {
         return vec![advice];
     }
     if let Some(command) = correct_format(words).or_else(|| correct_search(words)) {

@@ -145,18 +145,18 @@ fn advise_to_write<'a>(topic: &'a str, mut args: Vec<&'a str>, count: Option<&'a
 }
 
 /// Removes one of `options`, and returns whether there was one.
-fn take_flag(args: &mut Vec<&str>, options: &[&str]) -> bool {
+pub(super) fn take_flag(args: &mut Vec<&str>, options: &[&str]) -> bool {
     args.iter().position(|arg| options.contains(arg)).map(|at| args.remove(at)).is_some()
 }
 
 /// Removes one of `options` with its value, and returns the value.
-fn take_value<'a>(args: &mut Vec<&'a str>, options: &[&str]) -> Option<&'a str> {
+pub(super) fn take_value<'a>(args: &mut Vec<&'a str>, options: &[&str]) -> Option<&'a str> {
     let at = args.iter().position(|arg| options.contains(arg)).filter(|at| at + 1 < args.len())?;
     args.remove(at);
     Some(args.remove(at))
 }
 
 /// Removes and returns the first argument, unless it is an option.
-fn take_argument<'a>(args: &mut Vec<&'a str>) -> Option<&'a str> {
+pub(super) fn take_argument<'a>(args: &mut Vec<&'a str>) -> Option<&'a str> {
     args.first().is_some_and(|arg| !arg.starts_with('-')).then(|| args.remove(0))
 }

@@ -8,6 +8,19 @@ const SUGGESTED: &[(&str, &str)] = &[
     ("kafka-topics.sh --bootstrap-server localhost:9092 --create --topic orders", "dmq topic create orders"),
     ("kafka-topics --describe --topic=orders", "dmq topic describe orders"),
     ("kafka-consumer-groups.sh --delete-offsets --group g --topic a", "dmq group delete-offsets g --topic a"),
+    ("registry schema get a --schema-version 2 --print-schema", "dmq schema get a:2"),
+    ("schema-registry schema describe 7", "dmq schema get --id 7"),
+    ("schema get a --version 2", "dmq schema get a:2"),
+    ("schema add a --schema a.proto -I protos", "dmq schema add a a.proto -I protos"),
+    ("registry schema delete a --schema-version 2 --permanent", "dmq schema delete a:2 --permanent"),
+    ("schema-registry schema delete --subject a --version all --force", "dmq schema delete a"),
+    ("registry compatibility-level set --global --level FULL", "dmq schema config --level FULL"),
+    ("registry mode set a --mode READONLY", "dmq schema config a --mode READONLY"),
+    ("schemas", "dmq schema list"),
+    (
+        "kafka-protobuf-console-producer --topic a --property key.schema=x --property key.separator=:",
+        "dmq produce a --schema a-value --key-schema a-key --key-separator :",
+    ),
     ("topic --create orders", "dmq topic create orders"),
     (
         "kafka-acls.sh --add --allow-principal User:alice --producer --topic orders",
@@ -323,7 +336,13 @@ fn rewritten_commands_keep_all_options() {
 
 #[test]
 fn tips_never_omit_what_limits_a_deletion() {
-    for guess in ["group delete g --topic a", "topic delete a 0", "topic delete a --partition 0"] {
+    for guess in [
+        "schema delete a 2",
+        "registry schema delete a --id 2",
+        "group delete g --topic a",
+        "topic delete a 0",
+        "topic delete a --partition 0",
+    ] {
         let error = parse(guess).unwrap_err();
         assert!(!error.contains("tip: use `"), "{guess}: {error}");
     }
@@ -427,6 +446,7 @@ fn advice_replaces_commands_that_dmq_does_not_need() {
         ("group delete g --topic a", "`dmq group delete-offsets g --topic a`"),
         ("topic rename a b", "`dmq topic copy a b`"),
         ("produce a -m hello --context test", "`echo hello | dmq produce a --context test`"),
+        ("produce a --message hello", "`echo hello | dmq produce a`"),
         ("produce a --key k hello", r#"`echo '{"key":"k","value":"hello"}' | dmq produce a --json`"#),
         ("produce a --key k --tombstone", r#"`echo '{"key":"k","value":null}' | dmq produce a --json`"#),
         ("kafka-storage.sh format", "`dmq cluster init HOST HOST HOST`"),

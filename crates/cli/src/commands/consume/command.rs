@@ -19,7 +19,7 @@ use super::{
     topics::{find_matching, find_named},
 };
 use crate::{
-    commands::shared::time::parse_timeout,
+    commands::{schema::SchemaResolver, shared::time::parse_timeout},
     connection::ConnectionArgs,
     exit::Failure,
     kafka::BootstrapArgs,
@@ -34,7 +34,8 @@ const TIMESTAMP_MIN: i64 = 1_000_000_000_000;
 
 /// Write the records of topics to standard output, up to the current end
 ///
-/// With `-o json`, each record is one line of JSON.
+/// With `-o json`, each record is one line of JSON. Keys and values that have a schema in the
+/// registry are decoded.
 #[derive(Debug, Args)]
 pub(crate) struct ConsumeCommand {
     /// Name of the topic, or several names: orders,payments
@@ -162,7 +163,9 @@ impl ConsumeCommand {
             latest_per_key: self.latest_per_key,
             count_only: self.count_only,
         };
-        let mut printer = Printer::new(format, selection);
+        let decodes = !self.filter.raw && (selection.filter.is_set() || !self.count_only);
+        let schemas = SchemaResolver::new(connection, self.bootstrap.unverified(&cluster, connection));
+        let mut printer = Printer::new(format, selection, schemas.enabled(decodes).tolerating_outages());
         let result = match &self.group {
             Some(group) => self.read_as_member(&cluster, &topics, group, &mut printer).await,
             None => self.read_topics(&cluster, &topics, &mut printer).await,

@@ -5,6 +5,8 @@ use explain::text::shell_word;
 use kafka_client::Record;
 use record_service::{condition::Condition, convert::RecordFilter};
 
+use crate::commands::schema::{DecodedRecord, RecordPart};
+
 /// The options that select records by their contents.
 #[derive(Debug, Args)]
 pub(crate) struct FilterArgs {
@@ -17,6 +19,9 @@ pub(crate) struct FilterArgs {
     /// constant. The operators are =, !=, <, <=, > and >=. A record must meet all conditions.
     #[arg(long = "where", value_name = "CONDITION", alias = "filter", value_parser = parse_condition)]
     conditions: Vec<(String, Condition)>,
+    /// Use the stored bytes of keys and values that have a schema, instead of their JSON
+    #[arg(long)]
+    pub(crate) raw: bool,
 }
 
 impl FilterArgs {
@@ -38,7 +43,8 @@ impl FilterArgs {
     /// Returns the options as words for a shell.
     pub(crate) fn to_words(&self) -> Vec<String> {
         let grep = self.grep.iter().map(|text| format!("--grep {}", shell_word(text)));
-        grep.chain(self.conditions.iter().map(|(text, _)| format!("--where {}", shell_word(text)))).collect()
+        let conditions = self.conditions.iter().map(|(text, _)| format!("--where {}", shell_word(text)));
+        grep.chain(conditions).chain(self.raw.then(|| "--raw".to_owned())).collect()
     }
 }
 
@@ -46,8 +52,23 @@ impl FilterArgs {
 pub(crate) struct Filter(Vec<RecordFilter>);
 
 impl Filter {
-    pub(crate) fn selects(&self, record: &Record<'_>) -> bool {
-        self.0.iter().all(|filter| filter.selects(record))
+    /// Whether any record can be left out.
+    pub(crate) fn is_set(&self) -> bool {
+        !self.0.is_empty()
+    }
+
+    pub(crate) fn selects(&self, record: &DecodedRecord<'_>) -> bool {
+        if !self.is_set() {
+            return true;
+        }
+        // `--key ann` must find the decoded key `"ann"`.
+        let [key, value] = RecordPart::BOTH.map(|part| {
+            let string = record.json(part).filter(|json| json.starts_with('"'));
+            string.and_then(|json| serde_json::from_str::<String>(json).ok())
+        });
+        let key = key.as_deref().map(str::as_bytes).or_else(|| record.bytes(RecordPart::Key));
+        let value = value.as_deref().map(str::as_bytes).or_else(|| record.bytes(RecordPart::Value));
+        self.0.iter().all(|filter| filter.selects(&Record { key, value, ..record.stored }))
     }
 }
 

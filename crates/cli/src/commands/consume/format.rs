@@ -1,6 +1,7 @@
 //! Formats records with a template, as JSON or as YAML.
 
 use std::{
+    collections::BTreeMap,
     io::{self, Write},
     str::FromStr,
 };
@@ -8,9 +9,15 @@ use std::{
 use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
 use common::PartitionId;
 use kafka_client::{Record, TopicPartition};
-use serde_json::{Value, json};
+use serde_json::{
+    Value, json,
+    value::{RawValue, to_raw_value},
+};
 
-use crate::output::Format;
+use crate::{
+    commands::schema::{DecodedRecord, RecordPart},
+    output::Format,
+};
 
 /// How to print the records.
 #[derive(Debug, Clone, Copy)]
@@ -25,13 +32,42 @@ impl RecordFormat<'_> {
         &self,
         out: &mut impl Write,
         source: &TopicPartition,
-        record: &Record<'_>,
+        record: &DecodedRecord<'_>,
     ) -> io::Result<()> {
-        if self.output.is_structured() {
-            return self.output.write_item(&to_json(&source.topic, source.partition, record), out);
+        if !self.output.is_structured() {
+            return self.template.write(out, &source.topic, source.partition, record);
         }
-        self.template.write(out, &source.topic, source.partition, record)
+        let stored = to_json(&source.topic, source.partition, &record.stored);
+        if record.key.is_none() && record.value.is_none() {
+            return self.output.write_item(&stored, out);
+        }
+        let fields = with_schemas(&stored, record)?;
+        if self.output == Format::Yaml {
+            // YAML cannot embed raw JSON.
+            return self.output.write_item(&serde_json::to_value(&fields)?, out);
+        }
+        self.output.write_item(&fields, out)
     }
+}
+
+/// Adds the schemas to the JSON of a record, and replaces the parts that are decoded. They remain
+/// text, so that numbers keep all digits and fields their order.
+fn with_schemas(
+    stored: &Value,
+    record: &DecodedRecord<'_>,
+) -> serde_json::Result<BTreeMap<String, Box<RawValue>>> {
+    let mut fields = BTreeMap::new();
+    for (name, value) in stored.as_object().into_iter().flatten() {
+        fields.insert(name.clone(), to_raw_value(value)?);
+    }
+    for part in RecordPart::BOTH {
+        let Some(decoded) = record.part(part) else { continue };
+        fields.insert(format!("{}Schema", part.name()), to_raw_value(&decoded.schema)?);
+        if let Some(json) = &decoded.json {
+            fields.insert(part.name().to_owned(), RawValue::from_string(json.clone())?);
+        }
+    }
+    Ok(fields)
 }
 
 /// An output template with kcat's placeholders.
@@ -108,14 +144,16 @@ impl FromStr for Template {
 }
 
 impl Template {
-    /// Writes a record. Null keys and values are written as empty strings.
+    /// Writes a record. Null keys and values are written as empty strings. Sizes are those of the
+    /// stored bytes.
     pub(crate) fn write(
         &self,
         out: &mut impl Write,
         topic: &str,
         partition: PartitionId,
-        record: &Record<'_>,
+        decoded: &DecodedRecord<'_>,
     ) -> io::Result<()> {
+        let record = &decoded.stored;
         for part in &self.0 {
             match part {
                 Part::Text(text) => out.write_all(text)?,
@@ -123,9 +161,9 @@ impl Template {
                 Part::Partition => write!(out, "{partition}")?,
                 Part::Offset => write!(out, "{}", record.offset)?,
                 Part::Timestamp => write!(out, "{}", record.timestamp_ms)?,
-                Part::Key => out.write_all(record.key.unwrap_or_default())?,
+                Part::Key => out.write_all(decoded.bytes(RecordPart::Key).unwrap_or_default())?,
                 Part::KeyBytes => write!(out, "{}", record.key.unwrap_or_default().len())?,
-                Part::Value => out.write_all(record.value.unwrap_or_default())?,
+                Part::Value => out.write_all(decoded.bytes(RecordPart::Value).unwrap_or_default())?,
                 Part::ValueBytes => write!(out, "{}", record.value.unwrap_or_default().len())?,
                 Part::Headers => write_headers(out, record)?,
             }
@@ -181,7 +219,8 @@ mod tests {
     fn format(template: &str, record: &Record<'_>) -> String {
         let mut out = Vec::new();
         let template: Template = template.parse().unwrap();
-        template.write(&mut out, "t", PartitionId(3), record).unwrap();
+        let record = DecodedRecord { stored: *record, key: None, value: None };
+        template.write(&mut out, "t", PartitionId(3), &record).unwrap();
         String::from_utf8(out).unwrap()
     }
 

@@ -135,7 +135,7 @@ impl ReadingMember<'_> {
                     self.report_idleness();
                 }
                 fetched = self.consumer.next() => match fetched {
-                    Ok(fetched) => self.print(&fetched, printer)?,
+                    Ok(fetched) => self.print(fetched, printer).await?,
                     Err(ConsumeError::OffsetOutOfRange { topic, partition, offset }) => {
                         say!(
                             "offset {offset} is out of range for partition {partition} of `{topic}`; resuming \
@@ -223,9 +223,9 @@ impl ReadingMember<'_> {
         }
     }
 
-    fn print(&mut self, fetched: &FetchedRecords, printer: &mut Printer<'_>) -> Result<(), Stop> {
+    async fn print(&mut self, mut fetched: FetchedRecords, printer: &mut Printer<'_>) -> Result<(), Stop> {
         let partition = &TopicPartition::new(&*fetched.topic, fetched.partition);
-        let next = printer.print(fetched, self.group.end(partition))?;
+        let next = printer.print(&mut fetched, self.group.end(partition)).await?;
         // Only records that have been written to standard output count as processed.
         printer.flush()?;
         if let Some(position) = self.positions.get_mut(partition) {

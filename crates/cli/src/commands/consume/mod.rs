@@ -10,6 +10,7 @@
 //! | `tail` | selects the last records of all partitions |
 //! | `group` | reads as a member of a consumer group |
 //! | `printer` | filters and prints records |
+//! | `notes` | reports the schemas of records, and failures to decode them |
 //! | `pipe` | detects that the reader of standard output has exited |
 //! | `format` | templates and JSON |
 
@@ -17,6 +18,7 @@ mod command;
 mod filter;
 mod format;
 mod group;
+mod notes;
 mod pipe;
 mod position;
 mod printer;

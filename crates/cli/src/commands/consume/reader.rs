@@ -87,9 +87,9 @@ impl Reader<'_> {
         starts.retain(|start, _| unfinished.contains_key(&start.partition));
         let mut consumer = start_consumer(self.cluster, self.isolation_level, starts).await?;
         while !printer.is_full() && !unfinished.is_empty() {
-            let fetched = fetch_next(&mut consumer, printer).await?;
+            let mut fetched = fetch_next(&mut consumer, printer).await?;
             let Some(end) = unfinished.get(&fetched.partition).copied() else { continue };
-            printer.print(&fetched, end)?;
+            printer.print(&mut fetched, end).await?;
             if fetched.next >= end {
                 unfinished.remove(&fetched.partition);
             }
@@ -139,8 +139,8 @@ pub(super) async fn follow(
 ) -> Result<(), Stop> {
     let mut consumer = start_consumer(cluster, isolation_level, starts).await?;
     while !printer.is_full() {
-        let fetched = fetch_next(&mut consumer, printer).await?;
-        printer.print(&fetched, Offset(i64::MAX))?;
+        let mut fetched = fetch_next(&mut consumer, printer).await?;
+        printer.print(&mut fetched, Offset(i64::MAX)).await?;
     }
     Ok(())
 }

@@ -85,7 +85,7 @@ impl Brokers {
     }
 
     /// Returns the groups of all pages from `first` on.
-    pub(super) async fn query_groups(
+    pub(in crate::commands) async fn query_groups(
         &self,
         first: GroupsQuery,
         timeout: Duration,

@@ -22,6 +22,7 @@ use settings::Quantity;
 use tokio::{sync::mpsc, time::Instant};
 
 use super::{
+    encoder::{Encoder, SchemaOptions},
     input::{InputOptions, ParsedRecord, separator_in_format},
     placement::{Partitioner, Rotation, repartition},
 };
@@ -75,6 +76,8 @@ pub(crate) struct ProduceCommand {
     /// required
     #[arg(long)]
     json: bool,
+    #[command(flatten)]
+    schemas: SchemaOptions,
     /// Write the whole input as one record, including line feeds; it can be binary
     #[arg(long)]
     whole_file: bool,
@@ -123,6 +126,8 @@ impl ProduceCommand {
             let command = |user: &str| format!("allow {user} produce {topic}");
             self.explain_file(failure.explain_denial(&format!("write to `{topic}`"), command))
         })?;
+        let unverified = self.bootstrap.unverified(&cluster, connection);
+        let encoder = Encoder::new(&self.schemas, connection, unverified).await?;
         if input.is_terminal() {
             say!("each line that you type becomes a record; Ctrl-D ends the input");
         }
@@ -143,7 +148,7 @@ impl ProduceCommand {
             tombstone_key: None,
         };
         let mut deliveries = Deliveries::default();
-        let produced = self.send_and_report(input, &producer, &mut placement, &mut deliveries).await;
+        let produced = self.send_and_report(input, encoder, &producer, &mut placement, &mut deliveries).await;
         deliveries.collect_results();
         let summary = deliveries.summary(&self.topic);
         connection.output.emit(&summary)?;
@@ -200,12 +205,13 @@ impl ProduceCommand {
     async fn send_and_report(
         &self,
         input: Input,
+        encoder: Encoder<'_>,
         producer: &Producer,
         placement: &mut Placement,
         deliveries: &mut Deliveries,
     ) -> Result<(), Failure> {
         let mut sending = pin!(async {
-            let produced = self.send_all(input, producer, placement, deliveries).await;
+            let produced = self.send_all(input, encoder, producer, placement, deliveries).await;
             producer.flush().await;
             produced
         });
@@ -221,6 +227,7 @@ impl ProduceCommand {
     async fn send_all(
         &self,
         input: Input,
+        mut encoder: Encoder<'_>,
         producer: &Producer,
         placement: &mut Placement,
         deliveries: &mut Deliveries,
@@ -229,6 +236,8 @@ impl ProduceCommand {
             is_json: self.json,
             key_separator: self.key_separator.clone(),
             key_field: self.key.clone(),
+            encodes_keys: self.schemas.key_schema.is_some(),
+            encodes_values: self.schemas.schema.is_some(),
         };
         let name = input.name();
         let mut lines = input.read_lines(self.whole_file);
@@ -241,18 +250,19 @@ impl ProduceCommand {
                 .and_then(|line| options.parse(&line).map_err(|error| self.explain_line(number, &error)))
                 .map_err(Failure::failed)?;
             parsed.key = parsed.key.or_else(|| self.fixed_key.clone().map(String::into_bytes));
+            parsed.value.take_if(|value| self.empty_as_null && value.is_empty());
+            let in_line =
+                |failure: Failure| Failure { message: format!("line {number}: {failure}"), ..failure };
+            encoder.encode(&mut parsed).await.map_err(in_line)?;
             if let Some(rate) = self.rate {
                 let due = Duration::from_secs_f64((number - 1) as f64 / f64::from(rate));
                 tokio::time::sleep_until(begun + due).await;
             }
             let partition = self.choose_partition(&parsed, placement);
-            if partition.is_none() && placement.tombstone_key.is_none() && self.value(&parsed).is_none() {
+            if partition.is_none() && placement.tombstone_key.is_none() && parsed.value.is_none() {
                 placement.tombstone_key.clone_from(&parsed.key);
             }
-            let delivery = self.send(producer, partition, &parsed).await.map_err(|failure| Failure {
-                message: format!("line {number}: {}", failure.message),
-                ..failure
-            })?;
+            let delivery = self.send(producer, partition, &parsed).await.map_err(in_line)?;
             deliveries.pending.push_back((number, delivery));
             deliveries.collect_results();
             if deliveries.failed > 0 {
@@ -295,11 +305,6 @@ impl ProduceCommand {
         }
     }
 
-    /// Returns `None` for a tombstone.
-    fn value<'a>(&self, record: &'a ParsedRecord) -> Option<&'a [u8]> {
-        record.value.as_deref().filter(|value| !(self.empty_as_null && value.is_empty()))
-    }
-
     async fn send(
         &self,
         producer: &Producer,
@@ -313,7 +318,7 @@ impl ProduceCommand {
         let record = NewRecord {
             timestamp_ms: parsed.timestamp_ms.or(self.timestamp).unwrap_or_else(clock::timestamp_ms),
             key: parsed.key.as_deref(),
-            value: self.value(parsed),
+            value: parsed.value.as_deref(),
             headers: &headers,
         };
         Ok(producer.send(&self.topic, partition, &record).await?)
@@ -481,8 +486,17 @@ struct Deliveries {
     written: BTreeMap<PartitionId, PartitionSummary>,
     /// Number of records that were refused or have an unknown result.
     failed: usize,
-    /// The first error and its line. An unknown result takes precedence over a refusal.
-    first_failure: Option<(u64, ProduceError)>,
+    /// The first of the most important errors, and its line.
+    first_failure: Option<(Importance, u64, ProduceError)>,
+}
+
+/// The order in which errors take precedence.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Importance {
+    /// A valid record is also refused if its batch has an invalid one.
+    Refusal,
+    InvalidRecord,
+    UnknownResult,
 }
 
 /// A summary of the records written to a partition.
@@ -498,20 +512,23 @@ struct PartitionSummary {
 impl Deliveries {
     /// Collects the known results, in the order in which the records were sent.
     fn collect_results(&mut self) {
-        while let Some((line, outcome)) =
-            self.pending.front().and_then(|(line, it)| Some((*line, it.try_acked()?)))
+        while let Some(outcome) = self.pending.front().and_then(|(_, delivery)| delivery.try_acked())
+            && let Some((line, delivery)) = self.pending.pop_front()
         {
-            self.pending.pop_front();
             match outcome {
                 Ok(ack) => self.count(ack),
-                Err(error) => {
+                Err(mut error) => {
                     self.failed += 1;
-                    let takes_precedence = self
-                        .first_failure
-                        .as_ref()
-                        .is_none_or(|(_, first)| error.is_unknown() && !first.is_unknown());
-                    if takes_precedence {
-                        self.first_failure = Some((line, error));
+                    let importance = match (&mut error, delivery.record_error()) {
+                        (ProduceError::Unknown { .. }, _) => Importance::UnknownResult,
+                        (ProduceError::Refused { message, .. }, Some(reason)) => {
+                            *message = Some(reason.into());
+                            Importance::InvalidRecord
+                        }
+                        _ => Importance::Refusal,
+                    };
+                    if self.first_failure.as_ref().is_none_or(|(first, ..)| importance > *first) {
+                        self.first_failure = Some((importance, line, error));
                     }
                 }
             }
@@ -519,8 +536,21 @@ impl Deliveries {
     }
 
     fn failure(self) -> Result<(), Failure> {
-        let Some((line, error)) = self.first_failure else { return Ok(()) };
+        let Some((importance, line, error)) = self.first_failure else { return Ok(()) };
+        // The broker begins the reason of a failed validation with the part of the record.
+        let advice = match &error {
+            ProduceError::Refused { topic, message: Some(reason), .. }
+                if importance == Importance::InvalidRecord
+                    && (reason.starts_with("key:") || reason.starts_with("value:")) =>
+            {
+                format!(
+                    "\n     `dmq topic describe {topic}` shows the validation; --schema and --key-schema encode JSON"
+                )
+            }
+            _ => String::new(),
+        };
         let mut failure = Failure::from(error);
+        failure.message += &advice;
         // A missing permission applies to all lines.
         if failure.denied.is_none() {
             failure.message = format!("line {line}: {}", failure.message);

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, fmt};
 
 use common::PartitionId;
-use http_api::records::{InvalidBytes, JsonBytes};
+use http_api::records::{InvalidBytes, JsonBytes, RecordSchema};
 use serde::{
     Deserialize, Deserializer,
     de::{Error as _, IgnoredAny, MapAccess, SeqAccess, Visitor},
@@ -20,6 +20,22 @@ pub(crate) struct InputOptions {
     /// If set, each line is a JSON object that becomes the value, and this field of the object
     /// becomes the key.
     pub(crate) key_field: Option<String>,
+    /// Whether an option selects a schema for all keys.
+    pub(crate) encodes_keys: bool,
+    /// Whether an option selects a schema for all values.
+    pub(crate) encodes_values: bool,
+}
+
+/// The meaning of the bytes of a parsed key or value.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) enum DataForm {
+    /// They are encoded only if an option selects a schema.
+    #[default]
+    Text,
+    /// JSON to encode, with the schema that the line names.
+    Json(Option<Box<RecordSchema>>),
+    /// They are never encoded, because `dmq consume` could not decode them.
+    Stored,
 }
 
 /// Names and values in their original order.
@@ -29,6 +45,8 @@ pub(crate) type Headers = Vec<(String, Option<Vec<u8>>)>;
 pub(crate) struct ParsedRecord {
     pub(crate) key: Option<Vec<u8>>,
     pub(crate) value: Option<Vec<u8>>,
+    pub(crate) key_form: DataForm,
+    pub(crate) value_form: DataForm,
     pub(crate) headers: Headers,
     pub(crate) partition: Option<PartitionId>,
     pub(crate) timestamp_ms: Option<i64>,
@@ -43,7 +61,7 @@ impl InputOptions {
     /// Returns an error if the line is not a valid record.
     pub(crate) fn parse(&self, line: &[u8]) -> Result<ParsedRecord, String> {
         if self.is_json {
-            return from_json(line);
+            return from_json(line, self);
         }
         if let Some(field) = &self.key_field {
             let key = bytes_of_field(line, field)?;
@@ -75,11 +93,13 @@ pub(crate) fn separator_in_format(format: &str) -> Option<&str> {
 /// Keys, values and header values are stored exactly as they appear in the line. Text stands for
 /// its UTF-8 bytes, `{"base64": ".."}` for any bytes, and null for none.
 #[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
 struct JsonRecord {
     key: Option<JsonBytes>,
     #[serde(default, deserialize_with = "null_or_data")]
     value: Option<JsonBytes>,
+    key_schema: Option<JsonSchemaName>,
+    value_schema: Option<JsonSchemaName>,
     headers: Option<JsonHeaders>,
     partition: Option<PartitionId>,
     timestamp: Option<i64>,
@@ -88,6 +108,14 @@ struct JsonRecord {
     #[serde(rename = "topic")]
     _topic: Option<IgnoredAny>,
     offset: Option<IgnoredAny>,
+}
+
+/// The schema of a key or value in a line.
+#[derive(Deserialize)]
+#[serde(untagged, expecting = "a schema is the name of a subject, or an object with `subject` and `version`")]
+enum JsonSchemaName {
+    Subject(String),
+    Version(RecordSchema),
 }
 
 /// Without this function, a missing value would be indistinguishable from null.
@@ -159,7 +187,34 @@ fn bytes(data: Option<&JsonBytes>) -> Result<Option<Vec<u8>>, InvalidBytes> {
     data.map_or(Ok(None), JsonBytes::decode)
 }
 
-fn from_json(line: &[u8]) -> Result<ParsedRecord, String> {
+/// Returns the bytes of a key or value, which are its JSON if it is to be encoded.
+fn to_data(
+    data: Option<&JsonBytes>,
+    schema: Option<JsonSchemaName>,
+    has_option: bool,
+    is_exported: bool,
+) -> Result<(Option<Vec<u8>>, DataForm), InvalidBytes> {
+    let json = data.map_or("null", JsonBytes::as_json);
+    let schema = schema.map(|schema| match schema {
+        JsonSchemaName::Subject(subject) => {
+            RecordSchema { subject: Some(subject), ..RecordSchema::default() }
+        }
+        JsonSchemaName::Version(schema) => schema,
+    });
+    let is_encoded = match &schema {
+        Some(RecordSchema { error: Some(_), .. }) => return Ok((bytes(data)?, DataForm::Stored)),
+        // `dmq consume` prints a tombstone without a schema, so its null is a decoded value.
+        Some(_) => is_exported || json != "null",
+        // It prints a stored JSON text as a string, whose contents are what must be encoded.
+        None => has_option && !is_exported && json != "null",
+    };
+    if is_encoded {
+        return Ok((Some(json.into()), DataForm::Json(schema.map(Box::new))));
+    }
+    Ok((bytes(data)?, DataForm::Text))
+}
+
+fn from_json(line: &[u8], options: &InputOptions) -> Result<ParsedRecord, String> {
     // Without this check, serde would accept an array as the fields in declaration order.
     if !line.trim_ascii_start().starts_with(b"{") {
         return Err("not a JSON object".to_owned());
@@ -167,13 +222,20 @@ fn from_json(line: &[u8]) -> Result<ParsedRecord, String> {
     let record: JsonRecord = serde_json::from_slice(line).map_err(|error| error.to_string())?;
     let value =
         record.value.ok_or("`value` is missing; for a record without a value, write \"value\": null")?;
+    let is_exported = record.offset.is_some();
+    let (key, key_form) = to_data(record.key.as_ref(), record.key_schema, options.encodes_keys, is_exported)
+        .map_err(|error| format!("invalid `key`: {error}"))?;
+    let (value, value_form) = to_data(Some(&value), record.value_schema, options.encodes_values, is_exported)
+        .map_err(|error| format!("invalid `value`: {error}"))?;
     Ok(ParsedRecord {
-        key: bytes(record.key.as_ref()).map_err(|error| format!("invalid `key`: {error}"))?,
-        value: value.decode().map_err(|error| format!("invalid `value`: {error}"))?,
+        key,
+        value,
+        key_form,
+        value_form,
         headers: record.headers.map(|JsonHeaders(headers)| headers).unwrap_or_default(),
         partition: record.partition,
         timestamp_ms: record.timestamp,
-        is_exported: record.offset.is_some(),
+        is_exported,
     })
 }
 
@@ -218,6 +280,33 @@ mod tests {
         let twice =
             json(r#"{"value": 1, "headers": [{"key": "h", "value": "1"}, {"key": "h", "value": "2"}]}"#);
         assert_eq!(twice.unwrap().headers.len(), 2);
+    }
+
+    #[test]
+    fn only_json_with_a_usable_schema_is_encoded() {
+        let value = |encodes_values, line: &str| {
+            let options = InputOptions { is_json: true, encodes_values, ..InputOptions::default() };
+            let record = options.parse(line.as_bytes()).unwrap();
+            (record.value.map(|value| String::from_utf8(value).unwrap()), record.value_form)
+        };
+        let named = RecordSchema { subject: Some("s".to_owned()), ..RecordSchema::default() };
+        let named = || DataForm::Json(Some(Box::new(named.clone())));
+        for (has_option, line, bytes, form) in [
+            (true, r#"{"value": "a"}"#, Some(r#""a""#), DataForm::Json(None)),
+            (true, r#"{"value": "{}", "offset": 1}"#, Some("{}"), DataForm::Text),
+            (true, r#"{"value": null}"#, None, DataForm::Text),
+            (false, r#"{"value": null, "valueSchema": "s"}"#, None, DataForm::Text),
+            (
+                false,
+                r#"{"value": null, "valueSchema": {"subject": "s"}, "offset": 1}"#,
+                Some("null"),
+                named(),
+            ),
+            (false, r#"{"value": {"base64": "!"}, "valueSchema": "s"}"#, Some(r#"{"base64": "!"}"#), named()),
+            (true, r#"{"value": "a", "valueSchema": {"id": 9, "error": "e"}}"#, Some("a"), DataForm::Stored),
+        ] {
+            assert_eq!(value(has_option, line), (bytes.map(str::to_owned), form), "{line}");
+        }
     }
 
     #[test]

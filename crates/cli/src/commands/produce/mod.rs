@@ -1,6 +1,7 @@
 //! `dmq produce`: write lines of a file or of standard input as records.
 
 mod command;
+mod encoder;
 mod input;
 mod placement;
 

@@ -19,7 +19,10 @@ use kafka_client::{
 use metadata_client::{MetadataClient, api};
 use replica_mover::DiskReader;
 use serde::Serialize;
-use settings::{SettingFamily, parse_duration_ms, parse_size_bytes};
+use settings::{
+    SettingFamily, parse_duration_ms, parse_size_bytes,
+    topic_config::{SchemaValidation, SubjectNameStrategy, ValidationMode},
+};
 
 use super::{
     copy::CopyArgs,
@@ -473,6 +476,7 @@ struct PartitionOffsets {
 impl Render for TopicDescription {
     fn render(&self, out: &mut dyn Write) -> io::Result<()> {
         self.topic.render(out)?;
+        write_validation(&self.topic, out)?;
         if let Some(TierStatus { copied_bytes, waiting_bytes }) = self.tier {
             let (copied, waiting) = (text::size(copied_bytes), text::size(waiting_bytes));
             writeln!(out, "\nobject storage: {copied} copied, {waiting} not copied yet")?;
@@ -505,6 +509,33 @@ impl Render for TopicDescription {
         }
         table.write(out)
     }
+}
+
+/// Describes the validation of records, if it is on.
+fn write_validation(topic: &TopicInfo, out: &mut dyn Write) -> io::Result<()> {
+    let validation = SchemaValidation::new(&topic.configs);
+    if !validation.is_enabled() {
+        return Ok(());
+    }
+    let effect = match validation.mode {
+        ValidationMode::Id => "rejects records without a valid schema id",
+        ValidationMode::Payload => "rejects records that do not match their schema",
+        ValidationMode::Report => "accepts invalid records, but counts and logs them",
+    };
+    writeln!(out, "\nschema validation: {effect}")?;
+    let parts = [
+        ("key", validation.checks_keys, validation.key_strategy),
+        ("value", validation.checks_values, validation.value_strategy),
+    ];
+    for (part, _, strategy) in parts.into_iter().filter(|(_, is_checked, _)| *is_checked) {
+        let subject = match strategy {
+            SubjectNameStrategy::Topic => format!("{}-{part}", topic.topic_name),
+            SubjectNameStrategy::Record => "RECORD_NAME".to_owned(),
+            SubjectNameStrategy::TopicRecord => format!("{}-RECORD_NAME", topic.topic_name),
+        };
+        writeln!(out, "  {part}s: subject {subject}")?;
+    }
+    Ok(())
 }
 
 impl Render for TopicInfo {

@@ -4,6 +4,7 @@
 mod developers;
 mod jobs;
 mod machines;
+mod schemas;
 
 use std::time::{Duration, Instant};
 
@@ -23,7 +24,7 @@ use crate::{
     shell::{CommandOutput, Shell},
 };
 
-/// The standard input of each command: a key, a separator and a value.
+/// The usual standard input: a key, a separator and a value.
 const INPUT: &str = "42:hello\n";
 
 /// A file for `dmq cluster apply`, with the topic `NEW`.
@@ -48,12 +49,14 @@ struct Typist {
     shell: Shell,
     /// The number of guesses so far, which makes names unique.
     guesses: usize,
+    /// The standard input of each command.
+    input: &'static str,
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn first_guesses_do_the_job_or_name_the_command() {
     let mut cluster = Cluster::start(dmq(), Storage::Sqlite, |spec| spec.brokers = 4).await;
-    let mut typist = Typist { shell: Shell::new(&mut cluster), guesses: 0 };
+    let mut typist = Typist { shell: Shell::new(&mut cluster), guesses: 0, input: INPUT };
     typist.prepare().await;
     let _producer = begin_transaction(&cluster).await;
     typist.try_all(JOBS).await;
@@ -67,9 +70,13 @@ async fn first_guesses_do_the_job_or_name_the_command() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn first_guesses_of_developers_do_the_job_or_name_the_command() {
     let mut cluster = Cluster::start(dmq(), Storage::Sqlite, |spec| spec.brokers = 1).await;
-    let mut typist = Typist { shell: Shell::new(&mut cluster), guesses: 0 };
+    let mut typist = Typist { shell: Shell::new(&mut cluster), guesses: 0, input: INPUT };
     typist.prepare().await;
     typist.try_all(developers::JOBS).await;
+
+    typist.write_file("text.avsc", schemas::SCHEMA_FILE);
+    typist.input = schemas::INPUT;
+    typist.try_all(schemas::JOBS).await;
 }
 
 /// Begins the transaction `copier` in the topic `copies`.
@@ -169,7 +176,7 @@ impl Typist {
         if has("--follow") || has("--watch") || has("-w") || (args[0] == "consume" && has("-f")) {
             self.run_until(&args, expected).await
         } else {
-            self.shell.run_with_input(&args, INPUT).await
+            self.shell.run_with_input(&args, self.input).await
         }
     }
 

@@ -21,6 +21,7 @@ use crate::{
     commands::{
         consume::{FilterArgs, Position, Reader, select_partitions},
         produce::RECORD_BYTES_MAX,
+        schema::SchemaResolver,
         shared::time::parse_timeout,
     },
     connection::ConnectionArgs,
@@ -97,10 +98,13 @@ impl CopyArgs {
         let may_append = self.append || !self.resume.is_empty();
         let target = Target { cluster: &cluster, name, partitions: self.partitions, may_append };
         let partitions = target.prepare(&source).await?;
+        let filter = self.filter.to_filter(self.key.as_deref());
+        let schemas = SchemaResolver::new(connection, self.bootstrap.unverified(&cluster, connection));
         let plan = CopyPlan {
             target: name,
             other_partitions: (partitions != source.partitions.len()).then_some(partitions),
-            filter: self.filter.to_filter(self.key.as_deref()),
+            schemas: schemas.enabled(filter.is_set() && !self.filter.raw),
+            filter,
             rate: self.rate,
         };
         let settings = target.settings().await;

@@ -1,17 +1,17 @@
 //! Reads the records of the source and passes them to a producer.
 
-use std::{collections::VecDeque, time::Duration};
+use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use common::{Offset, PartitionId};
 use kafka_client::{
-    Cluster, ConsumeError, Consumer, ConsumerOptions, Delivery, FetchedRecords, IsolationLevel, NewRecord,
-    Producer, Record, RecordHeader, StartAt, TopicPartition, producer::estimate_size,
+    Cluster, Consumer, ConsumerOptions, Delivery, FetchedRecords, IsolationLevel, NewRecord, Producer,
+    Record, RecordHeader, StartAt, TopicPartition, producer::estimate_size,
 };
 use tokio::time::Instant;
 
 use super::ledger::{Ledger, OffsetRange};
 use crate::{
-    commands::{consume::Filter, produce::repartition},
+    commands::{consume::Filter, produce::repartition, schema::SchemaResolver},
     exit::Failure,
     output::say,
 };
@@ -35,6 +35,8 @@ pub(super) struct CopyPlan<'a> {
     /// The number of partitions of the target, if it differs from that of the source.
     pub(super) other_partitions: Option<usize>,
     pub(super) filter: Filter,
+    /// Decodes records for the filter. The target always receives the stored bytes.
+    pub(super) schemas: SchemaResolver,
     /// Records per second.
     pub(super) rate: Option<u32>,
 }
@@ -108,7 +110,7 @@ impl<'a> Copier<'a> {
     async fn copy(&mut self, mut fetched: FetchedRecords, end: Offset) -> Result<(), Failure> {
         self.ledger.advance(fetched.partition, fetched.from);
         while fetched.from < fetched.next.min(end) {
-            let (records, next) = self.decode_chunk(&fetched, end)?;
+            let (records, next) = self.decode_chunk(&mut fetched, end).await?;
             for record in records {
                 self.wait_for_results(PENDING_MAX).await;
                 if self.ledger.error.is_some() {
@@ -123,18 +125,19 @@ impl<'a> Copier<'a> {
     }
 
     /// Returns the next selected records before `end`, and the offset at which to continue.
-    fn decode_chunk(
+    async fn decode_chunk(
         &mut self,
-        fetched: &FetchedRecords,
+        fetched: &mut FetchedRecords,
         end: Offset,
     ) -> Result<(Vec<DecodedRecord>, Offset), Failure> {
         let (mut records, mut bytes, mut next) = (Vec::new(), 0, fetched.next);
-        let read = fetched.for_each_record(|record| {
+        let topic = Arc::clone(&fetched.topic);
+        let read = self.plan.schemas.for_each_record(fetched, |schemas, record| {
             if record.offset >= end || bytes >= CHUNK_BYTES {
                 next = record.offset;
                 return false;
             }
-            if self.plan.filter.selects(&record) {
+            if self.plan.filter.selects(&schemas.decode(&topic, record)) {
                 let decoded = DecodedRecord::from(&record);
                 bytes += decoded.memory_bytes();
                 records.push(decoded);
@@ -143,10 +146,7 @@ impl<'a> Copier<'a> {
             }
             true
         });
-        read.map_err(|source| {
-            let (topic, partition, offset) = (fetched.topic.clone(), fetched.partition, fetched.from);
-            ConsumeError::InvalidBatch { topic, partition, offset, source }
-        })?;
+        read.await?;
         Ok((records, next))
     }
 

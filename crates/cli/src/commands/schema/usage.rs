@@ -1,0 +1,245 @@
+//! `dmq schema usage`: the versions in the records of a topic, with their writers and readers.
+
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+    io::{self, Write},
+};
+
+use common::{Offset, PartitionId, SchemaId};
+use http_api::{
+    groups::{GroupOffset, GroupsQuery},
+    records::ClientInfo,
+    schemas::{RegistryQuery, Subject},
+};
+use itertools::Itertools as _;
+use kafka_client::Record;
+use metadata_client::api;
+use serde::Serialize;
+
+use super::{
+    registry::Registry,
+    resolver::{RecordPart, Resolved, SchemaResolver},
+    scan::{self, Scan},
+};
+use crate::{
+    commands::{group::Brokers, utc_or_number},
+    connection::ConnectionArgs,
+    exit::Failure,
+    output::{Render, Table, comma_separated, or_dash, say},
+};
+
+/// The most unknown ids that are named.
+const UNKNOWN_IDS_MAX: usize = 5;
+
+/// The number of partitions in which the writer of a version's last record is requested.
+const TRACED_PARTITIONS_MAX: usize = 4;
+
+/// The schema of a key or value. Reports list them in this order.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(tag = "kind", rename_all = "camelCase")]
+enum UsedSchema {
+    Version {
+        subject: Subject,
+        version: i32,
+        id: SchemaId,
+    },
+    /// An id that is not in the registry, or that the user cannot read.
+    Unknown,
+    None,
+    Null,
+}
+
+/// The records with one schema. Its size depends only on the number of partitions and clients.
+#[derive(Debug, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Usage {
+    records: u64,
+    first_timestamp: Option<i64>,
+    last_timestamp: Option<i64>,
+    /// Examples of unknown ids.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    ids: BTreeSet<String>,
+    /// The clients that wrote the last records, as far as the leaders remember them.
+    latest_writers: Vec<ClientInfo>,
+    /// The groups that have not read all of these records. `None` if the groups are unknown.
+    unread_by: Option<Vec<String>>,
+    /// The offset and the timestamp of the last record in each partition.
+    #[serde(skip)]
+    last: BTreeMap<PartitionId, (Offset, i64)>,
+}
+
+impl Usage {
+    fn add(&mut self, partition: PartitionId, record: &Record<'_>) {
+        let time = record.timestamp_ms;
+        self.records += 1;
+        self.first_timestamp = Some(self.first_timestamp.map_or(time, |first| first.min(time)));
+        self.last_timestamp = self.last_timestamp.max(Some(time));
+        self.last.insert(partition, (record.offset, time));
+    }
+
+    fn add_writer(&mut self, client: &ClientInfo) {
+        if !self.latest_writers.contains(client) {
+            self.latest_writers.push(client.clone());
+        }
+    }
+
+    /// Whether a group with these offsets has not passed the last record in some partition.
+    fn is_unread(&self, offsets: &[GroupOffset]) -> bool {
+        self.last.iter().any(|(partition, (last, _))| {
+            let committed = offsets.iter().find(|it| it.partition == partition.0).and_then(|it| it.offset);
+            committed.is_none_or(|next| next <= last.0)
+        })
+    }
+}
+
+type Usages = BTreeMap<(RecordPart, UsedSchema), Usage>;
+
+#[derive(Debug, Serialize)]
+struct UsageRow {
+    part: RecordPart,
+    #[serde(flatten)]
+    schema: UsedSchema,
+    #[serde(flatten)]
+    usage: Usage,
+}
+
+#[derive(Debug, Serialize)]
+struct UsageList(Vec<UsageRow>);
+
+impl Render for UsageList {
+    fn render(&self, out: &mut dyn Write) -> io::Result<()> {
+        let columns =
+            ["PART", "SUBJECT", "VERSION", "ID", "RECORDS", "FIRST", "LAST", "LATEST WRITERS", "UNREAD BY"];
+        let mut table = Table::new(columns);
+        for UsageRow { part, schema, usage } in &self.0 {
+            let other = |name: &str| (name.to_owned(), "-".to_owned(), comma_separated(&usage.ids));
+            let (subject, version, id) = match schema {
+                UsedSchema::Version { subject, version, id } => {
+                    (subject.to_string(), version.to_string(), id.to_string())
+                }
+                UsedSchema::Unknown => other("(unknown id)"),
+                UsedSchema::None => other("(no schema)"),
+                UsedSchema::Null => other("(null)"),
+            };
+            table.row([
+                part.name().to_owned(),
+                subject,
+                version,
+                id,
+                usage.records.to_string(),
+                or_dash(usage.first_timestamp.map(utc_or_number)),
+                or_dash(usage.last_timestamp.map(utc_or_number)),
+                comma_separated(
+                    usage.latest_writers.iter().map(|it| format!("{}@{}", it.client_id, it.host)),
+                ),
+                usage.unread_by.as_ref().map_or_else(|| "?".to_owned(), comma_separated),
+            ]);
+        }
+        table.write(out)
+    }
+}
+
+pub(super) async fn run(
+    topic: &str,
+    registry: &Registry,
+    connection: &ConnectionArgs,
+) -> Result<(), Failure> {
+    let (cluster, brokers) = (scan::connect(connection).await?, Brokers::find(connection).await?);
+    // The writers are requested first, so that the scan includes their last records.
+    let writers = brokers.call(&api::writers(topic)).await.map(|it| it.writers).unwrap_or_default();
+    let last_written = writers.iter().flat_map(|writer| {
+        writer.partitions.iter().map(|it| ((it.partition, it.last_offset), &writer.producer))
+    });
+    let last_written: BTreeMap<_, _> = last_written.collect();
+    let scan = Scan::plan(&cluster, topic, None).await?;
+    let mut usages = list_versions(registry, topic).await?;
+    let mut visit = |resolver: &SchemaResolver, partition, record: &Record<'_>| {
+        for part in RecordPart::BOTH {
+            let (schema, unknown) = match resolver.resolve(&scan.topic, part, record) {
+                Resolved::Known(known, _) => {
+                    let (subject, version, id) =
+                        (known.version.subject.clone(), known.version.version, known.version.id);
+                    (UsedSchema::Version { subject, version, id }, None)
+                }
+                Resolved::Unusable(key, _) => (UsedSchema::Unknown, Some(key)),
+                Resolved::Plain if part.of(record).is_none() => (UsedSchema::Null, None),
+                Resolved::Plain => (UsedSchema::None, None),
+            };
+            let usage = usages.entry((part, schema)).or_default();
+            usage.add(partition, record);
+            if usage.ids.len() < UNKNOWN_IDS_MAX {
+                usage.ids.extend(unknown.map(|key| key.to_string()));
+            }
+            if let Some(client) = last_written.get(&(partition, record.offset)) {
+                usage.add_writer(client);
+            }
+        }
+        true
+    };
+    scan.run(&mut SchemaResolver::new(connection, None), &mut visit).await?;
+    // Most topics have plain keys, which are not worth a row.
+    if !usages.keys().any(|(part, schema)| *part == RecordPart::Key && *schema < UsedSchema::None) {
+        usages.retain(|(part, _), _| *part == RecordPart::Value);
+    }
+    trace_writers(&brokers, topic, &mut usages).await;
+    let groups = find_groups(&brokers, topic, connection).await;
+    let groups = groups.inspect_err(|failure| say!("the groups of `{topic}` are unknown: {failure}")).ok();
+    let rows = usages.into_iter().map(|((part, schema), usage)| {
+        let unread_by = groups.as_ref().map(|groups| {
+            groups.iter().filter(|(_, offsets)| usage.is_unread(offsets)).map(|(id, _)| id.clone()).collect()
+        });
+        UsageRow { part, schema, usage: Usage { unread_by, ..usage } }
+    });
+    connection.output.emit(&UsageList(rows.collect()))
+}
+
+/// Returns the live versions of the topic's subjects, so that unused ones are listed, too.
+async fn list_versions(registry: &Registry, topic: &str) -> Result<Usages, Failure> {
+    let mut usages = Usages::new();
+    for part in RecordPart::BOTH {
+        let Some(subject) = part.subject(topic) else { continue };
+        let query = RegistryQuery { subject_prefix: Some(subject.to_string()), ..RegistryQuery::default() };
+        let listed = registry.for_each_version(query, |it| {
+            if it.subject == subject {
+                let schema = UsedSchema::Version { subject: it.subject, version: it.version, id: it.id };
+                usages.insert((part, schema), Usage::default());
+            }
+        });
+        listed.await?;
+    }
+    Ok(usages)
+}
+
+/// Adds the writers of the last records. The list of a topic's writers covers only one minute.
+async fn trace_writers(brokers: &Brokers, topic: &str, usages: &mut Usages) {
+    for usage in usages.values_mut() {
+        let newest = usage.last.iter().sorted_by_key(|(_, (_, time))| Reverse(*time));
+        let newest = newest.map(|(partition, (offset, _))| api::record_trace(topic, *partition, *offset));
+        for call in newest.take(TRACED_PARTITIONS_MAX).collect_vec() {
+            // Leaders remember only their latest batches.
+            if let Ok(trace) = brokers.call(&call).await {
+                usage.add_writer(&trace.producer);
+            }
+        }
+    }
+}
+
+/// Returns each group that reads the topic, with its offsets there.
+async fn find_groups(
+    brokers: &Brokers,
+    topic: &str,
+    connection: &ConnectionArgs,
+) -> Result<Vec<(String, Vec<GroupOffset>)>, Failure> {
+    let query = GroupsQuery { topics: true, ..GroupsQuery::FIRST_WITH_LAG };
+    let mut groups = Vec::new();
+    for group in brokers.query_groups(query, connection.retry_time()).await? {
+        if group.topics.iter().any(|it| it.topic == topic) {
+            let id = group.summary.group_id;
+            let mut offsets = brokers.call(&api::group(&id).timeout(connection.retry_time())).await?.offsets;
+            offsets.retain(|offset| offset.topic == topic);
+            groups.push((id, offsets));
+        }
+    }
+    Ok(groups)
+}
