@@ -67,6 +67,14 @@ number_id!(
     BrokerEpoch(i64)
 );
 number_id!(
+    /// The id of a schema within its context of the registry, from 1. It is never reused.
+    SchemaId(i32)
+);
+uuid_id!(
+    /// The id of a schema in all contexts and registries: a hash of its content.
+    SchemaGuid
+);
+number_id!(
     /// The index of a partition within its topic, from 0.
     PartitionId(i32)
 );

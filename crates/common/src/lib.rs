@@ -8,12 +8,14 @@
 //! | [`endpoint`] | hosts and ports, `host:port` and URLs |
 //! | [`listener`] | named Kafka listeners with their advertised addresses |
 //! | [`principal`] | users |
+//! | [`schemas`] | ids, formats and compatibility of schemas |
 //! | [`client_network`](fn@client_network) | the network of a client, for limits |
 //! | [`pool`] | fair shares of memory |
 //! | [`limits`] | the limits of a cluster |
 //! | [`back_off`] | the growing pause between retries |
 //! | [`error_text`] | an error with its causes |
 //! | [`CowMap`] | an ordered map that is cheap to clone |
+//! | [`JsonTree`] | untrusted JSON of any shape |
 //! | [`node_name`] | the identity of a process in its certificate |
 //! | [`broker_key`], [`process_secret`] | proofs that a request comes from a broker or process |
 //! | [`Fnv1a`], [`SplitMix64`] | a stable hash, random numbers from a seed |
@@ -33,6 +35,7 @@ pub mod fault_point;
 mod fnv1a;
 mod hex_text;
 pub mod ids;
+mod json_tree;
 pub mod limits;
 pub mod listener;
 pub mod model;
@@ -42,6 +45,7 @@ pub mod offset;
 pub mod pool;
 pub mod principal;
 pub mod process_secret;
+pub mod schemas;
 mod split_mix64;
 pub mod topic_name;
 
@@ -54,8 +58,10 @@ pub use fault_point::FaultPoint;
 pub use fnv1a::Fnv1a;
 pub use ids::{
     BrokerEpoch, BrokerId, ClusterId, DirectoryId, DirectoryStamp, IncarnationId, LeaderEpoch,
-    MetadataVersion, NodeId, PartitionEpoch, PartitionId, QuorumId, Revision, SessionId, Term, TopicId,
+    MetadataVersion, NodeId, PartitionEpoch, PartitionId, QuorumId, Revision, SchemaGuid, SchemaId,
+    SessionId, Term, TopicId,
 };
+pub use json_tree::JsonTree;
 pub use listener::{Listener, ListenerName, SecurityProtocol};
 pub use model::{
     Broker, BrokerCapacity, BrokerStatus, MinInsyncReplicas, Partition, Reassignment, TierPointer,

@@ -110,6 +110,7 @@ mod replication;
 mod rest;
 mod restores;
 mod s3;
+mod schemas;
 mod scripts;
 mod share_consumers;
 mod shell;

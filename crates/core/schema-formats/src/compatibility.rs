@@ -1,0 +1,87 @@
+//! Checks a new schema against the versions of its subject.
+
+use common::schemas::{
+    CompatibilityLevel, CompatibilityPolicy, CompatibilityReport, Direction, FindingSeverity, SchemaFinding,
+    VersionFindings,
+};
+
+use crate::{Schema, Steps, steps::OutOfSteps};
+
+/// The most findings of one comparison. More would not help a reader.
+const FINDINGS_MAX: usize = 50;
+
+/// The most versions with findings in one report.
+const VERSIONS_MAX: usize = 10;
+
+/// A live version of a subject.
+#[derive(Debug, Clone, Copy)]
+pub struct EarlierVersion<'a> {
+    pub version: i32,
+    pub schema: &'a Schema,
+}
+
+/// What two schemas are compared for.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Comparison {
+    pub(crate) direction: Direction,
+    pub(crate) policy: CompatibilityPolicy,
+}
+
+/// Compares `new` with `earlier`, which begins with the latest version.
+///
+/// If `level` is not transitive, only the first version can refuse the change. Errors with the others
+/// become warnings, because their records may still be stored. A comparison that exceeds `steps`
+/// counts as an error.
+pub fn check_compatibility(
+    new: &Schema,
+    earlier: &[EarlierVersion<'_>],
+    level: CompatibilityLevel,
+    policy: CompatibilityPolicy,
+    steps: &mut Steps,
+) -> CompatibilityReport {
+    let mut report = CompatibilityReport { level, versions: Vec::new() };
+    for (index, &EarlierVersion { version, schema: old }) in earlier.iter().enumerate() {
+        let is_binding = index == 0 || level.is_transitive();
+        if !report.is_compatible() && (steps.is_exhausted() || report.versions.len() >= VERSIONS_MAX) {
+            break;
+        }
+        for &direction in level.directions() {
+            let mut findings = match old.compare(new, Comparison { direction, policy }, steps) {
+                Ok(findings) => findings,
+                Err(OutOfSteps) if is_binding => vec![too_complex()],
+                Err(OutOfSteps) => return report,
+            };
+            findings.sort_by_key(|finding| finding.severity);
+            findings.truncate(FINDINGS_MAX);
+            if !is_binding {
+                findings.iter_mut().for_each(|finding| finding.severity = FindingSeverity::Warning);
+            }
+            add_new_findings(&mut report, VersionFindings { version, direction, findings });
+        }
+    }
+    report
+}
+
+/// Omits findings that a newer version already has. An error is kept even in a full report.
+fn add_new_findings(report: &mut CompatibilityReport, mut compared: VersionFindings) {
+    compared.findings.retain(|finding| {
+        let mut known = report.versions.iter().flat_map(|it| &it.findings);
+        !known.any(|it| it.code == finding.code && it.path == finding.path && it.severity <= finding.severity)
+    });
+    let has_room = report.versions.len() < VERSIONS_MAX || !compared.is_compatible();
+    if has_room && !compared.findings.is_empty() {
+        report.versions.push(compared);
+    }
+}
+
+fn too_complex() -> SchemaFinding {
+    SchemaFinding {
+        severity: FindingSeverity::Error,
+        code: "COMPARISON_TOO_COMPLEX".to_owned(),
+        path: "schema".to_owned(),
+        old: None,
+        new: None,
+        reason: "the comparison needs more work than one request may do".to_owned(),
+        fix: "simplify the schema, delete old versions, or use a level that is not transitive".to_owned(),
+    }
+}

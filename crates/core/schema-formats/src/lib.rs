@@ -1,0 +1,20 @@
+#![doc = include_str!("../OVERVIEW.md")]
+
+mod avro;
+mod compatibility;
+mod error;
+mod framing;
+mod json_schema;
+mod ordered_json;
+mod protobuf;
+mod schema;
+mod steps;
+
+pub use compatibility::{EarlierVersion, check_compatibility};
+pub use error::{InvalidPayload, InvalidSchema};
+pub use framing::{Framed, InvalidFraming, KEY_SCHEMA_HEADER, VALUE_SCHEMA_HEADER};
+pub use schema::{ReferencedSchema, Schema, TextForm, imports};
+pub use steps::Steps;
+
+/// The deepest nesting of a schema, and of a value in a payload.
+pub const NESTING_MAX: usize = 64;

@@ -1,0 +1,37 @@
+//! A bound on work that does not depend on a clock.
+
+/// The work that a comparison or a validation may still do. One step is the visit of one node, and
+/// takes at most about 100 ns. Work that costs more takes several steps.
+#[derive(Debug, Clone)]
+pub struct Steps {
+    left: u64,
+}
+
+/// All steps are used.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct OutOfSteps;
+
+impl Steps {
+    /// Returns the budget for all comparisons of one request.
+    pub fn for_comparisons() -> Self {
+        Self { left: 4_000_000 }
+    }
+
+    /// Returns the budget for `bytes` of payloads. Share it among the records of a batch, so that
+    /// the fixed part is granted only once.
+    pub fn for_payloads(bytes: usize) -> Self {
+        let proportional = u64::try_from(bytes).unwrap_or(u64::MAX).saturating_mul(32);
+        Self { left: proportional.saturating_add(100_000).min(8_000_000) }
+    }
+
+    /// Whether a call has failed because it needed more steps.
+    pub fn is_exhausted(&self) -> bool {
+        self.left == 0
+    }
+
+    #[inline]
+    pub(crate) fn take(&mut self, count: u64) -> Result<(), OutOfSteps> {
+        self.left = self.left.saturating_sub(count);
+        if self.left == 0 { Err(OutOfSteps) } else { Ok(()) }
+    }
+}
