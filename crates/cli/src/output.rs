@@ -103,7 +103,7 @@ fn write_yaml(data: &dyn erased_serde::Serialize, out: &mut dyn Write) -> io::Re
 
 /// Serializes data via `serde_json::Value`, because YAML cannot embed raw JSON.
 pub(crate) fn as_value<T: Serialize, S: Serializer>(data: &T, serializer: S) -> Result<S::Ok, S::Error> {
-    serde_json::to_value(data).map_err(S::Error::custom)?.serialize(serializer)
+    common::JsonTree::of(data).map_err(S::Error::custom)?.serialize(serializer)
 }
 
 /// Converts the result of writing to standard output. A closed pipe is ignored, because the reader

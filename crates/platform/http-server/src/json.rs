@@ -10,6 +10,7 @@ use axum::{
     middleware::Next,
     response::Response,
 };
+use common::JsonTree;
 use http_api::{ErrorCode, Problem};
 use runtime::budget::{Budget, Reservation};
 use serde::de::{DeserializeOwned, IgnoredAny};
@@ -138,7 +139,7 @@ fn explain_error(
     error: Option<serde_path_to_error::Error<serde_json::Error>>,
 ) -> ProblemResponse {
     let parsed = if bytes.len() <= ECHOED_BODY_BYTES_MAX {
-        serde_json::from_slice::<Value>(bytes).map(Some)
+        serde_json::from_slice::<JsonTree>(bytes).map(|tree| Some(tree.0))
     } else {
         serde_json::from_slice::<IgnoredAny>(bytes).map(|_| None)
     };

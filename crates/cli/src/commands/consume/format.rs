@@ -44,7 +44,7 @@ impl RecordFormat<'_> {
         let fields = with_schemas(&stored, record)?;
         if self.output == Format::Yaml {
             // YAML cannot embed raw JSON.
-            return self.output.write_item(&serde_json::to_value(&fields)?, out);
+            return self.output.write_item(&common::JsonTree::of(&fields)?, out);
         }
         self.output.write_item(&fields, out)
     }

@@ -122,7 +122,7 @@ impl Render for TakenJobs {
         writeln!(out, "lease {lease} until {}", utc_or_number(ends_at))?;
         let mut table = Table::new(["ID", "PRIORITY", "ATTEMPT", "BODY"]);
         for job in &self.0.jobs {
-            let body = job.body.as_ref().and_then(|body| serde_json::to_value(body).ok());
+            let body = job.body.as_ref().and_then(|body| common::JsonTree::of(body).ok()).map(|tree| tree.0);
             table.row([
                 job.id.clone(),
                 job.priority.to_string(),

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use common::{
-    SchemaGuid, SchemaId,
+    JsonTree, SchemaGuid, SchemaId,
     schemas::{RegistryMode, SchemaFormat, SchemaReference},
 };
 use http_api::schemas::{ConfigUpdate, ContextId, ContextName, Scope, SubjectVersion};
@@ -58,9 +58,9 @@ struct SchemaHeader {
     fingerprints: Vec<String>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     references: Vec<SchemaReference>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "JsonTree::optional", skip_serializing_if = "Option::is_none")]
     metadata: Option<Value>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "JsonTree::optional", skip_serializing_if = "Option::is_none")]
     rule_set: Option<Value>,
     schema_bytes: usize,
 }

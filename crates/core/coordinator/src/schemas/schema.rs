@@ -84,7 +84,11 @@ impl Attachment {
     }
 
     pub(super) fn to_value(&self) -> Option<Value> {
-        if self.json.is_empty() { None } else { serde_json::from_str(&self.json).ok() }
+        if self.json.is_empty() {
+            None
+        } else {
+            serde_json::from_str(&self.json).ok().map(|common::JsonTree(value)| value)
+        }
     }
 
     pub(super) fn property(&self, name: &str) -> Option<&str> {

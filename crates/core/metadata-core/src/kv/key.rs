@@ -2,8 +2,9 @@
 
 use std::{borrow::Borrow, fmt, sync::Arc};
 
+use common::JsonTree;
 use serde::{Deserialize, Deserializer, Serialize};
-use serde_json::{Value, value::RawValue};
+use serde_json::value::RawValue;
 
 use super::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX, VALUE_DEPTH_MAX};
 
@@ -124,7 +125,12 @@ impl JsonText {
         }
         let syntax = |error: serde_json::Error| InvalidJson::Syntax { detail: error.to_string() };
         // `RawValue` accepts strings that other parsers reject, such as half of a surrogate pair.
-        serde_json::from_str::<Value>(text).map_err(syntax)?;
+        let tree = serde_json::from_str::<JsonTree>(text).map_err(syntax)?;
+        // Values become part of the Raft log and of backups, which many tools parse.
+        if !tree.has_only_plain_keys() {
+            let detail = "keys that begin with `$serde_json::private::` are reserved".to_owned();
+            return Err(InvalidJson::Syntax { detail });
+        }
         RawValue::from_string(compact).map(|json| Self(json.into())).map_err(syntax)
     }
 
@@ -224,6 +230,11 @@ mod tests {
     #[test]
     fn invalid_values_are_refused() {
         for text in ["", "{", "a", "1 2", "[1,]", "\"\\ud800\"", "\"a\nb\"", "1e999"] {
+            assert!(matches!(JsonText::new(text), Err(InvalidJson::Syntax { .. })), "{text}");
+        }
+        for text in
+            [r#"{"$serde_json::private::RawValue":"1"}"#, r#"[{"\u0024serde_json::private::Number":1}]"#]
+        {
             assert!(matches!(JsonText::new(text), Err(InvalidJson::Syntax { .. })), "{text}");
         }
         let nested = |depth| format!("{}{}", "[".repeat(depth), "]".repeat(depth));

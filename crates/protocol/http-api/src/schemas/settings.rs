@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use common::schemas::{CompatibilityLevel, CompatibilityPolicy, RegistryMode};
+use common::{
+    JsonTree,
+    schemas::{CompatibilityLevel, CompatibilityPolicy, RegistryMode},
+};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -12,8 +15,8 @@ use super::{RegistryError, lenient};
 const UNSUPPORTED: [&str; 5] =
     ["alias", "defaultMetadata", "overrideMetadata", "defaultRuleSet", "overrideRuleSet"];
 
-fn find_unsupported(other: &BTreeMap<String, Value>) -> Vec<&'static str> {
-    let is_set = |value: &Value| !value.is_null() && value != "";
+fn find_unsupported(other: &BTreeMap<String, JsonTree>) -> Vec<&'static str> {
+    let is_set = |JsonTree(value): &JsonTree| !value.is_null() && value != "";
     UNSUPPORTED.into_iter().filter(|name| other.get(*name).is_some_and(is_set)).collect()
 }
 
@@ -43,7 +46,7 @@ impl ConfigUpdate {
             #[serde(flatten)]
             update: ConfigUpdate,
             #[serde(flatten)]
-            other: BTreeMap<String, Value>,
+            other: BTreeMap<String, JsonTree>,
         }
         let Received { update, other } =
             serde_json::from_slice(json).map_err(RegistryError::invalid_level)?;
@@ -72,7 +75,7 @@ pub struct RegistryConfig {
     pub normalize: Option<bool>,
     /// The further settings of another registry.
     #[serde(flatten)]
-    pub other: BTreeMap<String, Value>,
+    pub other: BTreeMap<String, JsonTree>,
 }
 
 impl RegistryConfig {
@@ -115,7 +118,7 @@ pub struct ModeSetting {
 impl ModeSetting {
     /// Parses the body of a request. The mode can be in any case.
     pub fn from_json(json: &[u8]) -> Result<Self, RegistryError> {
-        let body: Value = serde_json::from_slice(json).map_err(RegistryError::invalid_mode)?;
+        let JsonTree(body) = serde_json::from_slice(json).map_err(RegistryError::invalid_mode)?;
         let word = body.get("mode").and_then(Value::as_str).unwrap_or_default();
         word.parse().map(|mode| Self { mode }).map_err(RegistryError::invalid_mode)
     }

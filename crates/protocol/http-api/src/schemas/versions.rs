@@ -3,7 +3,7 @@
 use std::{fmt, str::FromStr};
 
 use common::{
-    SchemaGuid, SchemaId,
+    JsonTree, SchemaGuid, SchemaId,
     schemas::{CompatibilityReport, SchemaFormat, SchemaReference},
 };
 use serde::{Deserialize, Serialize};
@@ -56,10 +56,10 @@ pub struct SchemaRequest {
     #[serde(deserialize_with = "lenient::or_default", skip_serializing_if = "Vec::is_empty")]
     pub references: Vec<SchemaReference>,
     /// Tags and properties. If absent, those of the latest version apply.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(deserialize_with = "JsonTree::optional", skip_serializing_if = "Option::is_none")]
     pub metadata: Option<Value>,
     /// Rules that clients run. If absent, those of the latest version apply.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(deserialize_with = "JsonTree::optional", skip_serializing_if = "Option::is_none")]
     pub rule_set: Option<Value>,
     /// The id, in IMPORT mode.
     #[serde(deserialize_with = "lenient::id", skip_serializing_if = "Option::is_none")]
@@ -86,10 +86,10 @@ pub struct RegisteredSchema {
     #[serde(default, deserialize_with = "lenient::or_default", skip_serializing_if = "Vec::is_empty")]
     pub references: Vec<SchemaReference>,
     /// Tags and properties.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "JsonTree::optional", skip_serializing_if = "Option::is_none")]
     pub metadata: Option<Value>,
     /// Rules that clients run.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "JsonTree::optional", skip_serializing_if = "Option::is_none")]
     pub rule_set: Option<Value>,
     /// The text.
     pub schema: String,
