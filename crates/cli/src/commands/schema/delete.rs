@@ -215,7 +215,7 @@ async fn list_all_topics(cluster: &Cluster, connection: &ConnectionArgs) -> Resu
         .collect();
     if !deleted.is_empty() {
         return Err(Failure::failed(format!(
-            "deleted topics can be restored, but not read: {}\n     `dmq topic delete TOPIC --purge` removes one",
+            "deleted topics can be restored, but not read: {}\n     `dmq topic deleted` lists them",
             names(&deleted)
         )));
     }

@@ -176,7 +176,6 @@ impl From<RegistryCallError> for Failure {
             Some(RegistryCode::VERSION_NOT_FOUND | RegistryCode::SCHEMA_NOT_FOUND) => {
                 "`dmq schema list --all` lists all versions"
             }
-            Some(RegistryCode::STILL_REFERENCED) => "delete the versions that reference it first",
             Some(RegistryCode::NOT_PERMITTED) => "`dmq schema config [SUBJECT]` shows and changes the mode",
             Some(RegistryCode::UNAVAILABLE) => "`dmq cluster status` shows the problems of the cluster",
             _ => return Self::new(exit, error.to_string()),

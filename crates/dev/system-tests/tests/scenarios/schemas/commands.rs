@@ -143,7 +143,7 @@ async fn a_check_finds_old_versions_and_the_records_that_a_schema_cannot_read() 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_version_is_deleted_permanently_only_if_no_record_uses_it() {
-    let site = Workplace::start(&["orders", "gone"]).await;
+    let site = Workplace::start(&["orders --retention forever", "gone"]).await;
     site.write_order("1.avsc", &[ID]);
     site.write_order("2.avsc", &[ID, OPTIONAL_NOTE]);
     site.write_order("3.avsc", &[OPTIONAL_NOTE]);
@@ -177,7 +177,8 @@ async fn a_version_is_deleted_permanently_only_if_no_record_uses_it() {
     site.run("topic delete gone").await;
     let unknown = site.expect(1, "schema delete orders-value:3 --permanent", "").await.stderr;
     assert_has(&unknown, &["nothing was deleted", "gone", "--topic"]);
-    site.run("topic delete gone --purge").await;
+    site.run("topic restore gone").await;
+    site.cluster.wait_for_metadata().await;
     site.run("schema delete orders-value:3 --permanent --dry-run").await;
     let versions = async || rows(&site.run("schema list --all --json").await.json(), &["version", "deleted"]);
     assert_eq!(versions().await, json!([[1, true], [2, false], [3, false]]));
