@@ -93,8 +93,8 @@ enum Command {
     /// Run a temporary cluster for an application's tests: `dmq dev -- pytest`
     ///
     /// The cluster has one broker and free ports, and its data is deleted at the end. The command
-    /// gets the addresses in `DMQ_BOOTSTRAP`, `KAFKA_BOOTSTRAP_SERVERS`, `DMQ_REST_URL` and
-    /// `DMQ_METADATA`. The exit code is that of the command.
+    /// gets the addresses in `DMQ_BOOTSTRAP`, `KAFKA_BOOTSTRAP_SERVERS`, `DMQ_REST_URL`,
+    /// `DMQ_METADATA` and `SCHEMA_REGISTRY_URL`. The exit code is that of the command.
     ///
     /// Without a command, the addresses are printed, and the cluster runs until Ctrl-C. `-o json`
     /// prints them as one line for a test fixture.

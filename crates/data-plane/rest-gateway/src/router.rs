@@ -115,9 +115,16 @@ pub fn router(context: Arc<Context>, livez: Router) -> Router {
         .merge(livez)
         .layer(of_known_routes)
         // Added after the layer, because unknown paths and methods need no permission.
-        .fallback(async |uri: Uri| path_not_found(&uri, &unknown_path_hint(uri.path(), ProcessRole::Broker)))
+        .fallback(unknown_path)
         .method_not_allowed_fallback(method_not_allowed)
         .layer(of_all_requests)
+}
+
+async fn unknown_path(uri: Uri) -> ProblemResponse {
+    if http_api::schemas::paths::is_registry_path(uri.path()) {
+        return path_not_found(&uri, "docs/reference/schema-registry.md lists the registry's requests");
+    }
+    path_not_found(&uri, &unknown_path_hint(uri.path(), ProcessRole::Broker))
 }
 
 /// Rejects requests that are meant for another cluster.

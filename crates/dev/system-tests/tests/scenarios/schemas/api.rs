@@ -384,7 +384,7 @@ async fn metrics(brokers: &Brokers) {
 }
 
 async fn quotas(cluster: &Cluster, brokers: &Brokers) {
-    let quota = json!({"entity": {"clientId": "<default>"}, "limits": {"request_percentage": 0.0001}});
+    let quota = json!({"entity": {"clientId": "<default>"}, "limits": {"request_percentage": 0.001}});
     cluster.client().call(&api::alter_quotas(&serde_json::from_value(quota).unwrap())).await.unwrap();
     let response = eventually("the quota is exhausted", DEADLINE, async || {
         let response = brokers.request("GET /subjects").send().await.unwrap();
