@@ -261,7 +261,7 @@ fn check_modes(modes: Vec<(Scope, String)>) -> Check {
     });
     match writable {
         Some((scope, _)) => {
-            let path = http_api::schemas::paths::mode(scope);
+            let path = http_api::schemas::paths::mode(scope).replace("%3A", ":");
             Check::failure(
                 "mode",
                 format!(r#"the source accepts new schemas; send it PUT {path} with {{"mode":"READONLY"}}"#),

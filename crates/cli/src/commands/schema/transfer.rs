@@ -115,6 +115,9 @@ impl Render for TransferReport {
     fn render(&self, out: &mut dyn Write) -> io::Result<()> {
         let ImportReport { added, unchanged, conflicts, .. } = &self.report;
         conflicts.iter().try_for_each(|conflict| writeln!(out, "conflict: {conflict}"))?;
+        if !conflicts.is_empty() && added + unchanged == 0 {
+            return Ok(());
+        }
         let verb = if self.dry_run { "would copy" } else { "copied" };
         writeln!(out, "{verb} {}; the target already had {unchanged}", count(*added, "version"))
     }

@@ -10,8 +10,10 @@ use http_api::{
 };
 use kafka_client::{RegistrySettings, UserCredentials};
 use metadata_client::{RegistryCallError, RegistryClient, RegistryLogin, api};
-use serde::{Serialize, de::DeserializeOwned};
-use serde_json::Value;
+use serde::{
+    Serialize,
+    de::{DeserializeOwned, IgnoredAny},
+};
 
 use crate::{BackupError, Controllers};
 
@@ -93,7 +95,7 @@ impl SchemaRegistry {
     /// Returns [`BackupError::Registry`].
     pub async fn set_mirror(&self, mirror: Option<&str>) -> Result<(), BackupError> {
         let request = RegistryMirror { mirror: mirror.map(str::to_owned) };
-        self.send::<Value>(Method::PUT, MIRROR, &request).await?;
+        self.send::<IgnoredAny>(Method::PUT, MIRROR, &request).await?;
         Ok(())
     }
 
@@ -126,7 +128,7 @@ impl SchemaRegistry {
 
     /// Succeeds if the resource is already deleted.
     pub(super) async fn delete(&self, path: &str) -> Result<(), RegistryFailure> {
-        match self.client.delete::<Value>(path).await {
+        match self.client.delete::<IgnoredAny>(path).await {
             Err(error) if !error.is_not_found() => Err(self.describe(path, &error)),
             _ => Ok(()),
         }

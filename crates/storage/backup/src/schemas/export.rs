@@ -9,7 +9,8 @@ use http_api::schemas::{
     ConfigUpdate, ImportProblem, ImportReport, SchemaRequest, SchemaVersion, Scope, Subject, VersionSelector,
     paths,
 };
-use serde_json::{Value, json};
+use serde::de::IgnoredAny;
+use serde_json::json;
 
 use super::{
     RegistryContent, RegistryFailure, SchemaRegistry,
@@ -63,7 +64,7 @@ pub fn export<'a>(
                 continue;
             };
             if let Err(failure) =
-                target.send::<Value>(Method::PUT, &paths::config(&settings.scope), config).await
+                target.send::<IgnoredAny>(Method::PUT, &paths::config(&settings.scope), config).await
             {
                 content
                     .warnings
@@ -150,7 +151,7 @@ async fn change_subject(target: &SchemaRegistry, changes: &[Change<'_>]) -> Resu
     let (path, before) = (paths::mode(&scope), target.own_mode(&scope).await?);
     let set_mode = async |mode: &str| {
         target
-            .send::<Value>(Method::PUT, &format!("{path}?force=true"), &json!({"mode": mode}))
+            .send::<IgnoredAny>(Method::PUT, &format!("{path}?force=true"), &json!({"mode": mode}))
             .await
             .map(drop)
     };
@@ -184,7 +185,7 @@ async fn apply(target: &SchemaRegistry, changes: &[Change<'_>]) -> Result<(), Re
                     guid: schema.guid,
                     ..schema.clone().into()
                 };
-                target.send::<Value>(Method::POST, &paths::versions(subject), &request).await?;
+                target.send::<IgnoredAny>(Method::POST, &paths::versions(subject), &request).await?;
             }
             Change::SoftDelete(SchemaVersion { subject, version, .. }) => {
                 target.delete(&paths::version(subject, VersionSelector::Number(*version))).await?;

@@ -174,6 +174,8 @@ async fn a_mirrored_registry_follows_its_source_until_the_promotion() {
     old.delete("/subjects/later").await;
     old.delete("/subjects/orders-value/versions/1?permanent=true").await;
     old.put("/mode", json!({"mode": "READONLY"})).await;
+    assert!(new.refuse(&promote).await.contains("/mode/:.eu:"), "each context has its own mode");
+    old.put("/mode/:.eu:", json!({"mode": "READONLY"})).await;
     run(&new.shell, &promote).await;
     assert_eq!(new.versions().await[1], old.versions().await[1]);
     assert_eq!(new.get("/schemas/ids/2").await["schema"], record("First")["schema"]);
