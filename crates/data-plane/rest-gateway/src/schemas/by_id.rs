@@ -3,9 +3,7 @@
 use std::collections::BTreeSet;
 
 use axum::{body::Body, response::Response};
-use http_api::schemas::{
-    ContextId, RegisteredSchema, RegistryError, SchemaDetails, SubjectVersion, TextForm, routes,
-};
+use http_api::schemas::{ContextId, RegistryError, SchemaDetails, SubjectVersion, TextForm, routes};
 
 use super::{Reply, json, request::RegistryRequest};
 
@@ -27,19 +25,19 @@ pub(super) async fn schema(request: &RegistryRequest) -> Reply {
     if checks_references {
         permissions.require_references(details)?;
     }
-    let is_text = request.route() == routes::ID_TEXT;
-    if query.format == TextForm::Stored && !query.fetch_max_id && !is_text {
-        return Ok(json(&details.schema));
+    let mut schema = details.schema.clone();
+    if query.format != TextForm::Stored {
+        schema.schema = Box::pin(cache.text(&cached, query.format)).await?.to_string();
     }
-    let schema = match query.format {
-        TextForm::Stored => details.schema.schema.clone(),
-        form => Box::pin(cache.text(&cached, form)).await?.to_string(),
-    };
-    if is_text {
-        return Ok(Response::new(Body::from(schema)));
+    if request.route() == routes::ID_TEXT {
+        return Ok(Response::new(Body::from(schema.schema)));
     }
-    let max_id = query.fetch_max_id.then_some(details.max_id);
-    Ok(json(&RegisteredSchema { schema, max_id, ..details.schema.clone() }))
+    // Confluent's JavaScript client expects this response to equal the registered schema.
+    if request.route() == routes::ID && !query.details {
+        schema.guid = None;
+    }
+    schema.max_id = query.fetch_max_id.then_some(details.max_id);
+    Ok(json(&schema))
 }
 
 /// Returns the subjects, the versions or the ids that have a schema.

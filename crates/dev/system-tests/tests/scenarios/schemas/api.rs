@@ -171,7 +171,7 @@ async fn java_serializers_and_converters(brokers: &Brokers) {
         assert_eq!(brokers.get(&format!("/subjects/orders-value/{path}")).await, registered, "{path}");
     }
     let (id, guid) = (&registered["id"], registered["guid"].as_str().unwrap());
-    let expected = json!({"guid": guid, "metadata": schema["metadata"], "schema": registered["schema"]});
+    let mut expected = json!({"metadata": schema["metadata"], "schema": registered["schema"]});
     // The subject is only a hint.
     for subject in ["orders-value", "copy-value", ""] {
         assert_eq!(
@@ -179,6 +179,8 @@ async fn java_serializers_and_converters(brokers: &Brokers) {
             expected
         );
     }
+    expected["guid"] = guid.into();
+    assert_eq!(brokers.get(&format!("/schemas/ids/{id}?details=true")).await, expected);
     assert_eq!(brokers.get(&format!("/schemas/guids/{guid}")).await, expected);
     assert_eq!(&brokers.get("/schemas/ids/1?fetchMaxId=true").await["maxId"], id);
     assert_eq!(brokers.get(&format!("/schemas/guids/{guid}/ids")).await, json!([{"context": ".", "id": id}]));
