@@ -3,6 +3,7 @@
 # `clients::schema_formats::protobuf` starts this script and answers its requests.
 #
 #   scripts/compat/schemas/protobuf.sh COUNT     COUNT generated files and pairs of files
+#   scripts/compat/schemas/protobuf.sh --install
 #
 # Needs python3 with venv.
 set -euo pipefail
@@ -13,4 +14,5 @@ if [ ! -e "$venv/complete" ]; then
     "$venv/bin/pip" install --quiet --disable-pip-version-check buf-bin==1.75.0 grpcio-tools==1.86.1 protobuf==7.37.1 >&2
     touch "$venv/complete"
 fi
+[ "$1" != --install ] || exit 0
 PATH=$venv/bin:$PATH exec python -B scripts/compat/schemas/protobuf_judge.py "$@"

@@ -22,7 +22,7 @@ for word in "$@"; do
 done
 [ ${#suites[@]} -gt 0 ] ||
     suites=(librdkafka librdkafka-share confluent-kafka node-rdkafka franz-go kafka-go kafka-python aiokafka kafkajs java
-        streams)
+        streams registry-js registry-go registry-clients)
 selected=()
 for name in "${suites[@]}"; do
     # A suite has one list, or one for each way to run it.

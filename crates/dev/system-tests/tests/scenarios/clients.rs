@@ -1,6 +1,8 @@
 //! Kafka clients of other projects: our tests in `scripts/compat/clients`, and a selection of their
 //! own in `scripts/compat/suites`. Each script starts its own cluster.
 
+mod schema_formats;
+
 use crate::scripts::{directory, run_with_dmq};
 
 /// Defines one test for each name, which runs `$run` with the name that the scripts use.
@@ -28,6 +30,13 @@ fn the_benchmark_measures_a_cluster() {
     }
 }
 
+/// The short form of `scripts/bench/schemas.sh`. It checks the benchmark, not the speed.
+#[test]
+fn the_benchmark_of_schemas_measures_a_cluster() {
+    let report = run_with_dmq("bench/schemas.sh", &["-q", "produce"]);
+    assert!(report.contains("produce rate with `payload`"), "{report}");
+}
+
 mod smoke {
     use super::run_with_dmq;
 
@@ -53,7 +62,10 @@ mod suites {
         run_with_dmq(&format!("compat/suites/{suite}.sh"), &["--short"]);
     }
 
-    tests!(run: librdkafka, confluent_kafka, franz_go, kafka_python, aiokafka, kafkajs, java);
+    tests!(
+        run: librdkafka, confluent_kafka, franz_go, kafka_python, aiokafka, kafkajs, java, registry_js, registry_go,
+        registry_clients
+    );
 
     #[test]
     fn each_suite_with_a_short_selection_has_a_test() {

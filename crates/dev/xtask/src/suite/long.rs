@@ -36,6 +36,8 @@ pub enum Part {
     Soak,
     /// The whole test suites of Kafka clients; writes docs/reference/compatibility-report.md
     Suites,
+    /// The schema formats next to their reference implementations, with 100,000 pairs for Avro
+    SchemaFormats,
     /// The migration from a secured Apache Kafka, and back
     Migration,
     /// `cargo install` and all Linux packages
@@ -62,7 +64,9 @@ impl Part {
 /// Returns an error if a part fails, after all others have run.
 pub fn run(parts: &[Part]) -> Result<(), String> {
     let parts = if parts.is_empty() { Part::value_variants() } else { parts };
-    let needs_clients = parts.iter().any(|part| matches!(part, Part::S3 | Part::Suites | Part::Migration));
+    let needs_clients = parts
+        .iter()
+        .any(|part| matches!(part, Part::S3 | Part::Suites | Part::SchemaFormats | Part::Migration));
     Summary::run(is_ci(), |summary| {
         // A lab needs only `dmq`, so these parts do not wait for the build of all tests.
         if let Some(labs) = parts.iter().map(|part| part.lab_tests()).collect::<Option<Vec<_>>>() {
@@ -100,6 +104,15 @@ fn run_part(part: Part, summary: &Summary, nextest: &Nextest, unmet: &[Unmet]) {
             let mut suites = process::command("scripts/compat/suites/run.sh");
             process::run(suites.env("DMQ", build.directory.join("dmq")).env("PATH", requirements::path()))
         }),
+        Part::SchemaFormats => {
+            let counts = [
+                ("DMQ_AVRO_PAIRS", "100000"),
+                ("DMQ_PROTOBUF_FILES", "20000"),
+                ("DMQ_JSON_SCHEMA_PAIRS", "12000"),
+            ];
+            let tests = "test(/^clients::schema_formats::/)";
+            nextest.run(summary, "schema formats", tests, unmet, |command| command.envs(counts));
+        }
         Part::Migration => summary.check("migration from Apache Kafka", || {
             process::run(
                 process::command("scripts/compat/mirror-secured/run.py")

@@ -277,8 +277,9 @@ fn install_clients() -> Result<(), String> {
         tools::GO.install()?;
     }
     eprintln!("xtask: installing Kafka clients and their test suites");
-    run_script("scripts/compat/schemas/json-schema.sh --install")?;
-    run_script("scripts/compat/schemas/avro.sh --install")?;
+    for format in ["avro", "protobuf", "json-schema"] {
+        run_script(&format!("scripts/compat/schemas/{format}.sh --install"))?;
+    }
     run_script("scripts/compat/clients/run.sh --install && scripts/compat/suites/run.sh --install --short")
 }
 
