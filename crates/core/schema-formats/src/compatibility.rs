@@ -20,7 +20,7 @@ pub struct EarlierVersion<'a> {
     pub schema: &'a Schema,
 }
 
-/// What two schemas are compared for.
+/// The rules of one comparison.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Comparison {
     pub(crate) direction: Direction,
@@ -29,7 +29,7 @@ pub(crate) struct Comparison {
 
 /// Compares `new` with `earlier`, which begins with the latest version.
 ///
-/// If `level` is not transitive, only the first version can refuse the change. Errors with the others
+/// If `level` is not transitive, only the first version can refuse the change. Other errors
 /// become warnings, because their records may still be stored. A comparison that exceeds `steps`
 /// counts as an error.
 pub fn check_compatibility(

@@ -201,7 +201,7 @@ impl Schema {
         }
     }
 
-    /// Converts JSON to a key or value with `id` as its prefix. `message` selects a Protobuf message
+    /// Converts JSON to a key or value with the prefix `id`. `message` selects a Protobuf message
     /// by its full or short name; the default is the first one.
     ///
     /// # Errors

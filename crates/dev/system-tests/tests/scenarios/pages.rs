@@ -1,4 +1,4 @@
-//! Types each command of the README, the tour and four other pages, in the order of the page.
+//! Types each command of the README, the tour and five other pages, in the order of the page.
 //!
 //! A page runs in its own directory with its own cluster. Words after the language of a code block
 //! describe it:
@@ -249,6 +249,11 @@ fn the_page_about_transactions_can_be_typed() {
 #[test]
 fn the_page_about_jobs_can_be_typed() {
     type_page("docs/use/jobs.md");
+}
+
+#[test]
+fn the_page_about_schemas_can_be_typed() {
+    type_page("docs/use/schemas.md");
 }
 
 #[test]
