@@ -101,6 +101,7 @@ pub struct Server {
     pub(super) http_client_warnings: runtime::WarningLimit,
     pub(super) validator: Box<dyn RecordValidator>,
     pub(super) invalid_record_warnings: runtime::WarningLimit,
+    pub(super) rejected_record_warnings: runtime::WarningLimit,
     /// Identifies users and checks their permissions. The REST API uses it, too.
     authorizer: Arc<Authorizer>,
     /// Limits clients to their quotas. The REST API uses it, too.
@@ -146,6 +147,7 @@ impl Server {
             http_client_warnings: runtime::WarningLimit::default(),
             validator,
             invalid_record_warnings: runtime::WarningLimit::default(),
+            rejected_record_warnings: runtime::WarningLimit::default(),
             open_listeners: AtomicUsize::new(0),
         }
     }

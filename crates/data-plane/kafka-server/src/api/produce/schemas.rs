@@ -19,26 +19,36 @@ pub(super) async fn validate(
     let (server, topic) = (&context.server, partition.name().topic.as_str());
     let (validator, request_bytes) = (&*server.validator, context.memory.bytes());
     let check = SchemaCheck { validator, arrived: context.arrived, request_bytes };
-    let reported =
-        partition.validate_schemas(check, settings, sent, prepared).await.inspect_err(|error| {
-            if let PartitionError::InvalidRecords(records) = error {
-                server.metrics.rejected_records.add(topic, records.len() as u64);
-            }
-        })?;
-    if reported.is_empty() {
-        return Ok(());
-    }
-    server.metrics.reported_records.add(topic, reported.len() as u64);
-    if server.invalid_record_warnings.try_acquire() {
+    let warn = |records: &[InvalidRecord], message: &str| {
         let client = context.client.writer(context.client_id());
         tracing::warn!(
             event = "schemas.invalid_record", topic, partition = partition.name().partition.0,
-            client_id = ?client.client_id, address = %client.address, user = %client.user,
-            reason = ?InvalidRecord::summary(&reported),
-            "a batch with invalid records was accepted, because validation only reports them",
+            client_id = &*client.client_id, address = %client.address, user = %client.user,
+            reason = InvalidRecord::summary(records).as_str(), "{message}",
         );
+    };
+    match partition.validate_schemas(check, settings, sent, prepared).await {
+        Ok(reported) if reported.is_empty() => Ok(()),
+        Ok(reported) => {
+            server.metrics.reported_records.add(topic, reported.len() as u64);
+            if server.invalid_record_warnings.try_acquire() {
+                warn(
+                    &reported,
+                    "a batch with invalid records was accepted, because validation only reports them",
+                );
+            }
+            Ok(())
+        }
+        Err(PartitionError::InvalidRecords(rejected)) => {
+            server.metrics.rejected_records.add(topic, rejected.len() as u64);
+            // librdkafka and kafkajs do not show the reason that the response has.
+            if server.rejected_record_warnings.try_acquire() {
+                warn(&rejected, "a batch with invalid records was rejected");
+            }
+            Err(PartitionError::InvalidRecords(rejected))
+        }
+        Err(error) => Err(error),
     }
-    Ok(())
 }
 
 pub(super) fn record_error(record: &InvalidRecord) -> BatchIndexAndErrorMessage {
