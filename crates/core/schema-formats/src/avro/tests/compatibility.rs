@@ -1,11 +1,14 @@
 //! Findings, and the proof that their fixes work.
 
 use common::schemas::{
+    CompatibilityLevel, CompatibilityPolicy,
     Direction::{self, Backward, Forward},
     FindingSeverity::{self, Error, Warning},
+    SchemaFormat,
 };
 
 use super::{decimal, findings, logical, order, with_field};
+use crate::{EarlierVersion, Schema, Steps, check_compatibility};
 
 /// Asserts that a change has one finding, and returns its text.
 #[track_caller]
@@ -47,6 +50,23 @@ fn an_added_field_needs_a_default() {
             .starts_with("  - Order.currency")
     );
     assert_eq!(findings(&old, &with_field(r#"["null","string"],"default":null"#), Backward), []);
+}
+
+#[test]
+fn full_lists_the_fix_for_each_direction_once() {
+    let fixes = |old: &str, new: &str| -> Vec<String> {
+        let [old, new] = [old, new].map(|text| Schema::parse(SchemaFormat::Avro, text, &[]).unwrap());
+        let earlier = [EarlierVersion { version: 1, schema: &old }];
+        let (level, policy) = (CompatibilityLevel::Full, CompatibilityPolicy::Strict);
+        let report = check_compatibility(&new, &earlier, level, policy, &mut Steps::for_comparisons());
+        report.versions.into_iter().flat_map(|it| it.findings).map(|it| it.fix).collect()
+    };
+    let replaced = fixes(&status(r#"["A","B"]"#), &status(r#"["A","C"]"#));
+    assert!(
+        matches!(&replaced[..], [b, c] if b.starts_with("keep B") && c.starts_with("remove C")),
+        "{replaced:?}"
+    );
+    assert_eq!(fixes(&with_field(r#""int""#), &with_field(r#""string""#)).len(), 1);
 }
 
 #[test]
