@@ -35,12 +35,29 @@ pub(super) fn parse(
 
 /// Parses a draft, and gives it its printed text and its fingerprints.
 pub(super) fn parse_draft(draft: &mut SchemaDraft) -> Result<Schema, RegistryError> {
-    let schema =
-        parse(draft.format, &draft.received, &draft.references).map_err(RegistryError::invalid_schema)?;
+    let schema = parse(draft.format, &draft.received, &draft.references).map_err(|error| {
+        let advice = advise_on_request(draft.format, &draft.received.unescape());
+        RegistryError::invalid_schema(format_args!("{error}{advice}"))
+    })?;
     let text = schema.text(schema_formats::TextForm::Stored);
     draft.set_parsed(&text, &schema.normal_form(), &schema.lookup_forms())?;
     drop(text);
     Ok(schema)
+}
+
+/// Names the field that the request for an invalid schema probably lacks. Avro is the default.
+fn advise_on_request(format: SchemaFormat, text: &str) -> &'static str {
+    let is_object = text.trim_start().starts_with('{');
+    match format {
+        _ if text.is_empty() => "; send the schema as a JSON string in the field `schema`",
+        SchemaFormat::Avro if !is_object && text.contains("message ") => {
+            r#"; for Protobuf, add "schemaType": "PROTOBUF""#
+        }
+        SchemaFormat::Avro if text.contains("\"object\"") && !text.contains("\"fields\"") => {
+            r#"; for JSON Schema, add "schemaType": "JSON""#
+        }
+        _ => "",
+    }
 }
 
 /// Returns the form to print, unless it is the stored text.
@@ -49,5 +66,19 @@ pub(super) fn printed_form(format: SchemaFormat, form: TextForm) -> Option<schem
         (SchemaFormat::Avro, TextForm::Resolved) => Some(schema_formats::TextForm::Resolved),
         (SchemaFormat::Protobuf, TextForm::Serialized) => Some(schema_formats::TextForm::Serialized),
         _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_invalid_schema_names_the_field_that_its_request_lacks() {
+        let advice = |text| advise_on_request(SchemaFormat::Avro, text);
+        assert!(advice("").contains("`schema`"));
+        assert!(advice("message A {}").contains("PROTOBUF"));
+        assert!(advice(r#"{"type": "object"}"#).contains("JSON Schema"));
+        assert_eq!(advice(r#"{"doc": "a message ", "fields": [{"type": "object"}]}"#), "");
     }
 }
