@@ -76,6 +76,8 @@ fn translate(mut args: Vec<&str>) -> Option<Vec<String>> {
     let subject = subject.or_else(|| take_argument(&mut args));
     let version =
         take_value(&mut args, &["--schema-version", "--version"]).filter(|version| *version != "all");
+    let has_number = verb == "get" && args.first().is_some_and(|word| word.parse::<u32>().is_ok());
+    let version = version.or_else(|| has_number.then(|| args.remove(0)));
     let file = take_value(&mut args, &["--schema", "--file", "-f"]);
     let named =
         subject.map(|subject| version.map_or_else(|| subject.to_owned(), |it| format!("{subject}:{it}")));

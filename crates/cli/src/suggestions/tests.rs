@@ -11,6 +11,7 @@ const SUGGESTED: &[(&str, &str)] = &[
     ("registry schema get a --schema-version 2 --print-schema", "dmq schema get a:2"),
     ("schema-registry schema describe 7", "dmq schema get --id 7"),
     ("schema get a --version 2", "dmq schema get a:2"),
+    ("schema get a 2", "dmq schema get a:2"),
     ("schema add a --schema a.proto -I protos", "dmq schema add a a.proto -I protos"),
     ("registry schema delete a --schema-version 2 --permanent", "dmq schema delete a:2 --permanent"),
     ("schema-registry schema delete --subject a --version all --force", "dmq schema delete a"),

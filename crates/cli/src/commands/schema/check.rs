@@ -15,9 +15,11 @@ use serde::Serialize;
 use super::{
     files::{FileOptions, References, SchemaFile, SchemaFiles},
     registry::{Registry, name_version, unless_missing},
+    resolver::RecordPart,
     stored_records::{RecordsReport, check_records},
 };
 use crate::{
+    commands::shared::similar_names::{NameKind, list_names, warn_if_similar},
     connection::ConnectionArgs,
     exit::Failure,
     output::{Render, Table, say},
@@ -177,6 +179,11 @@ impl CheckArgs {
         }
         imports.retain(|import| import.version.is_none());
         let verdict = check_file(registry, &main, &mut references).await?;
+        // A subject without versions accepts each schema, so a wrong name would pass unnoticed.
+        if verdict.version.is_none() && verdict.report.is_none() && !warn_if_topic(subject, connection).await
+        {
+            warn_if_similar(&subject.to_string(), &registry.subject_names().await);
+        }
         let records = match self.records {
             Some(records) => Some(check_records(connection, &main, self.topic.as_deref(), records).await?),
             None => None,
@@ -186,6 +193,17 @@ impl CheckArgs {
         connection.output.emit(&CheckResult { verdict, imports, records })?;
         if has_passed { Ok(()) } else { Err(Failure::failed("")) }
     }
+}
+
+/// Warns and returns `true` if a subject has the name of a topic, which no serializer uses.
+async fn warn_if_topic(subject: &Subject, connection: &ConnectionArgs) -> bool {
+    let name = subject.name();
+    let is_topic = RecordPart::of_subject(subject).is_none()
+        && list_names(NameKind::Topic, connection).await.iter().any(|topic| topic == name);
+    if is_topic {
+        say!("warning: `{name}` is a topic; serializers use the subject `{subject}-value` for its values");
+    }
+    is_topic
 }
 
 /// The version that has the schema of a file.
@@ -231,7 +249,12 @@ impl AddArgs {
             add_file(registry, &main, &mut references).await
         };
         match added.await {
-            Ok(added) => connection.output.emit(&AddResult { added, imports }),
+            Ok(added) => {
+                if added.is_new && added.version == 1 {
+                    warn_if_topic(&self.subject, connection).await;
+                }
+                connection.output.emit(&AddResult { added, imports })
+            }
             Err(failure) => {
                 for import in imports.iter().filter(|import| import.is_new) {
                     say!("added {}", name_version(&import.subject, import.version));

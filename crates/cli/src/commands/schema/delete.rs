@@ -8,7 +8,9 @@ use std::{
 use clap::Args;
 use common::schemas::SchemaKey;
 use explain::text::{names, shell_word};
-use http_api::schemas::{RegistryError, SchemaVersion, Subject, VersionOfSchema, VersionSelector};
+use http_api::schemas::{
+    RegistryError, RegistryQuery, SchemaVersion, Subject, SubjectVersion, VersionOfSchema, VersionSelector,
+};
 use kafka_client::{Cluster, ClusterError, ErrorCode, Record};
 use metadata_client::{RegistryCallError, api};
 use serde::Serialize;
@@ -70,6 +72,7 @@ impl DeleteArgs {
     pub(super) async fn run(self, registry: &Registry, connection: &ConnectionArgs) -> Result<(), Failure> {
         let (subject, dry_run) = (&self.target.subject, self.execution.is_dry_run());
         let versions = self.find_versions(registry).await?;
+        check_unreferenced(registry, &versions).await?;
         if self.permanent {
             self.check_unused(registry, &versions, connection).await?;
         }
@@ -171,6 +174,29 @@ impl DeleteArgs {
         say!("checked {}: no record needs these versions", count(topics.len(), "topic"));
         Ok(())
     }
+}
+
+/// Fails if a live version that remains references one of `versions`. The registry refuses this,
+/// too, but not in a dry run, and possibly after it has deleted the newer versions.
+async fn check_unreferenced(registry: &Registry, versions: &[SchemaVersion]) -> Result<(), Failure> {
+    let is_deleted = |it: &SubjectVersion| {
+        versions.iter().any(|own| own.subject == it.subject && own.version == it.version)
+    };
+    for SchemaVersion { subject, version, .. } in versions {
+        let query = RegistryQuery { subject: Some(subject.to_string()), ..RegistryQuery::default() };
+        for id in registry.client.referenced_by(subject, VersionSelector::Number(*version)).await? {
+            // The user may not be allowed to read the other subject.
+            let referrers = registry.client.versions_with_id(id, &query).await.unwrap_or_default();
+            if let Some(referrer) = referrers.iter().find(|it| !is_deleted(it)) {
+                return Err(Failure::failed(format!(
+                    "nothing was deleted, because {} references {}; delete that version first",
+                    name_version(&referrer.subject, referrer.version),
+                    name_version(subject, *version)
+                )));
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Returns the ids and GUIDs that the subject no longer has without `versions`.

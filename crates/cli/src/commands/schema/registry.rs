@@ -136,9 +136,14 @@ impl Registry {
         if error.code() != Some(RegistryCode::SUBJECT_NOT_FOUND) {
             return error.into();
         }
-        let known = self.client.subjects(&RegistryQuery::default()).await.unwrap_or_default();
-        let known: Vec<String> = known.iter().map(Subject::to_string).collect();
+        let known = self.subject_names().await;
         suggest_among(error.into(), &subject.to_string(), known.iter().map(String::as_str))
+    }
+
+    /// Lists the subjects for a suggestion, and none after an error.
+    pub(super) async fn subject_names(&self) -> Vec<String> {
+        let subjects = self.client.subjects(&RegistryQuery::default()).await.unwrap_or_default();
+        subjects.iter().map(Subject::to_string).collect()
     }
 }
 

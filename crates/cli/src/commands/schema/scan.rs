@@ -54,6 +54,8 @@ pub(super) struct Scan<'a> {
     pub(super) topic: Arc<str>,
     /// The windows of each partition, none of them empty.
     windows: BTreeMap<PartitionId, Vec<Window>>,
+    /// Whether the windows can leave out records.
+    pub(super) is_sample: bool,
 }
 
 impl<'a> Scan<'a> {
@@ -65,7 +67,8 @@ impl<'a> Scan<'a> {
     ) -> Result<Self, Failure> {
         let topic = find_topic(cluster, topic).await?;
         let partitions: Vec<PartitionId> = topic.partition_ids().collect();
-        let mut scan = Self { cluster, topic: Arc::clone(&topic.name), windows: BTreeMap::new() };
+        let mut scan =
+            Self { cluster, topic: Arc::clone(&topic.name), windows: BTreeMap::new(), is_sample: false };
         let starts = scan.reader().offsets_at(&partitions, EARLIEST).await?;
         let ends = scan.reader().offsets_at(&partitions, Position::END).await?;
         let range =
@@ -73,7 +76,10 @@ impl<'a> Scan<'a> {
         let ranges = partitions.iter().map(range).collect::<Option<Vec<_>>>();
         let unknown =
             || Failure::new(Exit::Unavailable, format!("the offsets of `{}` are unknown", topic.name));
-        scan.windows = plan_windows(ranges.ok_or_else(unknown)?, sample.unwrap_or(u64::MAX));
+        let (ranges, records) = (ranges.ok_or_else(unknown)?, sample.unwrap_or(u64::MAX));
+        scan.is_sample =
+            ranges.iter().map(|(_, offsets)| length(offsets)).fold(0, u64::saturating_add) > records;
+        scan.windows = plan_windows(ranges, records);
         Ok(scan)
     }
 

@@ -26,6 +26,8 @@ use crate::{
 #[serde(rename_all = "camelCase")]
 pub(super) struct RecordsReport {
     topic: String,
+    /// Whether the topic can have further records.
+    is_sample: bool,
     /// The records that have a schema.
     checked: u64,
     pub(super) failed: u64,
@@ -69,7 +71,8 @@ pub(super) async fn check_records(
     let part = named.map_or(RecordPart::Value, |(_, part)| part);
     let cluster = scan::connect(connection).await?;
     let scan = Scan::plan(&cluster, topic, Some(records)).await?;
-    let mut report = RecordsReport { topic: topic.to_owned(), ..RecordsReport::default() };
+    let mut report =
+        RecordsReport { topic: topic.to_owned(), is_sample: scan.is_sample, ..RecordsReport::default() };
     let mut versions: BTreeMap<Option<(Subject, i32)>, VersionResult> = BTreeMap::new();
     let mut resolver = SchemaResolver::new(connection, None).preferring(subject.clone());
     let mut visit = |resolver: &SchemaResolver, partition, record: &kafka_client::Record<'_>| {
@@ -144,6 +147,9 @@ impl Render for RecordsReport {
                 "  not checked: {} without a schema, or of another type",
                 count(self.skipped, "record")
             )?;
+        }
+        if self.is_sample {
+            writeln!(out, "  this is a sample; raise --records to check all records")?;
         }
         Ok(())
     }

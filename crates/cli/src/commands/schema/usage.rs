@@ -140,6 +140,17 @@ impl Render for UsageList {
     }
 }
 
+/// Replaces the error for a missing topic if `name` is a subject, as in the other commands.
+async fn explain_subject(failure: Failure, name: &str, registry: &Registry) -> Failure {
+    let is_missing = failure.message.contains("` does not exist");
+    if !is_missing || !registry.subject_names().await.iter().any(|subject| subject == name) {
+        return failure;
+    }
+    let subject = name.parse::<Subject>().ok();
+    let topic = subject.as_ref().and_then(RecordPart::of_subject).map_or("TOPIC", |(topic, _)| topic);
+    Failure::usage(format!("`{name}` is a subject; name its topic: `dmq schema usage {topic}`"))
+}
+
 pub(super) async fn run(
     topic: &str,
     registry: &Registry,
@@ -152,7 +163,10 @@ pub(super) async fn run(
         writer.partitions.iter().map(|it| ((it.partition, it.last_offset), &writer.producer))
     });
     let last_written: BTreeMap<_, _> = last_written.collect();
-    let scan = Scan::plan(&cluster, topic, None).await?;
+    let scan = match Scan::plan(&cluster, topic, None).await {
+        Ok(scan) => scan,
+        Err(failure) => return Err(explain_subject(failure, topic, registry).await),
+    };
     let mut usages = list_versions(registry, topic).await?;
     let mut visit = |resolver: &SchemaResolver, partition, record: &Record<'_>| {
         for part in RecordPart::BOTH {

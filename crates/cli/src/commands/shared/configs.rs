@@ -19,7 +19,7 @@ use settings::SettingFamily;
 
 use super::effective_configs::{EffectiveConfigs, describe_value};
 use crate::{
-    commands::topic::{parse_setting, warn_about_min_insync_replicas},
+    commands::topic::{parse_setting, warn_about_settings},
     connection::ConnectionArgs,
     exit::{Exit, Failure},
     output::{Render, Table, count, say},
@@ -69,7 +69,7 @@ impl ConfigArgs {
                 let request = AlterTopicRequest { configs, ..AlterTopicRequest::default() };
                 let altered = client.call(&api::alter_topic(&topic, &request)).await;
                 let topic = altered.map_err(refused)?;
-                warn_about_min_insync_replicas(&topic);
+                warn_about_settings(&topic);
                 StoredConfigs::Topic(topic)
             }
             ConfigOwner::Brokers(broker) if configs.is_empty() => {

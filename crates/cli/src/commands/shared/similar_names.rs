@@ -46,6 +46,11 @@ pub(crate) async fn add_suggestion(failure: Failure, connection: &ConnectionArgs
 /// Warns about a probable typing error, for commands that also accept a name that does not exist.
 pub(crate) async fn warn_if_misspelled(kind: NameKind, name: &str, connection: &ConnectionArgs) {
     let names = list_names(kind, connection).await;
+    warn_if_similar(name, &names);
+}
+
+/// Warns if `name` is not among `names`, but resembles one of them.
+pub(crate) fn warn_if_similar(name: &str, names: &[String]) {
     let similar = most_similar(name, names.iter().map(String::as_str));
     if !similar.is_empty() && !names.iter().any(|known| known == name) {
         say!("warning: `{name}` does not exist; {QUESTION} `{}`?", similar.join("` or `"));
@@ -76,7 +81,7 @@ fn find_missing_name(message: &str) -> Option<(NameKind, &str)> {
 }
 
 /// Lists the names that the user may see. Returns none after an error, because they are only a tip.
-async fn list_names(kind: NameKind, connection: &ConnectionArgs) -> Vec<String> {
+pub(crate) async fn list_names(kind: NameKind, connection: &ConnectionArgs) -> Vec<String> {
     let timeout = connection.retry_time().min(LIST_TIMEOUT);
     let listed = tokio::time::timeout(timeout, Box::pin(request_names(kind, connection))).await;
     listed.ok().and_then(Result::ok).unwrap_or_default()

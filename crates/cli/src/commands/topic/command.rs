@@ -203,7 +203,7 @@ impl TopicCommand {
                 let altered = client()?.call(&api::alter_topic(&name, &request)).await;
                 let topic = altered.map_err(|error| explain_refusal(SettingFamily::Topic, error))?;
                 say!("altered topic `{}`", topic.topic_name);
-                warn_about_min_insync_replicas(&topic);
+                warn_about_settings(&topic);
                 connection.output.emit(&topic)
             }
             Self::Trim(args) => args.run(connection).await,
@@ -257,14 +257,22 @@ impl CreateArgs {
         }
         let topic = created.map_err(|error| explain_refusal(SettingFamily::Topic, error))?;
         say!("created topic `{}`", topic.topic_name);
-        warn_about_min_insync_replicas(&topic);
+        warn_about_settings(&topic);
         connection.output.emit(&topic)
     }
 }
 
-/// Warns if a topic requires more in-sync replicas than it has. Its partitions then require all
-/// replicas to be in sync.
-pub(crate) fn warn_about_min_insync_replicas(topic: &TopicInfo) {
+/// Warns about settings that are accepted, but do not have the effect that they suggest.
+pub(crate) fn warn_about_settings(topic: &TopicInfo) {
+    if topic.configs.contains_key("schema.validation.mode")
+        && !SchemaValidation::new(&topic.configs).is_enabled()
+    {
+        say!(
+            "warning: `schema.validation.mode` has no effect on `{}` until you set \
+             `confluent.value.schema.validation=true`",
+            topic.topic_name
+        );
+    }
     let replicas = topic.partitions.iter().map(Partition::settled_replicas).min();
     if let Some(warning) = replicas.and_then(|replicas| min_insync_warning(&topic.configs, replicas)) {
         say!("{warning}");

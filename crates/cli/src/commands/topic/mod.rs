@@ -7,5 +7,5 @@ mod replicas;
 pub(crate) mod trim;
 
 pub(crate) use command::{
-    TopicCommand, count_topics, describe_topic, parse_setting, topics_table, warn_about_min_insync_replicas,
+    TopicCommand, count_topics, describe_topic, parse_setting, topics_table, warn_about_settings,
 };

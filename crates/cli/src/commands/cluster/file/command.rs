@@ -23,7 +23,7 @@ use super::{
 use crate::{
     commands::{
         shared::execution::DryRunArgs,
-        topic::{deleted::wait_for_brokers, warn_about_min_insync_replicas},
+        topic::{deleted::wait_for_brokers, warn_about_settings},
     },
     connection::ConnectionArgs,
     exit::Failure,
@@ -140,17 +140,14 @@ pub(super) async fn make(change: &Change, client: &MetadataClient) -> Result<(),
                 configs: configs.into_iter().filter_map(|(name, value)| Some((name, value?))).collect(),
                 assignments: None,
             };
-            client
-                .call(&api::create_topic(&request))
-                .await
-                .map(|topic| warn_about_min_insync_replicas(&topic))
+            client.call(&api::create_topic(&request)).await.map(|topic| warn_about_settings(&topic))
         }
         (Subject::Topic(name), Action::Alter) => {
             let request = AlterTopicRequest { num_partitions, configs, assignments: None };
             client
                 .call(&api::alter_topic(name.as_str(), &request))
                 .await
-                .map(|topic| warn_about_min_insync_replicas(&topic))
+                .map(|topic| warn_about_settings(&topic))
         }
         (Subject::Topic(name), Action::Delete) => client.call(&api::delete_topic(name.as_str())).await,
         (Subject::User(name), Action::Delete) => client.call(&api::delete_user(name.user())).await.map(drop),

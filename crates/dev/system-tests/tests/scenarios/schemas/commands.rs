@@ -107,6 +107,9 @@ async fn a_check_finds_old_versions_and_the_records_that_a_schema_cannot_read() 
         let added = site.run("schema add orders-value 1.avsc --json").await.json();
         assert_eq!(select(&added, &["version", "id", "isNew"]), json!([1, 1, is_new]));
     }
+    assert_has(&site.run("schema check ordrs-value 3.avsc").await.stderr, &["did you mean `orders-value`?"]);
+    assert_has(&site.run("schema check orders 3.avsc").await.stderr, &["is a topic", "`orders-value`"]);
+    assert_has(&site.expect(2, "schema usage orders-value", "").await.stderr, &["`dmq schema usage orders`"]);
     let refused = site.expect(1, "schema check orders-value 3.avsc", "").await.stdout;
     assert_has(&refused, &["incompatible with version 1", "+ Order.note", "fix: "]);
     assert_has(&site.expect(1, "schema add orders-value 3.avsc", "").await.stderr, &[refused.trim_end()]);
@@ -119,10 +122,11 @@ async fn a_check_finds_old_versions_and_the_records_that_a_schema_cannot_read() 
     assert_has(&warned, &["compatible (BACKWARD)\nwarnings for version 1", "Order.note"]);
     let checked = site.expect(1, "schema check orders-value 3.avsc --records 9 --json", "").await;
     let records = checked.stdout.parse::<Value>().unwrap()["records"].take();
-    assert_eq!(select(&records, &["checked", "failed", "skipped"]), json!([8, 1, 1]));
+    assert_eq!(select(&records, &["checked", "failed", "skipped", "isSample"]), json!([8, 1, 1, true]));
     assert_eq!(rows(&records["versions"], &["version", "checked", "failed"]), json!([[2, 7, 0], [1, 1, 1]]));
     let all = site.expect(1, "schema check orders-value 3.avsc --records 1000", "").await.stdout;
     assert_has(&all, &["203 records of orders: 3 fail", "3 records, 3 fail, first at 1:0"]);
+    assert!(!all.contains("sample"), "{all}");
     site.run("schema check orders-value 2.avsc --records 1000").await;
 
     assert_has(
@@ -241,6 +245,8 @@ async fn imports_are_registered_and_the_output_of_consume_is_input_for_produce()
         assert_eq!(rows(&added["imports"], &["subject", "version"]), json!([[import, 1]]));
         assert_has(&site.run(&format!("schema check {subject} {file}")).await.stdout, &["this is version 1"]);
         assert_has(&site.run(&format!("schema get --id {}", added["id"])).await.stderr, &[&subject, import]);
+        let referenced = site.expect(1, &format!("schema delete {import} --dry-run"), "").await.stderr;
+        assert_has(&referenced, &[&format!("version 1 of `{subject}` references")]);
 
         let message = if file.ends_with(".proto") { " --message Order" } else { "" };
         let options = format!("--schema {subject}{message} --key-schema all-key -K =");
@@ -338,6 +344,10 @@ async fn a_rejected_record_is_reported_with_its_line_and_path() {
         &["schema validation: rejects records that do not match", "values: subject orders-value"],
     );
     assert!(!site.run("topic describe plain").await.stdout.contains("schema validation"));
+    assert_has(
+        &site.run("topic config plain -c schema.validation.mode=payload").await.stderr,
+        &["no effect"],
+    );
     let valid = json!({"value": {"id": 1, "note": ""}, "valueSchema": "orders-value"});
     let input = format!("{valid}\n{valid}\n{}\n{valid}\n", json!({"value": "\0\0\0\0\u{1}\u{2}\u{8}"}));
     let error = eventually("the leader responds", DEADLINE, async || {
@@ -345,4 +355,6 @@ async fn a_rejected_record_is_reported_with_its_line_and_path() {
         if output.exit == 1 { Ok(output.stderr) } else { Err(output.stderr) }
     });
     assert_has(&error.await, &["line 3: ", "INVALID_RECORD", "value: Order.note", "--schema"]);
+    let logged = site.run("logs brokers --event schemas.invalid_record").await.stdout;
+    assert_has(&logged, &["was rejected", "value: Order.note"]);
 }
