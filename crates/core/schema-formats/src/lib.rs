@@ -10,7 +10,7 @@ mod protobuf;
 mod schema;
 mod steps;
 
-pub use compatibility::{EarlierVersion, check_compatibility};
+pub use compatibility::{EarlierVersion, check_compatibility, check_each_version};
 pub use error::{InvalidPayload, InvalidSchema};
 pub use framing::{Framed, InvalidFraming, KEY_SCHEMA_HEADER, VALUE_SCHEMA_HEADER};
 pub use schema::{ReferencedSchema, Schema, TextForm, imports};

@@ -19,6 +19,9 @@ use crate::{
     steps::OutOfSteps,
 };
 
+/// The memory that the parsers of Avro and JSON Schema fill in one microsecond.
+const BYTES_PER_MICROSECOND: usize = 200;
+
 /// A schema that another one uses, under the name in its reference.
 #[derive(Debug, Clone, Copy)]
 pub struct ReferencedSchema<'a> {
@@ -150,6 +153,15 @@ impl Schema {
         of_any_format!(self, it => it.memory_bytes())
     }
 
+    /// Estimates the time that [`parse`](Self::parse) has taken, in microseconds.
+    pub(crate) fn parsing_micros(&self) -> usize {
+        match &self.0 {
+            // It keeps little of what it has parsed.
+            Parsed::Protobuf(it) => it.parsing_work,
+            Parsed::Avro(_) | Parsed::Json(_) => self.memory_bytes() / BYTES_PER_MICROSECOND,
+        }
+    }
+
     /// Returns the name that `RecordNameStrategy` uses: the full name of the Avro type or of the
     /// record's Protobuf message, or the `title` of a JSON Schema.
     pub fn record_name(&self, record: &Framed<'_>) -> Option<String> {
@@ -240,13 +252,19 @@ impl Schema {
         steps: &mut Steps,
     ) -> Result<(), InvalidPayload> {
         match (&self.0, &writer.0) {
-            (Parsed::Avro(reader), Parsed::Avro(writer)) => reader.check_reads(writer, record.payload(), steps),
+            (Parsed::Avro(reader), Parsed::Avro(writer)) => {
+                reader.check_reads(writer, record.payload(), steps)
+            }
             (Parsed::Protobuf(reader), Parsed::Protobuf(writer)) => {
                 let (indexes, payload) = record.indexed_payload()?;
                 reader.check_reads(writer, &indexes, payload, steps)
             }
             (Parsed::Json(reader), Parsed::Json(_)) => reader.validate(record.payload(), steps),
-            _ => Err(InvalidPayload::whole(format!("the record is {}, not {}", writer.format(), self.format()))),
+            _ => Err(InvalidPayload::whole(format!(
+                "the record is {}, not {}",
+                writer.format(),
+                self.format()
+            ))),
         }
     }
 

@@ -24,6 +24,14 @@ impl Steps {
         Self { left: proportional.saturating_add(100_000).min(8_000_000) }
     }
 
+    /// Returns the budget for a batch that a producer has sent in `bytes`. The size after
+    /// decompression is not known in advance, and valid records of a large union need many steps.
+    /// The second term lets a large batch exceed the maximum of `for_payloads`.
+    pub fn for_batch(bytes: usize) -> Self {
+        let proportional = u64::try_from(bytes).unwrap_or(u64::MAX).saturating_mul(16);
+        Self { left: Self::for_payloads(bytes.saturating_mul(256)).left.saturating_add(proportional) }
+    }
+
     /// Whether a call has failed because it needed more steps.
     pub fn is_exhausted(&self) -> bool {
         self.left == 0

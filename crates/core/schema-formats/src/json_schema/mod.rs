@@ -124,7 +124,8 @@ impl JsonSchema {
 
     fn check(&self, json: &str, steps: &mut Steps) -> Result<(), Refusal> {
         steps.take(text::parsing_steps(json))?;
-        let value = text::parse(json).map_err(|reason| Refusal::Invalid(InvalidPayload::whole(reason)))?;
+        let value = text::check_memory(json).and_then(|()| text::parse(json));
+        let value = value.map_err(|reason| Refusal::Invalid(InvalidPayload::whole(reason)))?;
         self.validator.validate(&self.graph, &value, steps)
     }
 }

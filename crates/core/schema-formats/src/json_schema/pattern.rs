@@ -187,62 +187,93 @@ struct Size {
     width: u64,
     /// The number of characters, if it is the same for all matches.
     length: Option<u64>,
+    /// The characters that a match can have, as a set of [`char_bits`].
+    chars: u128,
+    /// The characters after the last place that all matches with the same start have in common. If
+    /// there are none, they all end at one place, as those of `[a-z]+@` do.
+    open_end: u128,
+}
+
+/// Returns a bit for each ASCII character in the range. All other characters share bit 0.
+fn char_bits(first: u32, last: u32) -> u128 {
+    (first..=last.min(127)).fold(u128::from(last > 127), |bits, it| bits | (1 << it))
 }
 
 fn measure(hir: &Hir) -> Size {
-    let single = |units, length| Size { units, positions: 1, width: 1, length: Some(length) };
+    let single = |units, length, chars| Size {
+        units,
+        positions: 1,
+        width: 1,
+        length: Some(length),
+        chars,
+        open_end: 0,
+    };
     match hir.kind() {
-        HirKind::Empty | HirKind::Look(_) => single(1, 0),
+        HirKind::Empty | HirKind::Look(_) => single(1, 0, 0),
         HirKind::Literal(literal) => {
             let length = String::from_utf8_lossy(&literal.0).chars().count() as u64;
-            Size { positions: length, ..single(literal.0.len() as u64, length) }
+            let chars = literal.0.iter().fold(0, |bits, &it| bits | char_bits(it.into(), it.into()));
+            Size { positions: length, ..single(literal.0.len() as u64, length, chars) }
         }
-        HirKind::Class(Class::Unicode(class)) if class.is_ascii() => {
-            single(1 + class.ranges().len() as u64 / 4, 1)
+        HirKind::Class(Class::Unicode(class)) => {
+            let count = class.ranges().len() as u64;
+            let chars = class.iter().fold(0, |bits, it| bits | char_bits(it.start().into(), it.end().into()));
+            single(if class.is_ascii() { 1 + count / 4 } else { 8 + 2 * count }, 1, chars)
         }
-        HirKind::Class(Class::Unicode(class)) => single(8 + 2 * class.ranges().len() as u64, 1),
-        HirKind::Class(Class::Bytes(_)) => single(8, 1),
+        HirKind::Class(Class::Bytes(_)) => single(8, 1, u128::MAX),
         HirKind::Capture(capture) => measure(&capture.sub),
-        HirKind::Repetition(repetition) => {
-            let (inner, count) =
-                (measure(&repetition.sub), u64::from(repetition.max.unwrap_or(repetition.min).max(1)));
-            let positions = inner.positions.saturating_mul(count).saturating_add(1);
-            Size {
-                units: inner.units.saturating_add(1).saturating_mul(count),
-                positions,
-                width: if inner.length.is_some_and(|it| it > 0) {
-                    inner.width.saturating_add(1)
-                } else {
-                    positions
-                },
-                length: inner
-                    .length
-                    .filter(|_| repetition.max == Some(repetition.min))
-                    .and_then(|it| it.checked_mul(count)),
-            }
+        HirKind::Repetition(repetition) => measure(&repetition.sub).repeated(repetition.min, repetition.max),
+        HirKind::Concat(parts) => {
+            parts.iter().map(measure).reduce(Size::followed_by).unwrap_or_else(|| single(1, 0, 0))
         }
-        HirKind::Concat(parts) | HirKind::Alternation(parts) => {
-            let is_sequence = matches!(hir.kind(), HirKind::Concat(_));
-            let combine = |first: Size, next: Size| {
-                let (width, length) = match first.length {
-                    _ if !is_sequence => (
-                        first.width.saturating_add(next.width),
-                        first.length.filter(|_| first.length == next.length),
-                    ),
-                    Some(length) if length > 0 && next.length != Some(0) => {
-                        (first.width.max(next.width), next.length.and_then(|it| it.checked_add(length)))
-                    }
-                    Some(length) => (
-                        first.width.saturating_add(next.width),
-                        next.length.and_then(|it| it.checked_add(length)),
-                    ),
-                    None => (first.width.saturating_add(next.positions), None),
-                };
-                let (units, positions) =
-                    (first.units.saturating_add(next.units), first.positions.saturating_add(next.positions));
-                Size { units, positions, width, length }
-            };
-            parts.iter().map(measure).reduce(combine).unwrap_or_else(|| single(1, 0))
+        HirKind::Alternation(parts) => {
+            parts.iter().map(measure).reduce(Size::or).unwrap_or_else(|| single(1, 0, 0))
+        }
+    }
+}
+
+impl Size {
+    fn repeated(self, min: u32, max: Option<u32>) -> Self {
+        let (count, is_exact) = (u64::from(max.unwrap_or(min).max(1)), max == Some(min));
+        let positions = self.positions.saturating_mul(count).saturating_add(1);
+        let has_one_active_copy = max == Some(1) || (self.open_end == 0 && self.chars != 0);
+        Self {
+            units: self.units.saturating_add(1).saturating_mul(count),
+            positions,
+            width: if has_one_active_copy { self.width.saturating_add(1) } else { positions },
+            length: self.length.filter(|_| is_exact).and_then(|it| it.checked_mul(count)),
+            chars: self.chars,
+            open_end: if is_exact && self.open_end == 0 { 0 } else { self.chars },
+        }
+    }
+
+    fn or(self, other: Self) -> Self {
+        let (length, chars) = (self.length.filter(|_| self.length == other.length), self.chars | other.chars);
+        Self {
+            units: self.units.saturating_add(other.units),
+            positions: self.positions.saturating_add(other.positions),
+            width: self.width.saturating_add(other.width),
+            length,
+            chars,
+            open_end: if length.is_some() { 0 } else { chars },
+        }
+    }
+
+    fn followed_by(self, next: Self) -> Self {
+        // Only the first character after the open end can begin a separator.
+        let is_separator = next.length.is_some_and(|it| it > 0) && next.chars & self.open_end == 0;
+        let (width, open_end) = match self.length {
+            Some(1..) if next.length != Some(0) => (self.width.max(next.width), next.open_end),
+            _ if self.open_end == 0 || is_separator => (self.width.saturating_add(next.width), next.open_end),
+            _ => (self.width.saturating_add(next.positions), self.open_end | next.chars),
+        };
+        Self {
+            units: self.units.saturating_add(next.units),
+            positions: self.positions.saturating_add(next.positions),
+            width,
+            length: self.length.zip(next.length).and_then(|(first, next)| first.checked_add(next)),
+            chars: self.chars | next.chars,
+            open_end,
         }
     }
 }

@@ -9,6 +9,35 @@ use crate::{NESTING_MAX, ordered_json::Json};
 /// The most characters of a name or a value in a message.
 const EXCERPT_CHARS: usize = 120;
 
+/// The most memory for the values of one payload, in bytes.
+const TREE_BYTES_MAX: usize = 128 << 20;
+
+/// The memory of a parsed object and of a parsed array with few members, and of any further value.
+const OBJECT_BYTES: usize = 640;
+const ARRAY_BYTES: usize = 144;
+const VALUE_BYTES: usize = 64;
+
+/// Refuses a payload whose values would need too much memory. A few kilobytes can decompress to
+/// millions of arrays.
+pub(super) fn check_memory(text: &str) -> Result<(), String> {
+    let bytes = |token| match token {
+        "{" => OBJECT_BYTES,
+        "[" => ARRAY_BYTES,
+        "," | ":" => VALUE_BYTES,
+        _ => 0,
+    };
+    if text.len() <= TREE_BYTES_MAX / OBJECT_BYTES {
+        return Ok(());
+    }
+    match tokens(text).map(bytes).sum::<usize>() {
+        ..=TREE_BYTES_MAX => Ok(()),
+        needed => Err(format!(
+            "the JSON values need {needed} bytes of memory; the maximum is {TREE_BYTES_MAX}. Send smaller \
+             records"
+        )),
+    }
+}
+
 /// Parses a schema or a payload.
 pub(super) fn parse(text: &str) -> Result<Value, String> {
     // The parser of `Value` reads the string after a certain key as more JSON, without a limit on

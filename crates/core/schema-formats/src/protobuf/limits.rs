@@ -32,6 +32,8 @@ const DECLARATION_WORK: usize = 8;
 /// Counts the work that the libraries will do for all files of one schema.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Budget {
+    /// All work so far.
+    pub(super) total: usize,
     linear: usize,
     option_values: usize,
     defaults: usize,
@@ -90,10 +92,10 @@ impl Budget {
             (self.extensions.len(), self.most_ranges, 256),
             (self.defaults, self.largest_enum, 128),
         ];
-        let total = searches.iter().fold(self.linear, |sum, (count, length, per_unit)| {
+        self.total = searches.iter().fold(self.linear, |sum, (count, length, per_unit)| {
             sum.saturating_add(count * length / per_unit)
         });
-        if total <= WORK_MAX {
+        if self.total <= WORK_MAX {
             return Ok(());
         }
         Err("the schema and its imports are too complex; the maximum is about 40,000 fields, or fewer with \

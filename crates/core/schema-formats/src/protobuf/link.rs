@@ -11,6 +11,7 @@ use prost_reflect::{
 use super::{
     builtin,
     limits::Budget,
+    print::camel_case,
     qualified,
     source::{self, Source},
 };
@@ -29,6 +30,8 @@ pub(super) struct Linked {
     /// The syntax and the imports as declared. In `file`, the imports include the indirect ones.
     pub(super) header: FileDescriptorProto,
     pub(super) protoc_indexes: BTreeMap<String, usize>,
+    /// All work of the linker, in the units of [`Budget`].
+    pub(super) work: usize,
 }
 
 #[derive(Debug)]
@@ -37,6 +40,8 @@ pub(super) struct Linker<'a> {
     /// The imported files.
     pool: DescriptorPool,
     budget: Budget,
+    /// The sum of the budgets of all calls.
+    work: usize,
     /// For each file in the pool, the positions in `names` of itself and of all its public imports.
     exports: BTreeMap<String, BTreeSet<usize>>,
     names: Vec<String>,
@@ -50,6 +55,7 @@ impl<'a> Linker<'a> {
             references: usable.map(|it| (it.name, it.text)).collect(),
             pool: DescriptorPool::new(),
             budget: Budget::new(),
+            work: 0,
             exports: BTreeMap::new(),
             names: Vec::new(),
         }
@@ -73,7 +79,8 @@ impl<'a> Linker<'a> {
             weak_dependency: source.file.weak_dependency.clone(),
             ..header(SERIALIZED_NAME, &source.file, source.file.dependency.clone())
         };
-        Ok(Linked { file, header, protoc_indexes: source.protoc_indexes })
+        self.work += self.budget.total;
+        Ok(Linked { file, header, protoc_indexes: source.protoc_indexes, work: self.work })
     }
 
     /// Adds files to the pool, each after its imports.
@@ -139,8 +146,39 @@ fn header(name: &str, file: &FileDescriptorProto, dependency: Vec<String>) -> Fi
 
 fn add(pool: &mut DescriptorPool, name: &str, source: &Source, imports: Vec<String>) -> Result<(), String> {
     let encoded = source.received.clone().unwrap_or_else(|| source.file.encode_to_vec());
-    let encoded = source::with_header(&encoded, &header(name, &source.file, imports))?;
+    let mut header = header(name, &source.file, imports);
+    if header.syntax.is_some() && must_be_linked_as_proto2(&source.file) {
+        header.syntax = Some("proto2".to_owned());
+    }
+    let encoded = source::with_header(&encoded, &header)?;
     pool.decode_file_descriptor_proto(encoded.as_slice()).map_err(|error| describe(&error, &source.file))
+}
+
+/// Whether a file declares proto3. In a pool, only such a file has the field `syntax`, but its
+/// value can be proto2; see [`must_be_linked_as_proto2`].
+pub(super) fn is_proto3(file: &FileDescriptor) -> bool {
+    file.file_descriptor_proto().syntax.is_some()
+}
+
+/// In proto3, `prost-reflect` refuses fields that differ only in case and underscores, such as `id`
+/// and `_id`. Current versions of `protoc` refuse only equal JSON names.
+fn must_be_linked_as_proto2(file: &FileDescriptorProto) -> bool {
+    let (mut open, mut enums) = (Vec::from_iter(&file.message_type), Vec::from_iter(&file.enum_type));
+    let mut has_similar_fields = false;
+    while let Some(message) = open.pop() {
+        let has_duplicates = |form: fn(&str) -> String| {
+            let names: BTreeSet<_> = message.field.iter().map(|field| form(field.name())).collect();
+            names.len() < message.field.len()
+        };
+        if has_duplicates(camel_case) {
+            return false;
+        }
+        has_similar_fields |= has_duplicates(|name| name.replace('_', "").to_ascii_lowercase());
+        open.extend(&message.nested_type);
+        enums.extend(&message.enum_type);
+    }
+    // This is the library's only other rule for proto3, and it must still refuse such an enum.
+    has_similar_fields && enums.iter().all(|it| it.value.first().is_some_and(|value| value.number() == 0))
 }
 
 /// Puts the name of the faulty declaration before an error.

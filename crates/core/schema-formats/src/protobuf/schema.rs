@@ -32,6 +32,8 @@ pub(crate) struct ProtobufSchema {
     flaw: Option<String>,
     model: Model,
     tree: MessageTree,
+    /// In units of about 1 µs.
+    pub(crate) parsing_work: usize,
 }
 
 pub(crate) fn imports(text: &str) -> Result<Vec<String>, InvalidSchema> {
@@ -78,6 +80,7 @@ impl ProtobufSchema {
             normal_form: print::file(linked, Style::Normal)?,
             flaw: linked.used_reserved_name(),
             tree: MessageTree::of(linked, &model),
+            parsing_work: linked.work,
             model,
             text,
         })

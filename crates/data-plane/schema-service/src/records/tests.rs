@@ -6,7 +6,7 @@ use common::{
     Offset, PartitionId, TopicName,
     schemas::SchemaFormat::{Avro, Json, Protobuf},
 };
-use record_batch::{Batch, BatchBuilder, NewRecord, RecordHeader};
+use record_batch::{Batch, BatchBuilder, Compression, NewRecord, RecordHeader};
 use record_service::decoding::{PageDecoder, RecordView};
 use replica_manager::partition::{Decompression, PartitionError, SchemaCheck};
 use serde_json::{Value, json};
@@ -148,6 +148,15 @@ async fn a_cached_id_without_the_subject_is_a_miss() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn another_context_cannot_replace_the_subject_of_the_default_one() {
+    let (owner, cache) = registry();
+    owner.add(":.staging:orders-value", 9, Avro, r#""bytes""#);
+    owner.state().versions.last_mut().unwrap().0.is_shadowed = true;
+    let found = faults(&cache, &[VALUES], &values(&[framed(9, b"anything")])).await;
+    assert_faults(&found, &[(0, "value: schema 9 is not a version of subject `orders-value`")]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn record_name_strategies_check_the_subject_of_each_message() {
     let batch =
         values(&[framed(1, &[2]), framed(2, &[0]), framed(2, &[2, 2]), framed(3, b"7"), framed(4, &[0])]);
@@ -158,7 +167,7 @@ async fn record_name_strategies_check_the_subject_of_each_message() {
         owner.add(&format!("{prefix}Count"), 3, Json, COUNT);
         let found =
             faults(&cache, &[VALUES, ("confluent.value.subject.name.strategy", strategy)], &batch).await;
-        let sent = format!("value: schema 2 is not a version of subject `{prefix}shop.Sent`");
+        let sent = format!("value: schema 2 is not a version of subject `{prefix}NAME`, where NAME");
         assert_faults(&found, &[(2, &sent), (4, "value: schema 4 ")]);
     }
 }
@@ -176,6 +185,21 @@ async fn errors_and_requests_are_limited_for_each_batch() {
     assert_faults(&faults(&cache, &[VALUES], &values(&many)).await, &[(149, "value: the registry has no")]);
     let found = faults(&cache, &[VALUES, PAYLOAD], &values(&vec![framed(4, &HUGE_ARRAY); 3])).await;
     assert_eq!(found[0].0, 0, "{found:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_steps_grow_with_the_batch_and_a_compressed_batch_can_be_split() {
+    let (_, cache) = registry();
+    // An array of 8,192 nulls.
+    let nulls = framed(4, &[0x80, 0x80, 1, 0]);
+    let mut large = values(&vec![nulls.clone(); 1_000]);
+    large.record(0, Some(&vec![0; 100_000]), None);
+    assert_eq!(run(&cache, "orders", &[VALUES, PAYLOAD], &large).await, Ok(0));
+
+    let mut compressed = BatchBuilder::new(Compression::Zstd);
+    compressed.record(0, None, Some(&nulls)).record(0, None, Some(&framed(4, &HUGE_ARRAY)));
+    let error = run(&cache, "orders", &[VALUES, PAYLOAD], &compressed).await.unwrap_err();
+    assert!(format!("{error:?}").contains("DecompressedTooLarge"), "{error:?}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -215,7 +239,7 @@ async fn records_are_decoded_or_shown_as_bytes_with_the_reason() {
         framed(9, &[]),
     ]);
     batch.record(0, Some(&7_i64.to_be_bytes()), Some(b"text"));
-    let records = page(SchemaDecoder::new(&cache, "orders", |_| true), &batch).await;
+    let records = page(SchemaDecoder::new(&cache, "orders", |_| true, |_| true), &batch).await;
     let column = |name: &str| records.iter().map(|record| record[name].clone()).collect::<Value>();
     assert_eq!(column("valueFormat"), json!(["decoded", "decoded", "decoded", "base64", "text", "text"]));
     assert_eq!(column("value").as_array().unwrap()[..3], [json!({"n": 1}), json!({"n": 1}), json!(7)]);
@@ -229,7 +253,7 @@ async fn records_are_decoded_or_shown_as_bytes_with_the_reason() {
     assert_eq!([&schemas[5], &records[5]["keySchema"]], [&Value::Null; 2]);
 
     owner.state().is_down = true;
-    let records = page(SchemaDecoder::new(&cache, "orders", |_| true), &batch).await;
+    let records = page(SchemaDecoder::new(&cache, "orders", |_| true, |_| true), &batch).await;
     assert_eq!(records[0]["value"], json!({"n": 1}));
     assert_eq!(records[4]["valueSchema"]["error"], "schema 9 cannot be loaded: no owner");
 }
@@ -238,22 +262,26 @@ async fn records_are_decoded_or_shown_as_bytes_with_the_reason() {
 async fn decoding_needs_a_subject_that_the_client_may_read() {
     let (owner, cache) = registry();
     let schema = async || {
-        let decoder = SchemaDecoder::new(&cache, "orders", |subject| subject.name() == "public");
+        let decoder = SchemaDecoder::new(&cache, "orders", |subject| subject.name() == "public", |_| true);
         page(decoder, &values(&[framed(1, &[2])])).await[0]["valueSchema"].take()
     };
     assert_eq!(
         schema().await,
-        json!({"id": 1, "error": "decoding needs Read on a subject that has schema 1"})
+        json!({"id": 1, "error": "decoding needs Read on a subject that has schema 1, and on its references"})
     );
     owner.add("public", 1, Avro, ORDER);
     assert_eq!(schema().await, json!({"id": 1, "subject": "public", "version": 1, "schemaType": "AVRO"}));
+    let without_references = SchemaDecoder::new(&cache, "orders", |_| true, |_| false);
+    assert!(
+        page(without_references, &values(&[framed(1, &[2])])).await[0]["valueSchema"]["error"].is_string()
+    );
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_page_ends_before_the_record_that_uses_up_its_steps() {
     let (_, cache) = registry();
     let decode = async |records: &[Vec<u8>]| {
-        page(SchemaDecoder::new(&cache, "orders", |_| true), &values(records)).await
+        page(SchemaDecoder::new(&cache, "orders", |_| true, |_| true), &values(records)).await
     };
     // An array of a million nulls.
     let records = [framed(1, &[2]), framed(4, &[0x80, 0x89, 0x7a, 0]), framed(1, &[2])];
@@ -268,7 +296,8 @@ async fn a_dead_letter_is_decoded_in_the_context_of_its_original_topic() {
     let (headers, mut batch) =
         ([RecordHeader { key: b"topic", value: Some(b"imported") }], BatchBuilder::default());
     batch.push(&NewRecord { value: Some(&framed(1, b"17")), headers: &headers, ..NewRecord::default() });
-    let records = page(SchemaDecoder::new(&cache, "dlq", |_| true).with_topic_header("topic"), &batch).await;
+    let records =
+        page(SchemaDecoder::new(&cache, "dlq", |_| true, |_| true).with_topic_header("topic"), &batch).await;
     assert_eq!(
         [&records[0]["value"], &records[0]["valueSchema"]["subject"]],
         [&json!(17), &json!(":.eu:imported-value")]

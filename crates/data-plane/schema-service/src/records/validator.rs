@@ -8,7 +8,7 @@ use common::{
 };
 use futures_util::{FutureExt as _, future::BoxFuture};
 use http_api::schemas::{ContextName, Subject};
-use record_batch::{BatchError, Record, RecordStream};
+use record_batch::{BatchError, Compression, Record, RecordStream};
 use replica_manager::partition::{
     BatchValidation, INVALID_RECORDS_MAX, InvalidRecord, RecordValidator, ValidationEffort, ValidationVerdict,
 };
@@ -64,9 +64,10 @@ impl BatchValidation for BatchCheck {
     ) -> Result<ValidationVerdict, BatchError> {
         let (is_quick, mut steps) = match effort {
             ValidationEffort::Quick => (true, Steps::for_payloads(0)),
-            ValidationEffort::Full { bytes } => (false, Steps::for_payloads(bytes)),
+            ValidationEffort::Full { bytes } => (false, Steps::for_batch(bytes)),
         };
         let (mut invalid, mut index, mut has_skipped) = (Vec::new(), 0, false);
+        let codec = records.header().attributes.compression()?;
         while let Some(record) = records.next() {
             let record = record?;
             for side in &mut self.sides {
@@ -80,6 +81,11 @@ impl BatchValidation for BatchCheck {
                     Err(Fault::Invalid(reason)) if !steps.is_exhausted() => reason,
                     Err(Fault::Invalid(_)) if is_quick => return Ok(ValidationVerdict::NeedsThread),
                     Err(Fault::Invalid(reason)) if index == 0 => reason,
+                    // This becomes MESSAGE_TOO_LARGE, after which Java's producer splits the batch.
+                    Err(Fault::Invalid(_)) if codec != Compression::None && invalid.is_empty() => {
+                        let limit = records.decompressed_bytes();
+                        return Err(BatchError::DecompressedTooLarge { codec, limit });
+                    }
                     Err(Fault::Invalid(_)) => {
                         "the records up to this one need too much work; send smaller batches".to_owned()
                     }
@@ -148,9 +154,11 @@ impl SideCheck {
             SubjectNameStrategy::Record => Some(String::new()),
             SubjectNameStrategy::TopicRecord => Some(format!("{topic}-")),
         };
-        // The context does not matter, because consumers find the subject in any context.
+        // Consumers find the subject in any context. The default context takes precedence, or the
+        // writers of any other context could avoid the rules of the topic's subject.
         let in_subject = |schema: &CachedSchema, subject: &Subject| {
-            schema.details.versions.iter().position(|version| version.subject.name() == subject.name())
+            let mut versions = schema.details.versions.iter();
+            versions.position(|version| version.subject.name() == subject.name() && !version.is_shadowed)
         };
         Self {
             side,
@@ -176,7 +184,15 @@ impl SideCheck {
         };
         let subject = record_subject.as_ref().unwrap_or(topic_subject);
         let found = self.registered.get(framed.schema, subject);
-        let (schema, _) = found.map_err(|reason| no_schema(reason, framed.schema, subject))?;
+        let (schema, _) = found.map_err(|reason| match (reason, &self.named) {
+            // The producer can send any id, and may lack the permission to read this name.
+            (NoSchema::NoVersion, Some((prefix, _))) => invalid(format_args!(
+                "schema {} is not a version of subject `{prefix}NAME`, where NAME is the full name of its \
+                 record; register it there",
+                framed.schema
+            )),
+            _ => no_schema(reason, framed.schema, subject),
+        })?;
         match schema.details.schema.schema_type {
             // Its library builds a tree of the document.
             SchemaFormat::Json if self.checks_payload && is_quick => Err(Fault::NeedsThread),

@@ -7,7 +7,7 @@ use coordinator::schemas::{Basis, EarlierSchema};
 use http_api::schemas::{
     CompatibilityResult, RegistryCode, RegistryError, SchemaRequest, Subject, VersionSelector,
 };
-use schema_formats::{EarlierVersion, Schema, Steps, check_compatibility};
+use schema_formats::{Schema, Steps, check_each_version};
 
 use super::{SchemaService, parsing::parse};
 
@@ -64,25 +64,24 @@ impl SchemaService {
 /// Parses the earlier versions, and compares them with `new`. It blocks.
 pub(super) fn compare(new: &Schema, basis: &Basis) -> CompatibilityReport {
     let Basis { level, policy, .. } = *basis;
-    let mut parsed = Vec::with_capacity(basis.earlier.len());
-    for (index, EarlierSchema { version, schema, references }) in basis.earlier.iter().enumerate() {
+    let mut invalid = None;
+    let parsed = basis.earlier.iter().enumerate().map_while(|(index, earlier)| {
+        let EarlierSchema { version, schema, references } = earlier;
         let references = references.as_ref().map_err(ToString::to_string);
         match references.and_then(|it| parse(schema.format, &schema.text, it).map_err(|error| error.0)) {
-            Ok(schema) => parsed.push((*version, schema)),
+            Ok(schema) => Some(Some((*version, schema))),
             Err(reason) if index == 0 || level.is_transitive() => {
-                let direction = level.directions().first().copied().unwrap_or(Direction::Backward);
-                let findings = vec![unparsable(*version, &reason)];
-                return CompatibilityReport {
-                    level,
-                    versions: vec![VersionFindings { version: *version, direction, findings }],
-                };
+                invalid = Some((*version, reason));
+                None
             }
-            Err(_) => {}
+            Err(_) => Some(None),
         }
-    }
-    let earlier: Vec<_> =
-        parsed.iter().map(|(version, schema)| EarlierVersion { version: *version, schema }).collect();
-    check_compatibility(new, &earlier, level, policy, &mut Steps::for_comparisons())
+    });
+    let report = check_each_version(new, parsed.flatten(), level, policy, &mut Steps::for_comparisons());
+    let Some((version, reason)) = invalid else { return report };
+    let direction = level.directions().first().copied().unwrap_or(Direction::Backward);
+    let findings = vec![unparsable(version, &reason)];
+    CompatibilityReport { level, versions: vec![VersionFindings { version, direction, findings }] }
 }
 
 fn unparsable(version: i32, reason: &str) -> SchemaFinding {

@@ -1,11 +1,15 @@
 //! Input that is made to exhaust time, memory or the stack. Tests run on 2 MiB of stack.
 
-use common::schemas::{CompatibilityLevel::Full, CompatibilityPolicy::Strict};
+use common::schemas::{
+    CompatibilityLevel::{Full, FullTransitive},
+    CompatibilityPolicy::Strict,
+};
 
 use super::{
     compatibility::{check, codes},
     *,
 };
+use crate::check_each_version;
 
 fn assert_refused(schema: &str, payload: &str, expected: &str) {
     let error = validate(&parse(schema), payload).unwrap_err();
@@ -82,4 +86,39 @@ fn comparisons_visit_each_pair_once_and_have_a_bounded_stack() {
     assert_eq!(compare(250, "{'anyOf':[NEXT,NEXT]}"), "MAXIMUM_DECREASED");
     assert_eq!(compare(300, "{'anyOf':[NEXT,NEXT]}"), "COMPARISON_TOO_COMPLEX");
     assert_eq!(compare(300, "{'not':NEXT}"), "COMPARISON_TOO_COMPLEX");
+}
+
+#[test]
+fn patterns_with_separators_need_few_steps() {
+    let cases = [
+        (r"^[a-z._]{1,64}@[a-z.-]{1,255}\\.[a-z]{2,63}$", "firstname.lastname@example.com"),
+        (r"^([a-z]([a-z-]{0,61}[a-z])?\\.){1,10}[a-z]{2,63}$", "web.eu-west.internal.example.com"),
+    ];
+    for (pattern, text) in cases {
+        let schema = parse(&format!("{{'items':{{'pattern':'{pattern}'}}}}"));
+        assert_eq!(validate(&schema, &format!("[{}]", join(200, |_| format!("'{text}'")))), Ok(()));
+    }
+    // These patterns have no separator, so many states are active.
+    for pattern in ["^[ab]*a[ab]{2000}c", "^([ab]{1,40}a){1,50}c", "^(c|[ab]*)a[ab]{2000}c"] {
+        let payload = format!("'{}'", "ab".repeat(10_000));
+        assert_refused(&format!("{{'pattern':'{pattern}'}}"), &payload, "too much work");
+    }
+}
+
+#[test]
+fn a_payload_is_refused_before_its_values_fill_the_memory() {
+    assert_refused("{}", &format!("[{}0]", "{'':0},".repeat(200_000)), "bytes of memory; the maximum is");
+    assert_eq!(validate(&parse("{}"), &format!("'{}'", "{".repeat(300_000))), Ok(()));
+}
+
+#[test]
+fn a_check_ends_when_its_versions_take_too_long_to_parse() {
+    let schema = parse("{'allOf':[{'pattern':'.{2700}'},{'pattern':'.{2701}'}]}");
+    for (level, expected) in [(FullTransitive, "COMPARISON_TOO_COMPLEX"), (Full, "")] {
+        let mut count = 0;
+        let earlier = (1..10_000).map(|version| (version, &schema)).inspect(|_| count += 1);
+        let report = check_each_version(&schema, earlier, level, Strict, &mut Steps::for_comparisons());
+        assert_eq!(codes(&report), expected);
+        assert!((10..50).contains(&count), "{count}");
+    }
 }

@@ -27,7 +27,7 @@ const QUICK_BYTES_MAX: usize = 2 << 20;
 const RECORD_BYTES_MAX: usize = 16 << 20;
 const DECOMPRESSED_BYTES_MAX: usize = 64 << 20;
 
-/// The size of compressed records is not known in advance. Their budget assumes this ratio.
+/// The size of compressed records is not known in advance. Their memory assumes this ratio.
 const COMPRESSION_RATIO: usize = 256;
 
 /// The memory for the tree of a JSON document: for each of its bytes, and at most.
@@ -86,7 +86,7 @@ pub trait BatchValidation: Send {
 pub enum ValidationEffort {
     /// It runs on a thread that serves connections.
     Quick,
-    /// It may block, in proportion to the size of the records.
+    /// It may block, in proportion to the size of the batch as it was sent.
     Full { bytes: usize },
 }
 
@@ -193,7 +193,7 @@ fn full_effort(batch: &Batch<'_>, mode: ValidationMode) -> (ValidationEffort, us
         window => (batch.bytes().len().saturating_mul(COMPRESSION_RATIO), window + RECORD_BYTES_MAX),
     };
     let tree_bytes = if mode == ValidationMode::Id { 0 } else { bytes.saturating_mul(TREE_FACTOR) };
-    (ValidationEffort::Full { bytes }, reading_bytes + tree_bytes.min(TREE_BYTES_MAX))
+    (ValidationEffort::Full { bytes: batch.bytes().len() }, reading_bytes + tree_bytes.min(TREE_BYTES_MAX))
 }
 
 fn check(
