@@ -7,7 +7,7 @@
 # of a real one. The drivers for the key services of clouds are removed, so that no test can call one.
 source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 source "$here/registry/install.sh"
-needs go c++
+needs go c++ curl
 module=$build/module-$go_version
 
 # build_tests PACKAGE: builds the tests of a package below schemaregistry/.
@@ -47,9 +47,14 @@ run() {
     done | go tool test2json -t
 }
 
+# The simulated registry checks no compatibility. The tests of migration rules rename fields between
+# major versions, which a real one allows with this setting.
+curl --silent --show-error --fail --noproxy '*' --retry 10 --output /dev/null --request PUT \
+    --data '{"compatibilityGroup": "application.version"}' "$REGISTRY_URL/config/:.__GLOBAL:"
+
 {
     (run . '^TestClient$')
-    for format in "${formats[@]}"; do (run "serde/$format" Serde); done
+    for format in "${formats[@]}"; do (run "serde/$format" ^Test); done
 } >"$out/results.json"
 judge registry-go "confluent-kafka-go $go_version (Go module), package schemaregistry" go "$out/results.json"
 finish

@@ -149,6 +149,11 @@ def test_franz_go():
     run(PROGRAMS / "franz")
 
 
+def test_the_java_client_of_confluent():
+    options = ["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", PROGRAMS.parent / "java/*"]
+    run("java", *options, HERE / "JavaClient.java", URLS)
+
+
 def test_the_registry_client_of_kafkajs():
     run("node", HERE / "peer.js", "kafkajs")
 
