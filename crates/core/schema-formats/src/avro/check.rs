@@ -11,7 +11,11 @@ pub(super) fn check_new(types: &Types) -> Result<(), InvalidSchema> {
     let mut steps = Steps::for_comparisons();
     for checked in types.0.iter().filter(|it| it.named.is_some() && !it.is_referenced()) {
         let owner = checked.full_name();
-        owner.split('.').try_for_each(|part| check_name(part, "the name", owner))?;
+        let mut parts = owner.rsplit('.');
+        check_name(parts.next().unwrap_or_default(), "the name", owner)?;
+        parts
+            .filter(|part| !is_usual_in_namespace(part))
+            .try_for_each(|part| check_name(part, "the name", owner))?;
         checked.aliases().iter().try_for_each(|alias| check_name(split_name(alias).1, "an alias", owner))?;
         match &checked.kind {
             Kind::Enum(it) => {
@@ -35,6 +39,12 @@ pub(super) fn check_new(types: &Types) -> Result<(), InvalidSchema> {
         }
     }
     Ok(())
+}
+
+/// Java does not check namespaces before 1.12, and connectors derive them from the names of servers
+/// and databases, as in `my-server.2024_sales`.
+fn is_usual_in_namespace(part: &str) -> bool {
+    !part.is_empty() && part.chars().all(|it| it.is_alphanumeric() || matches!(it, '_' | '-'))
 }
 
 /// Like Java, this accepts the letters and digits of all scripts.

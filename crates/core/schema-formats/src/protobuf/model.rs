@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use prost_reflect::{
-    Cardinality, EnumDescriptor, FileDescriptor, MessageDescriptor, Syntax,
+    Cardinality, EnumDescriptor, FileDescriptor, MessageDescriptor,
     prost_types::{
         FieldDescriptorProto,
         field_descriptor_proto::{Label as ProtoLabel, Type},
@@ -12,6 +12,7 @@ use prost_reflect::{
 
 use super::{
     builtin,
+    link::is_proto3,
     options::default_literal,
     well_known::WellKnown,
     wire::{Value, WireType},
@@ -271,17 +272,15 @@ fn search<'a, T>(items: &'a [T], positions: &[usize], key: &str, name: fn(&T) ->
 
 impl Message {
     fn of(message: &MessageDescriptor, own: &FileDescriptor, names: &Names<'_>) -> Self {
-        let is_proto3 = |file: FileDescriptor| file.syntax() == Syntax::Proto3;
-        let declared = message.fields().map(|it| Field {
-            has_presence: it.supports_presence(),
-            ..Field::of(it.field_descriptor_proto(), &it.kind(), is_proto3(it.parent_file()), names)
+        let declared = message.fields().map(|it| {
+            Field::of(it.field_descriptor_proto(), &it.kind(), is_proto3(&it.parent_file()), names)
         });
         let extensions = message.extensions().map(|it| Field {
             name: it.json_name().to_owned(),
             json_name: it.json_name().to_owned(),
             has_presence: it.cardinality() != Cardinality::Repeated,
             oneof: None,
-            ..Field::of(it.field_descriptor_proto(), &it.kind(), is_proto3(it.parent_file()), names)
+            ..Field::of(it.field_descriptor_proto(), &it.kind(), is_proto3(&it.parent_file()), names)
         });
         let mut fields: Vec<_> = declared.chain(extensions).collect();
         fields.sort_by_key(|field| field.number);
@@ -371,7 +370,11 @@ impl Field {
             oneof,
             is_packed: wants_packing && label == Label::Repeated && kind.wire_type().is_number(),
             is_proto3,
-            has_presence: false,
+            has_presence: match label {
+                Label::Repeated => false,
+                Label::Implicit => oneof.is_some() || matches!(kind, Kind::Message(_) | Kind::Group(_)),
+                Label::Optional | Label::Required(_) => true,
+            },
             default: default_literal(field),
         }
     }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use prost_reflect::{
     DynamicMessage, EnumDescriptor, ExtensionDescriptor, FieldDescriptor, Kind, MessageDescriptor,
-    OneofDescriptor, ServiceDescriptor, Syntax,
+    OneofDescriptor, ServiceDescriptor,
     prost_types::{
         FieldDescriptorProto,
         field_descriptor_proto::{Label, Type},
@@ -12,7 +12,7 @@ use prost_reflect::{
 };
 
 use super::{
-    link::Linked,
+    link::{Linked, is_proto3},
     model::{Ranges, scalar_name},
     options::{assignments, check_printed_size, default_literal, quoted},
 };
@@ -27,7 +27,7 @@ pub(super) enum Style {
 
 pub(super) fn file(linked: &Linked, style: Style) -> Result<String, String> {
     let file = &linked.file;
-    let is_proto3 = file.syntax() == Syntax::Proto3;
+    let is_proto3 = is_proto3(file);
     let mut printer = Printer { out: String::new(), depth: 0, style, is_proto3 };
     printer.line(&format!("syntax = \"proto{}\";", if is_proto3 { 3 } else { 2 }))?;
     if !file.package_name().is_empty() {

@@ -118,11 +118,18 @@ fn errors_name_the_place_and_the_reason() {
     }
 }
 
+/// confluent-kafka-python#936, ClickHouse#12661
+#[test]
+fn a_namespace_can_have_hyphens_and_leading_digits() {
+    assert_eq!(parse(&order("").replace("shop", "my-server.2024_sales")).check_new(), Ok(()));
+}
+
 #[test]
 fn only_new_schemas_need_valid_names_and_defaults() {
     let cases = [
         (order(r#"{"name":"a-b","type":"int"}"#), r#""a-b" is not valid in a field of "shop.Order""#),
-        (order("").replace("shop", "my-shop"), r#""my-shop" is not valid in the name"#),
+        (order("").replace("shop", "my shop"), r#""my shop" is not valid in the name"#),
+        (order("").replace("Order", "An-Order"), r#""An-Order" is not valid in the name"#),
         (with_field(r#"{"type":"enum","name":"E","symbols":["1"]}"#), r#""1" is not valid in a symbol"#),
         (with_field(r#""int","default":"x""#), r#"invalid default for Order.a: expected int, found "x""#),
         (with_field(r#""string","default":null"#), "expected string, found null"),

@@ -2,8 +2,8 @@
 
 use common::SchemaId;
 
-use super::{parse, proto3, record};
-use crate::{Framed, Schema, Steps};
+use super::{assert_refused, parse, parse_with, proto3, proto3_text, record};
+use crate::{Framed, Schema, Steps, TextForm};
 
 fn steps() -> Steps {
     Steps::for_payloads(1000)
@@ -39,6 +39,23 @@ fn order() -> Schema {
           enum State { NEW = 0; PAID = 1; }
         }"#,
     )
+}
+
+#[test]
+fn fields_of_proto3_can_differ_only_in_case_and_underscores() {
+    let schema = proto3("message M { int32 id = 1; int32 _id = 2; repeated int32 ID = 3; }");
+    let encoded = encode(&schema, r#"{"id":0,"_id":7,"ID":[1,2]}"#).unwrap();
+    assert_eq!(encoded, record(&[0x10, 7, 0x1a, 2, 1, 2]), "zero is omitted, and the list is packed");
+    assert_eq!(decode(&schema, &encoded).unwrap(), r#"{"Id":7,"ID":[1,2]}"#);
+    let from_descriptor = parse(&schema.text(TextForm::Serialized));
+    assert!(from_descriptor.text(TextForm::Stored).starts_with(r#"syntax = "proto3";"#));
+    assert_eq!(from_descriptor.normal_form(), schema.normal_form());
+
+    assert_refused(&proto3_text("message M { int32 a_b = 1; int32 aB = 2; }"), "conflicts with field");
+    assert!(
+        parse_with(&proto3_text("message M { int32 id = 1; int32 _id = 2; enum E { A = 1; } }"), &[])
+            .is_err()
+    );
 }
 
 #[test]
