@@ -25,6 +25,9 @@ const LONG_WORK_BYTES: usize = 64 << 10;
 /// The most characters of a parser's error in a response. It can quote a value.
 const REASON_CHARS_MAX: usize = 300;
 
+/// Some tools on Windows put this before a text in UTF-8.
+const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
+
 /// Reads the body within its user's share of the memory for bodies.
 pub(super) async fn read(
     request: &RegistryRequest,
@@ -39,7 +42,9 @@ pub(super) async fn read(
     let mut reader = BodyReader::new(&request.context.body_memory, &request.parts);
     // Read up to the limit, because a client that is still sending can miss an early response.
     reader.length = reader.length.map(|length| length.min(bytes_max));
-    Ok(reader.read(body, bytes_max).await?)
+    let (bytes, reservation) = reader.read(body, bytes_max).await?;
+    let start = if bytes.starts_with(BYTE_ORDER_MARK) { BYTE_ORDER_MARK.len() } else { 0 };
+    Ok((bytes.slice(start..), reservation))
 }
 
 /// Parses the body of a registration, a lookup or a compatibility test.

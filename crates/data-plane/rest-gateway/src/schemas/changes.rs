@@ -15,7 +15,7 @@ use http_api::{
 };
 use schema_service::{Deleted, Registered};
 
-use super::{Reply, body, json, reads::shown, request::RegistryRequest};
+use super::{Reply, body, json, permissions::FINDINGS_HIDDEN, reads::shown, request::RegistryRequest};
 
 /// Adds a version. Read is enough for a schema that the subject already has.
 pub(super) async fn register(request: &RegistryRequest, body: &[u8]) -> Reply {
@@ -42,7 +42,20 @@ pub(super) async fn register(request: &RegistryRequest, body: &[u8]) -> Reply {
         // This passes in `report` mode.
         permissions.require_subject(Write, &subject)?;
     }
-    Ok(registered(request, service.register(&subject, schema, true, form).await?))
+    let error = match service.register(&subject, schema, true, form).await {
+        Ok(version) => return Ok(registered(request, version)),
+        Err(error) => error,
+    };
+    if let Some(report) = &error.report
+        && !request.sees_findings(&subject, report).await?
+    {
+        let message = format!(
+            "Schema being registered is incompatible with an earlier schema for subject \"{subject}\". \
+             {FINDINGS_HIDDEN}"
+        );
+        return Err(RegistryError::new(error.code, message));
+    }
+    Err(error)
 }
 
 fn registered(request: &RegistryRequest, Registered { version, is_new }: Registered) -> Response {
@@ -109,7 +122,14 @@ pub(super) async fn config(request: &RegistryRequest, body: &[u8]) -> Reply {
             json(&update)
         }
         Method::DELETE => json(&service.delete_config(&scope).await?),
-        _ => json(&service.config(&scope, inherits(request)).await?),
+        _ => {
+            let mut config = service.config(&scope, inherits(request)).await?;
+            // Clients fail on a response without a level.
+            if config.compatibility_level.is_none() && !request.query.details {
+                config.compatibility_level = service.config(&scope, true).await?.compatibility_level;
+            }
+            json(&config)
+        }
     })
 }
 

@@ -1,9 +1,10 @@
 //! The owner of the schema registry and its internal topic.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, time::Duration};
 
 use common::{BrokerId, SchemaId, topic_name::SCHEMA_REGISTRY_TOPIC};
 use futures_util::future::join_all;
+use http::Method;
 use http_api::{
     AlterTopicRequest, CreateTopicRequest,
     schemas::{RegistryQuery, SchemaRequest, Subject},
@@ -15,8 +16,8 @@ use kafka_wire::{
         delete_records::{DeleteRecordsPartition, DeleteRecordsTopic},
     },
 };
-use metadata_client::{HttpClient, RegistryClient, api};
-use serde_json::json;
+use metadata_client::{HttpClient, HttpRequest, RegistryClient, api};
+use serde_json::{Value, json};
 use sim::{SimCluster, scenario, sleep_ms};
 
 use crate::support::{
@@ -126,5 +127,23 @@ fn the_first_write_creates_a_topic_that_clients_cannot_change() {
         let topics = vec![DeleteRecordsTopic { name: SCHEMA_REGISTRY_TOPIC.into(), partitions }];
         let trimmed = broker.call(2, &DeleteRecordsRequest { topics, timeout_ms: 5_000 }).await;
         assert_eq!(trimmed.topics[0].partitions[0].error_code, ErrorCode::INVALID_TOPIC_EXCEPTION);
+    });
+}
+
+/// rp#12654, rp#12892. A second deletion of `latest` would delete another version.
+#[test]
+fn a_deletion_without_a_response_from_the_owner_has_an_unknown_outcome() {
+    scenario(async |cluster| {
+        BrokerFixture::start(cluster, &[]).await;
+        client(cluster, 101).register(&subject("a"), &schema(1)).await.unwrap();
+        cluster.start_brokers(&[102], &[]).await;
+        // This opens the connection on which broker 102 forwards the deletion.
+        client(cluster, 102).register(&subject("a"), &schema(2)).await.unwrap();
+        cluster.partition(101, 102).await;
+        let url = format!("{}/subjects/a/versions/latest", cluster.url(102));
+        let deletion = HttpRequest::new(Method::DELETE, url).timeout(Duration::from_secs(60));
+        let response = HttpClient::default().send(deletion).await.unwrap();
+        let code = response.json::<Value>().unwrap()["error_code"].take();
+        assert_eq!((response.status.as_u16(), code), (504, json!(50002)));
     });
 }

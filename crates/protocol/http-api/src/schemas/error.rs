@@ -152,7 +152,11 @@ impl RegistryError {
 
     /// The text is not a version.
     pub fn invalid_version(text: impl Display) -> Self {
-        let message = format!("Invalid version '{text}': use a number from 1 to {}, or \"latest\"", i32::MAX);
+        let message = format!(
+            "The specified version '{text}' is not a valid version id. \
+             Use a number from 1 to {}, or \"latest\".",
+            i32::MAX
+        );
         Self::new(RegistryCode::INVALID_VERSION, message)
     }
 

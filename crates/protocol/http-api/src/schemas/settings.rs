@@ -16,7 +16,10 @@ const UNSUPPORTED: [&str; 5] =
     ["alias", "defaultMetadata", "overrideMetadata", "defaultRuleSet", "overrideRuleSet"];
 
 fn find_unsupported(other: &BTreeMap<String, JsonTree>) -> Vec<&'static str> {
-    let is_set = |JsonTree(value): &JsonTree| !value.is_null() && value != "";
+    let is_set = |JsonTree(value): &JsonTree| match value {
+        Value::Object(members) => !members.is_empty(),
+        other => !other.is_null() && other != "",
+    };
     UNSUPPORTED.into_iter().filter(|name| other.get(*name).is_some_and(is_set)).collect()
 }
 

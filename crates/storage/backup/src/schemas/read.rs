@@ -177,7 +177,9 @@ impl SchemaRegistry {
             contexts.map(Scope::Context).chain(subjects.iter().cloned().map(Scope::Subject)).collect();
         let reads = stream::iter(scopes).map(async |scope| {
             let inherits = matches!(scope, Scope::Context(_));
-            let found = self.find(&format!("{}?defaultToGlobal={inherits}", path(&scope))).await?;
+            // Without `details`, our registry adds an inherited level to the settings of a subject.
+            let path = format!("{}?defaultToGlobal={inherits}&details=true", path(&scope));
+            let found = self.find(&path).await?;
             Ok((scope, found))
         });
         reads.buffered(CONCURRENT_REQUESTS).try_collect().await

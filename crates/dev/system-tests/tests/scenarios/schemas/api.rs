@@ -103,6 +103,7 @@ async fn each_broker_serves_the_api_of_confluents_registry() {
     lists_and_contexts(&brokers).await;
     invalid_requests(&brokers).await;
     deletions_and_settings(&brokers).await;
+    settings_always_have_a_level(&brokers).await;
     media_types_and_errors_of_other_layers(&brokers).await;
     the_client_for_other_registries(&brokers).await;
     metrics(&brokers).await;
@@ -279,7 +280,7 @@ async fn invalid_requests(brokers: &Brokers) {
         (register, &json!({"schema": "{"}), 42201, "Invalid schema"),
         (register, &json!({"schema": {"type": "long"}}), 42201, "Invalid schema"),
         (register, &json!({"schema": "\"long\"", "schemaType": "XML"}), 42201, "Invalid schema"),
-        ("GET /subjects/first/versions/0", &none, 42202, "Invalid version"),
+        ("GET /subjects/first/versions/0", &none, 42202, "The specified version '0' is not a valid"),
         ("PUT /config", &json!({"compatibility": "SIDEWAYS"}), 42203, "Invalid compatibility level"),
         ("PUT /mode", &json!({"mode": "SLEEP"}), 42204, "Invalid mode"),
         ("PUT /config/first", &json!({"alias": "crowd"}), 42205, "The setting `alias`"),
@@ -301,7 +302,7 @@ async fn invalid_requests(brokers: &Brokers) {
 
 async fn deletions_and_settings(brokers: &Brokers) {
     let none = Value::Null;
-    let update = json!({"compatibility": "none", "alias": null, "future": 1});
+    let update = json!({"compatibility": "none", "alias": null, "defaultMetadata": {}, "future": 1});
     assert_eq!(brokers.succeed("PUT /config/old", &update).await, json!({"compatibility": "NONE"}));
     brokers.register("old", &empty("One")).await;
     let id = brokers.register("old", &empty("Two")).await["id"].take();
@@ -331,6 +332,15 @@ async fn deletions_and_settings(brokers: &Brokers) {
     one.refuse(&format!("GET /schemas/ids/{id}"), &none, 40403, "Schema").await;
 }
 
+/// The registry client of KafkaJS reads the level before each registration.
+async fn settings_always_have_a_level(brokers: &Brokers) {
+    let mut settings = json!({"compatibilityPolicy": "LENIENT"});
+    brokers.succeed("PUT /config/lenient", &settings).await;
+    assert_eq!(brokers.get("/config/lenient?details=true").await, settings);
+    settings["compatibilityLevel"] = "BACKWARD".into();
+    assert_eq!(brokers.get("/config/lenient").await, settings);
+}
+
 async fn media_types_and_errors_of_other_layers(brokers: &Brokers) {
     for accepted in ["application/json", "application/vnd.schemaregistry+json"] {
         let response = brokers.request("GET /schemas/types").header("accept", accepted).send().await.unwrap();
@@ -345,6 +355,9 @@ async fn media_types_and_errors_of_other_layers(brokers: &Brokers) {
         let request = kind.into_iter().fold(request, |request, kind| request.header("content-type", kind));
         assert_eq!(request.send().await.unwrap().status(), 200, "{kind:?}");
     }
+    let with_byte_order_mark = format!("\u{feff}{}", empty("Crowd"));
+    let response = brokers.request("POST /subjects/crowd").body(with_byte_order_mark).send().await.unwrap();
+    assert_eq!(response.status(), 200);
     let response =
         brokers.request("GET /subjects").header("host", "schema-registry:8081").send().await.unwrap();
     assert_eq!(response.status(), 403);
