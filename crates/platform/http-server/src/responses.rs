@@ -14,7 +14,7 @@ use axum::{
 use bytes::Bytes;
 use common::pool::{Charge, Class, Owner, Pool, PoolUsage};
 use http::{Method, Response, Uri};
-use http_api::{ErrorCode, paths, rights};
+use http_api::{ErrorCode, paths, rights, schemas::paths::is_registry_path};
 use hyper::body::Frame;
 use runtime::{connections::current_client, cpu};
 use tokio::time::{Sleep, sleep};
@@ -64,7 +64,10 @@ impl ResponseMemory {
         let may_refuse = || {
             let route = rights::find_request(method.as_str(), uri.path()).map(|(template, _)| template);
             if size.is_some() {
-                return method.is_safe() || route.is_some_and(|it| LEASING_ROUTES.contains(&it));
+                // A lookup or a registration returns a stored schema, and can be repeated.
+                return method.is_safe()
+                    || (method == Method::POST && is_registry_path(uri.path()))
+                    || route.is_some_and(|it| LEASING_ROUTES.contains(&it));
             }
             // A streamed listing already holds its first page.
             method.is_safe() && route.is_some_and(|it| it != paths::KV_KEY && !UNLIMITED_ROUTES.contains(&it))

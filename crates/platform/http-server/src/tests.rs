@@ -54,6 +54,7 @@ async fn server(limits: HttpLimits) -> (Tasks, SocketAddr) {
         .route("/hello", get(|| async { "hello" }))
         .route("/slow", get(|| async { tokio::time::sleep(SHORT * 4).await }))
         .route("/large", get(|| async { vec![0_u8; LARGE_BYTES] }))
+        .route("/subjects/large", post(|| async { vec![0_u8; LARGE_BYTES] }))
         .route("/panic", get(panicking_handler))
         .route("/length", post(|body: Bytes| async move { body.len().to_string() }))
         .merge(livez);
@@ -248,6 +249,9 @@ async fn unread_responses_count_against_the_share_of_their_client() {
     let (mut unread, mut second) = (Client::connect(address).await, Client::connect(address).await);
     assert!(unread.get("/large").await.starts_with("HTTP/1.1 200 OK"));
     assert!(second.get("/large").await.starts_with("HTTP/1.1 503"));
+    second.read_until("}").await;
+    second.send("POST /subjects/large HTTP/1.1\r\nhost: localhost\r\ncontent-length: 0\r\n\r\n").await;
+    assert!(second.read_until("\r\n\r\n").await.starts_with("HTTP/1.1 503"), "a lookup of a schema");
     second.read_until("}").await;
     assert!(second.get("/hello").await.starts_with("HTTP/1.1 200 OK"));
     unread.0.read_exact(&mut vec![0; LARGE_BYTES]).await.unwrap();

@@ -208,6 +208,18 @@ impl Registry {
         self.subjects_that_reference(keys.iter().collect())
     }
 
+    /// Returns the subjects that these versions reference, directly or indirectly.
+    pub fn referenced_subjects(&self, subject: &Subject, numbers: &[i32]) -> BTreeSet<Subject> {
+        let key = |version: &i32| SubjectVersion { subject: subject.clone(), version: *version };
+        let (mut pending, mut found) = (numbers.iter().map(key).collect::<Vec<_>>(), BTreeSet::new());
+        while let Some(SubjectVersion { subject, version }) = pending.pop() {
+            let Some(StoredVersion { schema, .. }) = self.get(&subject, version) else { continue };
+            let referenced = schema.referenced_versions(subject.context());
+            pending.extend(referenced.filter(|it| found.insert(it.clone())));
+        }
+        found.into_iter().map(|it| it.subject).collect()
+    }
+
     pub(super) fn subjects_that_reference<'a>(
         &'a self,
         mut pending: Vec<&'a SubjectVersion>,

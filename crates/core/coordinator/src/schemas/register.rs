@@ -237,6 +237,12 @@ impl Registry {
         let mut records = self.add_schema(id_in(subject, id), schema);
         records.push(Record::Version(key, Some(state)));
         self.check_room(&records)?;
+        if let Some(user) = &added.state.user {
+            self.check_share(user, &records)?;
+        }
+        if !subject.context().is_default() && !self.next_ids.contains_key(subject.context()) {
+            self.check_reserve()?;
+        }
         Ok((Registration::Added(added), records))
     }
 
@@ -296,7 +302,12 @@ impl Registry {
         let known = self.schemas.get(&ContextId { context: context.clone(), id: *id })?;
         let reason =
             || format!("GUID {} already has another schema, id {id} in context '{context}'", schema.guid);
-        (!known.is_same(schema)).then(reason)
+        // Outside of its own context, a reference to the same version needs a qualifier.
+        let is_same_elsewhere = (known.format, &known.text, &known.attachments)
+            == (schema.format, &schema.text, &schema.attachments)
+            && known.references.iter().map(|it| &it.name).eq(schema.references.iter().map(|it| &it.name))
+            && known.referenced_versions(context).eq(schema.referenced_versions(key.subject.context()));
+        (!known.is_same(schema) && !is_same_elsewhere).then(reason)
     }
 
     /// Returns the records that make sure that an id exists, and is never assigned again.

@@ -12,6 +12,12 @@ use super::{Attachment, Record, StoredSchema, Version, index::Index};
 /// The largest size of the registry, in bytes.
 pub(super) const REGISTRY_BYTES_MAX: usize = 256 << 20;
 
+/// The part of the registry that new settings and contexts cannot use. They count for no user.
+const RESERVED_BYTES: usize = REGISTRY_BYTES_MAX / 8;
+
+/// A user can hold this many times as much as remains free, as in the other memory pools.
+const SHARE_FACTOR: usize = 3;
+
 /// The memory of an entry of a map, with its entries in indexes, apart from the names.
 const ENTRY_BYTES: usize = 1024;
 
@@ -50,11 +56,21 @@ pub struct Registry {
     pub(super) by_fingerprint: Index<(ContextName, String), SchemaId>,
     versions: usize,
     pub(super) bytes: usize,
+    /// The size of the versions that each user has added. Each version counts with its schema.
+    bytes_by_user: BTreeMap<Arc<str>, usize>,
 }
 
 impl Registry {
     /// Applies a record. It checks nothing, because compaction may have removed earlier records.
     pub fn apply(&mut self, record: Record) {
+        let affected: Vec<SubjectVersion> = match &record {
+            Record::Schema(key, schema) if self.schemas.get(key) != schema.as_ref() => {
+                self.uses.get(key).cloned().collect()
+            }
+            Record::Version(key, _) => vec![key.clone()],
+            _ => Vec::new(),
+        };
+        self.count_for_users(&affected, false);
         self.bytes += size_of(&record);
         let replaced = match record {
             Record::NextId(context, id) => {
@@ -79,6 +95,22 @@ impl Registry {
             Record::Mirror(name) => Some(Record::Mirror(std::mem::replace(&mut self.mirror, name))),
         };
         self.bytes -= replaced.as_ref().map_or(0, size_of);
+        self.count_for_users(&affected, true);
+    }
+
+    /// Adds the size of these versions to that of their users, or subtracts it.
+    fn count_for_users(&mut self, keys: &[SubjectVersion], is_added: bool) {
+        for key in keys {
+            let Some(version) = self.state_of(key).cloned() else { continue };
+            let Some(user) = version.user.clone() else { continue };
+            let id = id_in(&key.subject, version.id);
+            let schema = self.schemas.get(&id).cloned();
+            let bytes =
+                size_of(&Record::Schema(id, schema)) + size_of(&Record::Version(key.clone(), Some(version)));
+            let held = self.bytes_by_user.get(&user).copied().unwrap_or(0);
+            let held = if is_added { held + bytes } else { held.saturating_sub(bytes) };
+            replace(&mut self.bytes_by_user, &user, Some(held).filter(|held| *held > 0));
+        }
     }
 
     /// Ends a replay. Returns the tombstones for schemas without a version, which remain if only a
@@ -114,6 +146,32 @@ impl Registry {
         Err(RegistryError::too_large(format!(
             "The registry would have {bytes} bytes; the maximum is {REGISTRY_BYTES_MAX}. Delete unused \
              subjects permanently."
+        )))
+    }
+
+    /// Checks that `user` may add these records, so that one user cannot fill the registry.
+    pub(super) fn check_share(&self, user: &str, records: &[Record]) -> Result<(), RegistryError> {
+        let added: usize = records.iter().map(size_of).sum();
+        let held = self.bytes_by_user.get(user).copied().unwrap_or(0) + added;
+        let share = SHARE_FACTOR * REGISTRY_BYTES_MAX.saturating_sub(self.bytes + added);
+        if held <= share {
+            return Ok(());
+        }
+        Err(RegistryError::too_large(format!(
+            "The versions of {user} would have {held} bytes; the user's share of the registry is {share}. \
+             Delete unused subjects permanently."
+        )))
+    }
+
+    /// Checks that there is room for a setting or a context.
+    pub(super) fn check_reserve(&self) -> Result<(), RegistryError> {
+        let (bytes, bytes_max) = (self.bytes, REGISTRY_BYTES_MAX - RESERVED_BYTES);
+        if bytes <= bytes_max {
+            return Ok(());
+        }
+        Err(RegistryError::too_large(format!(
+            "The registry has {bytes} bytes; the maximum for new settings and contexts is {bytes_max}. Delete \
+             unused subjects permanently."
         )))
     }
 

@@ -158,10 +158,10 @@ impl StoredSchema {
         self.text == *text && self.references == references
     }
 
-    /// Returns the length of the text, the references and the attachments.
+    /// Returns the length of the escaped text, the references and the attachments.
     pub fn content_bytes(&self) -> usize {
         let references: usize = self.references.iter().map(|it| it.name.len() + it.subject.len()).sum();
-        self.text.bytes
+        self.text.json.len()
             + references
             + self.attachments.metadata.json.len()
             + self.attachments.rule_set.json.len()

@@ -76,9 +76,11 @@ impl Registry {
     pub fn set_config(&self, scope: &Scope, update: ConfigUpdate) -> Decided<()> {
         self.check_writable(scope)?;
         let old = self.configs.get(scope);
+        let group_bytes = |config: &ConfigUpdate| config.compatibility_group.as_ref().map_or(0, String::len);
+        let is_larger = old.is_none_or(|old| group_bytes(old) < group_bytes(&update));
         let records = self.replace_config(scope, old.into_iter().fold(update, merge))?;
-        if old.is_none() && !is_top_level(scope) {
-            self.check_room(&records)?;
+        if is_larger && !is_top_level(scope) {
+            self.check_reserve()?;
         }
         Ok(((), records))
     }
@@ -138,7 +140,7 @@ impl Registry {
         }
         let records = self.replace_mode(scope, Some(mode));
         if !self.modes.contains_key(scope) && !is_top_level(scope) {
-            self.check_room(&records)?;
+            self.check_reserve()?;
         }
         Ok(((), records))
     }

@@ -8,7 +8,7 @@ use common::{Offset, Topic};
 use http_api::{
     ErrorCode, Problem,
     records::{JsonBytes, NewRecord, RequestedFormat, SchemaChoice},
-    schemas::{RegistryCode, RegistryError, SUBJECT_BYTES_MAX, Subject},
+    schemas::{RegistryCode, RegistryError, SUBJECT_BYTES_MAX, SchemaDetails, Subject},
 };
 use record_batch::BatchBuilder;
 use record_service::{decoded_record::DecodedRecord, decoding::PageDecoder, problems};
@@ -38,8 +38,23 @@ const GROWTH_BYTES: usize = 64 << 10;
 
 /// Returns a decoder that uses the schemas which the client may read.
 pub(crate) fn schema_decoder(context: &Context, permissions: &Permissions, topic: &str) -> SchemaDecoder {
-    let permissions = permissions.clone();
-    SchemaDecoder::new(&context.schema_cache, topic, move |subject| permissions.sees_subject(subject))
+    let (reader, follower) = (permissions.clone(), permissions.clone());
+    SchemaDecoder::new(
+        &context.schema_cache,
+        topic,
+        move |subject| reader.sees_subject(subject),
+        move |details| sees_references(&follower, details, None),
+    )
+}
+
+/// Whether the client may read all that a schema references. `subject` has the schema, even if the
+/// cached details lack it.
+fn sees_references(permissions: &Permissions, details: &SchemaDetails, subject: Option<&Subject>) -> bool {
+    let own = || subject.into_iter().chain(details.versions.iter().map(|it| &it.subject));
+    details.referenced.iter().all(|it| {
+        permissions.sees_subject(&it.subject)
+            || permissions.holds_on_version(&it.subject, own().chain(&details.referenced_by))
+    })
 }
 
 /// Returns the decoder for one page, if the client has requested decoded records.
@@ -143,7 +158,12 @@ impl<'a> RecordEncoder<'a> {
         let subject: Subject = subject.parse().map_err(from_registry)?;
         self.permissions.require_subject(Operation::Read, &subject)?;
         let schema = Box::pin(self.context.schema_cache.version(&subject, version)).await;
-        let chosen = Arc::new(ChosenSchema { schema: schema.map_err(from_registry)?, message });
+        let schema = schema.map_err(from_registry)?;
+        // The errors of the encoder name the fields of referenced schemas.
+        if !sees_references(self.permissions, &schema.details, Some(&subject)) {
+            self.permissions.require_references(&schema.details)?;
+        }
+        let chosen = Arc::new(ChosenSchema { schema, message });
         self.schemas.insert(choice.clone(), Arc::clone(&chosen));
         Ok(chosen)
     }

@@ -27,7 +27,7 @@ use axum::{
 use common::{PrincipalName, schemas::SchemaFormat};
 use http_api::{
     ErrorCode, Problem, headers,
-    schemas::{ConfigUpdate, ModeSetting, RegistryCode, RegistryError, routes},
+    schemas::{ConfigUpdate, ModeSetting, RegistryCode, RegistryError, Subject, routes},
 };
 use http_server::{AuditNote, RegistryErrorResponse, refuse};
 use serde::Serialize;
@@ -97,10 +97,20 @@ async fn send_to_owner(request: &RegistryRequest, body: Body) -> Reply {
     if request.parts.method == Method::DELETE
         && request.query.permanent
         && let Ok(subject) = request.subject()
+        && may_have_deleted(request, &subject, &reply)
     {
         request.context.schema_cache.forget(&subject);
     }
     reply
+}
+
+/// Whether a deletion may have taken effect. Other requests must not clear the cache, which
+/// validation needs while the owner changes.
+fn may_have_deleted(request: &RegistryRequest, subject: &Subject, reply: &Reply) -> bool {
+    let status = reply.as_ref().map_or_else(|error| error.code.status(), |it| it.status().as_u16());
+    status == 200
+        || (status == RegistryCode::OUTCOME_UNKNOWN.status()
+            && request.permissions.holds_on_subject(Operation::Delete, subject))
 }
 
 /// Adds the facts to an audit entry that the path of the route lacks.

@@ -3,12 +3,32 @@
 use std::collections::BTreeSet;
 
 use access::Operation::Read;
-use common::schemas::{REFERENCED_BYTES_MAX, REFERENCES_MAX, SchemaReference};
+use common::schemas::{CompatibilityReport, REFERENCED_BYTES_MAX, REFERENCES_MAX, SchemaReference};
 use http_api::schemas::{RegistryError, SchemaVersion, Subject, TextForm, VersionSelector};
 
 use super::request::RegistryRequest;
 
+/// Replaces the findings for a user who may not read them.
+pub(super) const FINDINGS_HIDDEN: &str = "The differences are shown only to users with Read on the subject and on all that its versions reference.";
+
 impl RegistryRequest {
+    /// Whether the user may read the findings, which quote the compared versions and their
+    /// references.
+    pub(super) async fn sees_findings(
+        &self,
+        subject: &Subject,
+        report: &CompatibilityReport,
+    ) -> Result<bool, RegistryError> {
+        let permissions = &self.permissions;
+        if permissions.is_unlimited() || report.versions.is_empty() {
+            return Ok(true);
+        }
+        let numbers = report.versions.iter().map(|it| it.version).collect();
+        let referenced = self.service().referenced_subjects(subject, numbers).await?;
+        let sees = |it: &Subject| permissions.sees_subject(it) || permissions.holds_on_version(it, [subject]);
+        Ok(permissions.sees_subject(subject) && referenced.iter().all(sees))
+    }
+
     /// Whether the ACLs allow reading this version, or with `None` at least one. Records no denial.
     pub(super) async fn holds_version(
         &self,

@@ -10,7 +10,7 @@ use http_api::schemas::{
 };
 use schema_service::Deleted;
 
-use super::{Reply, body, json, request::RegistryRequest};
+use super::{Reply, body, json, permissions::FINDINGS_HIDDEN, request::RegistryRequest};
 
 /// Returns a version with the fields that the request asks for.
 pub(super) fn shown(request: &RegistryRequest, version: SchemaVersion) -> SchemaVersion {
@@ -59,7 +59,15 @@ pub(super) async fn check_compatibility(request: &RegistryRequest, body: &[u8]) 
     request.permissions.require_subject(Read, &subject)?;
     let schema = body::parse_schema(request, body).await?;
     request.require_references(&subject, &schema.references).await?;
-    Ok(json(&request.service().check_compatibility(&subject, version, schema, request.query.verbose).await?))
+    let mut result =
+        request.service().check_compatibility(&subject, version, schema, request.query.verbose).await?;
+    if let Some(report) = &result.report
+        && !request.sees_findings(&subject, report).await?
+    {
+        result.report = None;
+        result.messages = Vec::from_iter((!result.is_compatible).then(|| FINDINGS_HIDDEN.to_owned()));
+    }
+    Ok(json(&result))
 }
 
 pub(super) async fn versions(request: &RegistryRequest) -> Reply {

@@ -6,7 +6,7 @@ use common::schemas::{SchemaFormat, SchemaKey};
 use futures_util::{FutureExt as _, future::BoxFuture};
 use http_api::{
     records::{JsonBytes, RecordSchema},
-    schemas::Subject,
+    schemas::{SchemaDetails, Subject},
 };
 use record_batch::{Record, buffer_bytes_max};
 use record_service::decoding::{DecodedData, RecordDecoder};
@@ -49,18 +49,20 @@ struct SideDecoder {
 
 impl SchemaDecoder {
     /// Creates a decoder for records of `topic`. It uses only schemas that have a subject which the
-    /// client `may_read`.
+    /// client `may_read`, and whose references it `may_follow`. The JSON reveals those, too.
     pub fn new(
         cache: &Arc<SchemaCache>,
         topic: &str,
         may_read: impl Fn(&Subject) -> bool + Clone + Send + Sync + 'static,
+        may_follow: impl Fn(&SchemaDetails) -> bool + Clone + Send + Sync + 'static,
     ) -> Self {
         let select = move |schema: &CachedSchema, expected: &Subject| {
             let versions = || schema.details.versions.iter().enumerate();
             let own =
                 versions().filter(|(_, it)| it.subject.name() == expected.name() && may_read(&it.subject));
             let own = own.max_by_key(|(_, it)| (!it.deleted, it.version));
-            own.or_else(|| versions().find(|(_, it)| may_read(&it.subject))).map(|(index, _)| index)
+            let (index, _) = own.or_else(|| versions().find(|(_, it)| may_read(&it.subject)))?;
+            may_follow(&schema.details).then_some(index)
         };
         let sides = [RecordSide::Key, RecordSide::Value].map(|side| SideDecoder {
             side,
@@ -163,7 +165,9 @@ fn decode(cached: &CachedSchema, version: usize, framed: &Framed<'_>, steps: &mu
 fn no_schema(reason: NoSchema, key: SchemaKey, failure: Option<&str>) -> String {
     match (reason, failure) {
         (NoSchema::Unknown, _) => format!("the registry has no schema {key}"),
-        (NoSchema::NoVersion, _) => format!("decoding needs Read on a subject that has schema {key}"),
+        (NoSchema::NoVersion, _) => {
+            format!("decoding needs Read on a subject that has schema {key}, and on its references")
+        }
         (NoSchema::NotLoaded, Some(failure)) => failure.to_owned(),
         (NoSchema::NotLoaded | NoSchema::TooMany, _) => {
             format!("schema {key} was not loaded, because the page names too many; read fewer records")

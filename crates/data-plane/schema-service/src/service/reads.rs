@@ -131,6 +131,16 @@ impl SchemaService {
         self.store.read(move |registry| Ok(registry.referring_subjects(&subject, version))).await
     }
 
+    /// Returns the subjects that these versions reference, directly or indirectly.
+    pub async fn referenced_subjects(
+        &self,
+        subject: &Subject,
+        numbers: Vec<i32>,
+    ) -> Result<BTreeSet<Subject>, RegistryError> {
+        let subject = subject.clone();
+        self.store.read(move |registry| Ok(registry.referenced_subjects(&subject, &numbers))).await
+    }
+
     /// Returns a version with its text in `form`, or as it is stored if it cannot be parsed.
     pub(super) async fn respond(
         &self,

@@ -39,6 +39,10 @@ pub struct VersionOfSchema {
     pub id: SchemaId,
     /// Whether the version is soft-deleted.
     pub deleted: bool,
+    /// Whether the subject is in another context, although the default one has a live subject with
+    /// this name. Validation does not accept such a version.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_shadowed: bool,
 }
 
 /// A schema that another one uses.

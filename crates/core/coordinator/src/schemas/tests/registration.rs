@@ -223,3 +223,47 @@ fn a_full_subject_or_registry_still_returns_its_schemas_and_deletes() {
     owner.purge("a");
     assert_eq!(owner.register("b", "two"), (2, 1));
 }
+
+#[test]
+fn one_user_cannot_fill_the_registry() {
+    let mut owner = Owner::default();
+    owner.register("a", &"a".repeat(100_000));
+    owner.configure("a", json!({"normalize": true})).unwrap();
+    owner.registry.bytes = REGISTRY_BYTES_MAX - 30_000;
+    assert_eq!(code(owner.try_register("b", &schema("two"))), 42209);
+    assert_eq!(code(owner.configure("b", json!({"normalize": true}))), 42209);
+    assert_eq!(code(owner.configure("a", json!({"compatibilityGroup": "major"}))), 42209);
+    owner.configure("a", json!({"compatibility": "NONE"})).unwrap();
+    let of_another_user = |name: &str| {
+        let (draft, name) = (owner.draft(name, &schema("two")).unwrap(), subject(name));
+        let checked = owner.registry.basis(&name, &draft).ok().map(|basis| check(basis, &draft));
+        owner.registry.register(&name, &draft, checked, 7, Some("User:bob".into()))
+    };
+    assert!(of_another_user("b").is_ok());
+    assert_eq!(code(of_another_user(":.new:b")), 42209);
+    owner.purge("a");
+    assert_eq!(owner.register("b", "two"), (2, 1));
+}
+
+#[test]
+fn a_schema_can_reference_the_same_version_from_two_contexts() {
+    let mut owner = Owner::default();
+    owner.register(":.eu:money", "money");
+    let mut order = referencing("order", &[("money", 1)]);
+    owner.try_register(":.eu:orders", &order).unwrap();
+    order.references[0].subject = ":.eu:money".to_owned();
+    assert_eq!(owner.try_register("orders", &order).unwrap(), (1, 1));
+    assert_eq!(owner.registry.referenced_subjects(&subject("orders"), &[1]), [subject(":.eu:money")].into());
+}
+
+#[test]
+fn a_live_subject_of_the_default_context_shadows_those_of_others() {
+    let mut owner = Owner::default();
+    let is_shadowed = |owner: &Owner, name| owner.details(1, name).unwrap().versions[0].is_shadowed;
+    owner.register(":.eu:a", "one");
+    assert!(!is_shadowed(&owner, ":.eu:a"));
+    owner.register("a", "two");
+    assert!(is_shadowed(&owner, ":.eu:a") && !is_shadowed(&owner, "a"));
+    owner.delete("a", false).unwrap();
+    assert!(!is_shadowed(&owner, ":.eu:a"));
+}

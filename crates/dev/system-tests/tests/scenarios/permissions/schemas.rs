@@ -137,6 +137,7 @@ async fn the_schema_registry_enforces_its_permissions() {
     let registry = Registry::start().await;
     topics_imply_read(&registry).await;
     a_deny_wins(&registry).await;
+    findings_reveal_no_denied_reference(&registry).await;
     responses_name_only_readable_subjects(&registry).await;
     each_route_needs_its_permission(&registry).await;
     changes_are_audited(&registry).await;
@@ -189,6 +190,19 @@ async fn a_deny_wins(registry: &Registry) {
     ] {
         registry.expect(CONSUMER, &format!("GET {path}"), None, 403).await;
     }
+}
+
+async fn findings_reveal_no_denied_reference(registry: &Registry) {
+    let other = record("Other", "int", None);
+    for (subject, is_shown) in [("orders-value", true), ("orders-key", false)] {
+        let line = format!("POST /compatibility/subjects/{subject}/versions/1?verbose=true");
+        let result = registry.expect(CONSUMER, &line, Some(&other), 200).await;
+        assert!(result.contains("\"is_compatible\":false"), "{result}");
+        assert_eq!(result.contains("\"report\""), is_shown, "{result}");
+    }
+    let line = format!("POST /subjects/{PLAIN}/versions");
+    let refusal = registry.expect(&[(Write, Subject, PLAIN)], &line, Some(&other), 409).await;
+    assert!(!refusal.contains("Plain"), "{refusal}");
 }
 
 async fn responses_name_only_readable_subjects(registry: &Registry) {
