@@ -2,7 +2,7 @@
 //!
 //! A caller never joins a request that has been sent: its response could be older than a
 //! registration that the caller has already seen. All callers that arrive in the meantime share the
-//! next request.
+//! next request. Users share none with each other, because a request waits for its user's turn.
 
 use std::{
     collections::BTreeMap,
@@ -13,7 +13,7 @@ use std::{
     time::Duration,
 };
 
-use common::pool::{Owner, Pool};
+use common::pool::{Class, Owner, Pool};
 use futures_util::future::BoxFuture;
 use http_api::schemas::{RegistryCode, RegistryError};
 use runtime::{TaskKind, Tasks, budget::Turns, connections::current_client, lock::abort_if_poisoned};
@@ -74,8 +74,8 @@ fn no_response() -> RegistryError {
 
 type Reply<V> = Option<Result<V, RegistryError>>;
 
-/// For each key that has a task, the callers of its next request.
-type NextRequests<K, V> = Mutex<BTreeMap<K, Option<watch::Sender<Reply<V>>>>>;
+/// For each key and user that has a task, the callers of its next request.
+type NextRequests<K, V> = Mutex<BTreeMap<(K, Owner), Option<watch::Sender<Reply<V>>>>>;
 
 /// Requests that are identified by `K` and return `V`.
 #[derive(Debug)]
@@ -117,13 +117,22 @@ impl<K: Ord + Clone + Send + Sync + 'static, V: Send + Sync + 'static> SharedReq
         Self { limits: Arc::clone(limits), next: Arc::default() }
     }
 
-    /// Joins the next request for `key`. It counts against the client that causes its task.
+    /// Joins the next request of the current client for `key`.
     pub(super) fn start(
         &self,
         key: K,
         send: impl Fn() -> BoxFuture<'static, Result<V, RegistryError>> + Send + 'static,
     ) -> PendingReply<V> {
-        let (owner, class) = current_client();
+        self.start_for(current_client(), key, send)
+    }
+
+    pub(super) fn start_for(
+        &self,
+        (owner, class): (Owner, Class),
+        key: K,
+        send: impl Fn() -> BoxFuture<'static, Result<V, RegistryError>> + Send + 'static,
+    ) -> PendingReply<V> {
+        let key = (key, owner.clone());
         let mut next = abort_if_poisoned(self.next.lock());
         if let Some(callers) = next.get_mut(&key) {
             return PendingReply(callers.get_or_insert_with(|| watch::Sender::new(None)).subscribe());
@@ -134,7 +143,7 @@ impl<K: Ord + Clone + Send + Sync + 'static, V: Send + Sync + 'static> SharedReq
             drop(next);
             let requests = Self { limits: Arc::clone(&self.limits), next: Arc::clone(&self.next) };
             self.limits.tasks.spawn(TaskKind::Request, "schema-request", |_| async move {
-                while requests.send_next(&key, &owner, send()).await {}
+                while requests.send_next(&key, send()).await {}
                 drop(charge);
             });
         }
@@ -142,13 +151,8 @@ impl<K: Ord + Clone + Send + Sync + 'static, V: Send + Sync + 'static> SharedReq
     }
 
     /// Sends the next request for `key`. Returns whether further callers have arrived.
-    async fn send_next(
-        &self,
-        key: &K,
-        owner: &Owner,
-        request: BoxFuture<'_, Result<V, RegistryError>>,
-    ) -> bool {
-        let turn = timeout(REQUEST_TIMEOUT, self.limits.turns.take(owner)).await;
+    async fn send_next(&self, key: &(K, Owner), request: BoxFuture<'_, Result<V, RegistryError>>) -> bool {
+        let turn = timeout(REQUEST_TIMEOUT, self.limits.turns.take(&key.1)).await;
         let callers = abort_if_poisoned(self.next.lock()).get_mut(key).and_then(Option::take);
         if let (Ok(_turn), Some(callers)) = (turn, callers) {
             let reply = timeout(REQUEST_TIMEOUT, request).await.unwrap_or_else(|_| Err(no_response()));

@@ -4,16 +4,18 @@ use std::{sync::Arc, time::Duration};
 
 use common::{
     SchemaId,
+    pool::{Class, Owner},
     schemas::{SchemaFormat::Avro, SchemaKey},
 };
 use futures_util::{FutureExt as _, future::join_all};
 use http_api::schemas::{RegistryCode, Scope, TextForm};
+use runtime::Tasks;
 use tokio::time::{Instant, sleep};
 
 use super::{
     SchemaCache,
     handle::{CACHE_BYTES_MAX, REFRESH_AGE},
-    requests::{MISS_PAUSE, REQUESTS_PER_USER_MAX},
+    requests::{MISS_PAUSE, REQUESTS_PER_USER_MAX, RequestLimits, SharedRequests},
     testing::{FakeOwner, ROUND_TRIP, guid_of},
 };
 
@@ -177,4 +179,17 @@ async fn a_schema_is_parsed_once_and_counts_with_its_parsed_form() {
     let latest = cache.version(&subject, None).await.unwrap();
     assert!(latest.parsed().unwrap_err().starts_with("schema 2 cannot be parsed"));
     assert_eq!(cache.text(&latest, TextForm::Resolved).await.unwrap_err().code, RegistryCode::INVALID_SCHEMA);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_request_never_waits_in_the_queue_of_another_user() {
+    let requests = SharedRequests::new(&Arc::new(RequestLimits::new(&Tasks::new())));
+    let start = |host: u8, key: usize| {
+        let client = (Owner::Network([10, 0, 0, host].into()), Class::Administrator);
+        requests.start_for(client, key, || sleep(ROUND_TRIP).map(Ok).boxed())
+    };
+    for key in 0..=100 {
+        start(1, key);
+    }
+    assert!(start(2, 100).wait(Instant::now() + 2 * ROUND_TRIP).await.is_ok());
 }
