@@ -126,8 +126,11 @@ impl SecureCluster {
         let (status, body) =
             self.send(self.metadata_port(), Sender::Administrator, "POST", paths::TOPICS, Some(&topic)).await;
         assert_eq!(status, 201, "{body}");
-        let port = self.cluster.config().brokers[0].kafka_port.unwrap();
-        let mut client = KafkaConnection(self.administrator.connect(HOST, port).await.unwrap());
+        let mut clients = Vec::new();
+        for broker in &self.cluster.config().brokers {
+            let stream = self.administrator.connect(HOST, broker.kafka_port.unwrap()).await;
+            clients.push(KafkaConnection(stream.unwrap()));
+        }
         let offsets = |group: &str| OffsetCommitRequest {
             group_id: group.into(),
             topics: vec![OffsetCommitRequestTopic {
@@ -147,15 +150,19 @@ impl SecureCluster {
             for (key, key_type) in [(names.group, 0), (names.transactional_id, 1)] {
                 let coordinator =
                     FindCoordinatorRequest { key: key.into(), key_type, ..FindCoordinatorRequest::default() };
-                client.call(3, &coordinator).await;
+                clients[0].call(3, &coordinator).await;
             }
-            let mut errors = vec![client.call(4, &producer).await.error_code];
-            // Users who see only the existing group must not see that it has read the topic.
-            for group in [names.group, EXISTING.group] {
-                errors.push(client.call(8, &offsets(group)).await.topics[0].partitions[0].error_code);
+            // One of the brokers is the coordinator of each request.
+            let mut errors = [const { Vec::new() }; 3];
+            for client in &mut clients {
+                errors[0].push(client.call(4, &producer).await.error_code);
+                // Users who see only the existing group must not see that it has read the topic.
+                for (errors, group) in errors[1..].iter_mut().zip([names.group, EXISTING.group]) {
+                    errors.push(client.call(8, &offsets(group)).await.topics[0].partitions[0].error_code);
+                }
             }
-            errors.retain(|error| !error.is_none());
-            if errors.is_empty() { Ok(()) } else { Err(format!("{errors:?}")) }
+            let exist = errors.iter().all(|errors| errors.iter().any(|error| error.is_none()));
+            if exist { Ok(()) } else { Err(format!("{errors:?}")) }
         })
         .await;
     }
