@@ -192,7 +192,7 @@ pub struct SchemaFinding {
     /// The form in the new schema. Absent if the part is removed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub new: Option<String>,
-    /// What happens to a reader.
+    /// The consequence for a reader.
     pub reason: String,
     /// How to change the new schema.
     pub fix: String,

@@ -73,9 +73,9 @@ impl<'a> Framed<'a> {
 #[inline]
 fn split_id(bytes: &[u8]) -> Result<(SchemaKey, &[u8]), InvalidFraming> {
     let split = match bytes.split_first() {
-        Some((&MAGIC_ID, rest)) => {
-            rest.split_first_chunk().map(|(id, rest)| (SchemaKey::Id(SchemaId(i32::from_be_bytes(*id))), rest))
-        }
+        Some((&MAGIC_ID, rest)) => rest
+            .split_first_chunk()
+            .map(|(id, rest)| (SchemaKey::Id(SchemaId(i32::from_be_bytes(*id))), rest)),
         Some((&MAGIC_GUID, rest)) => rest
             .split_first_chunk()
             .map(|(guid, rest)| (SchemaKey::Guid(SchemaGuid(Uuid::from_bytes(*guid))), rest)),
