@@ -67,9 +67,9 @@ struct SelectedOutput<'a> {
     filter: Filter,
     /// The number of records that may still be printed.
     left: Option<u64>,
-    /// Keeps the last records until [`print_tail`](Self::print_tail).
+    /// Keeps the last records until [`print_tail`](Printer::print_tail).
     tail: Option<Tail>,
-    /// Keeps the records until [`print_latest`](Self::print_latest).
+    /// Keeps the records until [`print_latest`](Printer::print_latest).
     latest: Option<LatestRecords>,
     /// The number of selected records, if only this number is printed.
     counted: Option<u64>,

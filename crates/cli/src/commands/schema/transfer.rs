@@ -23,7 +23,7 @@ use crate::{
 /// The other registry of an import or an export.
 #[derive(Debug, Args)]
 pub(crate) struct TransferArgs {
-    /// URL of the other registry, such as https://registry.example.com
+    /// URL of the other registry, such as `https://registry.example.com`
     url: String,
     /// Client properties with the TLS settings and the login for the other registry [default: no
     /// login]

@@ -1,5 +1,7 @@
 //! The REST API of a broker: valid responses for any request, health and the OpenAPI document.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use http::{HeaderName, HeaderValue, Method};
 use http_api::{ErrorCode, Problem, paths};
@@ -88,7 +90,10 @@ fn a_broker_without_metadata_does_not_report_an_empty_registry() {
     scenario(async |cluster| {
         let broker = broker_without_quorum(cluster).await;
         for path in ["/subjects", "/subjects/a/versions/1", "/schemas/ids/1"] {
-            let response = send(&broker, Method::GET, path, None).await;
+            // The broker looks for the owner for 5 s, which is also the client's default timeout.
+            let mut request = HttpRequest::new(Method::GET, format!("{}{path}", broker.url()));
+            request.timeout = Some(Duration::from_secs(6));
+            let response = HttpClient::default().send(request).await.unwrap();
             let code = response.json::<Value>().unwrap()["error_code"].take();
             assert_eq!((response.status.as_u16(), code), (503, json!(50003)), "{path}");
         }
