@@ -51,8 +51,12 @@ impl ConfigUpdate {
             #[serde(flatten)]
             other: BTreeMap<String, JsonTree>,
         }
-        let Received { update, other } =
+        let Received { mut update, other } =
             serde_json::from_slice(json).map_err(RegistryError::invalid_level)?;
+        // Users copy this name from responses. Ignoring it would leave the level unchanged.
+        if let (None, Some(JsonTree(level))) = (update.compatibility, other.get("compatibilityLevel")) {
+            update.compatibility = lenient::optional_word(level).map_err(RegistryError::invalid_level)?;
+        }
         match find_unsupported(&other).first() {
             Some(name) => Err(RegistryError::not_permitted(format!("The setting `{name}` is not supported"))),
             None => Ok(update),
@@ -124,5 +128,20 @@ impl ModeSetting {
         let JsonTree(body) = serde_json::from_slice(json).map_err(RegistryError::invalid_mode)?;
         let word = body.get("mode").and_then(Value::as_str).unwrap_or_default();
         word.parse().map(|mode| Self { mode }).map_err(RegistryError::invalid_mode)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_name_of_the_level_in_responses_is_an_alias() {
+        let level = |json: &str| ConfigUpdate::from_json(json.as_bytes()).map(|it| it.compatibility);
+        let full = Ok(Some(CompatibilityLevel::Full));
+        assert_eq!(level(r#"{"compatibilityLevel":"full"}"#), full);
+        assert_eq!(level(r#"{"compatibilityLevel":"x","compatibility":"FULL"}"#), full);
+        assert_eq!(level(r#"{"compatibilityLevel":null}"#), Ok(None));
+        assert!(level(r#"{"compatibilityLevel":"x"}"#).is_err());
     }
 }
