@@ -56,7 +56,7 @@ impl<'a> Framed<'a> {
     }
 
     /// Returns the payload of a format without message indexes.
-    pub(crate) fn payload(&self) -> &'a [u8] {
+    pub fn payload(&self) -> &'a [u8] {
         self.rest
     }
 

@@ -13,6 +13,7 @@ mod steps;
 pub use compatibility::{EarlierVersion, check_compatibility, check_each_version};
 pub use error::{InvalidPayload, InvalidSchema};
 pub use framing::{Framed, InvalidFraming, KEY_SCHEMA_HEADER, VALUE_SCHEMA_HEADER};
+pub use json_schema::{JSON_TREE_BYTES_MAX, json_tree_bytes};
 pub use schema::{ReferencedSchema, Schema, TextForm, imports};
 pub use steps::Steps;
 

@@ -158,7 +158,8 @@ impl Schema {
         match &self.0 {
             // It keeps little of what it has parsed.
             Parsed::Protobuf(it) => it.parsing_work,
-            Parsed::Avro(_) | Parsed::Json(_) => self.memory_bytes() / BYTES_PER_MICROSECOND,
+            Parsed::Avro(it) => it.values.max(self.memory_bytes() / BYTES_PER_MICROSECOND),
+            Parsed::Json(_) => self.memory_bytes() / BYTES_PER_MICROSECOND,
         }
     }
 

@@ -32,6 +32,17 @@ impl Steps {
         Self { left: Self::for_payloads(bytes.saturating_mul(256)).left.saturating_add(proportional) }
     }
 
+    /// Returns the steps that are left.
+    pub fn left(&self) -> u64 {
+        self.left
+    }
+
+    /// Returns this budget with at most `steps_max`.
+    #[must_use]
+    pub fn at_most(&self, steps_max: u64) -> Self {
+        Self { left: self.left.min(steps_max) }
+    }
+
     /// Whether a call has failed because it needed more steps.
     pub fn is_exhausted(&self) -> bool {
         self.left == 0

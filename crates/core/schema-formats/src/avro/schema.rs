@@ -27,6 +27,9 @@ use crate::{
 /// The deepest nesting of types with all references inlined. It bounds the recursion.
 pub(super) const RESOLVED_NESTING_MAX: usize = NESTING_MAX + REFERENCES_MAX;
 
+/// The most JSON values in all references. Each schema parses its references again.
+const REFERENCED_VALUES_MAX: usize = 250_000;
+
 const NORMAL: Style = Style { is_normal: true, inlines_references: false, omits_java_string: false };
 
 #[derive(Debug)]
@@ -34,6 +37,13 @@ pub(crate) struct AvroSchema {
     pub(super) types: Types,
     pub(super) root: TypeId,
     stored_text: String,
+    /// The JSON values of the text and its references. Each takes about a microsecond to parse.
+    pub(crate) values: usize,
+}
+
+/// Estimates the number of JSON values in a text.
+fn count_values(text: &str) -> usize {
+    text.bytes().filter(|byte| matches!(byte, b'{' | b'[' | b',')).count()
 }
 
 pub(crate) fn imports(text: &str) -> Result<Vec<String>, InvalidSchema> {
@@ -53,6 +63,12 @@ impl AvroSchema {
     }
 
     fn without_text(text: &str, references: &[ReferencedSchema<'_>]) -> Result<Self, InvalidSchema> {
+        let referenced: usize = references.iter().map(|it| count_values(it.text)).sum();
+        if referenced > REFERENCED_VALUES_MAX {
+            return Err(InvalidSchema(format!(
+                "the references have about {referenced} JSON values; the maximum is {REFERENCED_VALUES_MAX}"
+            )));
+        }
         let mut parser = Parser::default();
         let mut add = |text: &str, is_reference: bool| {
             let root = parser.add(text, is_reference)?;
@@ -67,7 +83,8 @@ impl AvroSchema {
             add(text, true).map_err(|error| InvalidSchema(format!("reference {}: {error}", quoted(name))))?;
         }
         let root = add(text, false)?;
-        let schema = Self { types: parser.finish(), root, stored_text: String::new() };
+        let values = referenced + count_values(text);
+        let schema = Self { types: parser.finish(), root, stored_text: String::new(), values };
         for (levels, inlines, scope) in
             [(NESTING_MAX, false, ""), (RESOLVED_NESTING_MAX, true, " with its references")]
         {

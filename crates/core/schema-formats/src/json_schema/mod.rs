@@ -19,6 +19,7 @@ use std::borrow::Cow;
 use common::schemas::SchemaFinding;
 use serde_json::Value;
 
+pub use self::text::{JSON_TREE_BYTES_MAX, json_tree_bytes};
 use self::{
     graph::Graph,
     resources::Resources,

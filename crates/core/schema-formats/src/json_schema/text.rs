@@ -10,29 +10,38 @@ use crate::{NESTING_MAX, ordered_json::Json};
 const EXCERPT_CHARS: usize = 120;
 
 /// The most memory for the values of one payload, in bytes.
-const TREE_BYTES_MAX: usize = 128 << 20;
+pub const JSON_TREE_BYTES_MAX: usize = 128 << 20;
 
 /// The memory of a parsed object and of a parsed array with few members, and of any further value.
 const OBJECT_BYTES: usize = 640;
 const ARRAY_BYTES: usize = 144;
 const VALUE_BYTES: usize = 64;
 
+/// Returns the memory to reserve for a payload of a JSON Schema, in bytes.
+pub fn json_tree_bytes(json: &[u8]) -> usize {
+    let tree: usize = json.iter().copied().map(token_bytes).sum();
+    (json.len() + tree).min(JSON_TREE_BYTES_MAX)
+}
+
+fn token_bytes(first: u8) -> usize {
+    match first {
+        b'{' => OBJECT_BYTES,
+        b'[' => ARRAY_BYTES,
+        b',' | b':' => VALUE_BYTES,
+        _ => 0,
+    }
+}
+
 /// Refuses a payload whose values would need too much memory. A few kilobytes can decompress to
 /// millions of arrays.
 pub(super) fn check_memory(text: &str) -> Result<(), String> {
-    let bytes = |token| match token {
-        "{" => OBJECT_BYTES,
-        "[" => ARRAY_BYTES,
-        "," | ":" => VALUE_BYTES,
-        _ => 0,
-    };
-    if text.len() <= TREE_BYTES_MAX / OBJECT_BYTES {
+    if text.len() <= JSON_TREE_BYTES_MAX / (OBJECT_BYTES + 1) {
         return Ok(());
     }
-    match tokens(text).map(bytes).sum::<usize>() {
-        ..=TREE_BYTES_MAX => Ok(()),
+    match text.len() + tokens(text).filter_map(|it| it.bytes().next()).map(token_bytes).sum::<usize>() {
+        ..=JSON_TREE_BYTES_MAX => Ok(()),
         needed => Err(format!(
-            "the JSON values need {needed} bytes of memory; the maximum is {TREE_BYTES_MAX}. Send smaller \
+            "the JSON values need {needed} bytes of memory; the maximum is {JSON_TREE_BYTES_MAX}. Send smaller \
              records"
         )),
     }

@@ -38,7 +38,9 @@ use kafka_wire::{
 };
 use record_batch::{BatchHeader, InvalidBatch, ProducerId};
 use replica::Acks;
-use replica_manager::partition::{Partition, PartitionError, PendingAck, ProducedBatch, TopicRef};
+use replica_manager::partition::{
+    Partition, PartitionError, PendingAck, ProducedBatch, TopicRef, ValidationAllowance,
+};
 use runtime::{
     blocking, cpu,
     spans::{self, Span},
@@ -108,13 +110,14 @@ async fn append_all(
     let mut response = ProduceResponse::default();
     let mut pending = Vec::new();
     let mut record_errors = 0;
+    let allowance = &ValidationAllowance::default();
     for (topic_index, (topic, allowed)) in request.topic_data.iter().zip(&topics).enumerate() {
         let mut partition_responses = Vec::with_capacity(topic.partition_data.len());
         for data in &topic.partition_data {
             let begun = begun.remove(&(topic_index, partition_responses.len()));
             let appended = match (allowed, acks) {
                 (Err(code), _) => Err((*code, None)),
-                (Ok(topic), Some(acks)) => append(context, topic, data, begun, acks).await,
+                (Ok(topic), Some(acks)) => append(context, topic, data, begun, acks, allowance).await,
                 (Ok(_), None) => Err((ErrorCode::INVALID_REQUIRED_ACKS, None)),
             };
             let (mut response, ack) = match appended {
@@ -212,6 +215,7 @@ async fn append(
     data: &PartitionProduceData,
     begun: Option<BeginResult>,
     acks: Acks,
+    allowance: &ValidationAllowance,
 ) -> Result<AppendResult, AppendError> {
     let (index, records) = (data.index, &data.records);
     let has_begun = begun.is_some();
@@ -237,7 +241,7 @@ async fn append(
     let batch = detach_batch(batch, context.request_bytes);
     let size_bytes = batch.len() as u64;
     let mut span = spans::start_part("append");
-    let produced = produce(context, &partition, batch, acks, guard.as_ref()).await;
+    let produced = produce(context, &partition, batch, acks, guard.as_ref(), allowance).await;
     if let Some(span) = &mut span {
         describe_append(span, &partition, size_bytes, &produced);
     }
@@ -301,6 +305,7 @@ async fn produce(
     batch: Bytes,
     acks: Acks,
     guard: Option<&TransactionGuard>,
+    allowance: &ValidationAllowance,
 ) -> Result<ProducedBatch, PartitionError> {
     if partition.has_clean_mark() {
         let marked = Arc::clone(partition);
@@ -312,7 +317,7 @@ async fn produce(
     };
     if let Some(settings) = partition.schema_validation() {
         // Boxed, so that other topics do not reserve memory for this future.
-        Box::pin(schemas::validate(context, partition, settings, &batch, &prepared)).await?;
+        Box::pin(schemas::validate(context, partition, settings, &batch, &prepared, allowance)).await?;
     }
     match partition.produce_prepared(prepared, acks, guard) {
         Ok(produced) => Ok(produced),

@@ -80,8 +80,8 @@ pub use serve::{
     produce::ProducedBatch,
     producer_memory::{ProducerPools, RequestKind},
     schemas::{
-        BatchValidation, INVALID_RECORDS_MAX, InvalidRecord, RecordValidator, SchemaCheck, ValidationEffort,
-        ValidationVerdict,
+        BatchValidation, INVALID_RECORDS_MAX, InvalidRecord, RecordValidator, SchemaCheck,
+        ValidationAllowance, ValidationEffort, ValidationVerdict,
     },
     throttle::{Quota, Throttles},
     watchers::{ChangedPartitions, EventMark, Watch},

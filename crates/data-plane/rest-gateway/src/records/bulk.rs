@@ -115,7 +115,7 @@ async fn prepare(
     let parsed = serde_json::from_slice(line);
     let mut record = parsed.map_err(|error| Problem::new(ErrorCode::InvalidRecord, error.to_string()))?;
     encoder.encode(std::slice::from_mut(&mut record), &[None, None]).await?;
-    schemas::validate(context, topic, std::slice::from_ref(&record)).await?;
+    schemas::validate(context, topic, std::slice::from_ref(&record), &encoder.allowance).await?;
     Ok(record)
 }
 

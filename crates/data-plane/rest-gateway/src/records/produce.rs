@@ -99,12 +99,13 @@ async fn produce_json(
         return Err(unsupported_key("a request without `acks: all`").into());
     }
     let identity = idempotency_key.map(|key| ProducerIdentity::of_request(key, topic, &records));
-    RecordEncoder::new(context, permissions).encode(&mut records, &[key_schema, value_schema]).await?;
+    let mut encoder = RecordEncoder::new(context, permissions);
+    encoder.encode(&mut records, &[key_schema, value_schema]).await?;
     // These batches are not shared. Only their leaders know if they are retries, which always pass.
     if let Some(identity) = identity {
         return respond(idempotent::write(&context.records, topic, &records, identity).await);
     }
-    schemas::validate(context, topic, &records).await?;
+    schemas::validate(context, topic, &records, &encoder.allowance).await?;
     respond(write(&context.records, topic, &records, acks).await)
 }
 

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use access::Operation;
 use auth::Permissions;
-use common::{Offset, Topic};
+use common::{Offset, Topic, schemas::SchemaFormat};
 use http_api::{
     ErrorCode, Problem,
     records::{JsonBytes, NewRecord, RequestedFormat, SchemaChoice},
@@ -12,8 +12,10 @@ use http_api::{
 };
 use record_batch::BatchBuilder;
 use record_service::{decoded_record::DecodedRecord, decoding::PageDecoder, problems};
-use replica_manager::partition::{DecompressionJob, InvalidRecord, PartitionError, SchemaCheck};
-use schema_formats::Steps;
+use replica_manager::partition::{
+    DecompressionJob, InvalidRecord, PartitionError, SchemaCheck, ValidationAllowance,
+};
+use schema_formats::{Steps, json_tree_bytes};
 use schema_service::{CachedSchema, SchemaDecoder, SchemaValidator};
 use settings::topic_config::{SchemaValidation, ValidationMode};
 use tokio::{sync::Semaphore, time::Instant};
@@ -43,14 +45,14 @@ pub(crate) fn schema_decoder(context: &Context, permissions: &Permissions, topic
         &context.schema_cache,
         topic,
         move |subject| reader.sees_subject(subject),
-        move |details| sees_references(&follower, details, None),
+        move |details, subject| sees_references(&follower, details, subject),
     )
 }
 
 /// Whether the client may read all that a schema references. `subject` has the schema, even if the
 /// cached details lack it.
-fn sees_references(permissions: &Permissions, details: &SchemaDetails, subject: Option<&Subject>) -> bool {
-    let own = || subject.into_iter().chain(details.versions.iter().map(|it| &it.subject));
+fn sees_references(permissions: &Permissions, details: &SchemaDetails, subject: &Subject) -> bool {
+    let own = || std::iter::once(subject).chain(details.versions.iter().map(|it| &it.subject));
     details.referenced.iter().all(|it| {
         permissions.sees_subject(&it.subject)
             || permissions.holds_on_version(&it.subject, own().chain(&details.referenced_by))
@@ -75,6 +77,8 @@ pub(super) struct RecordEncoder<'a> {
     context: &'a Context,
     permissions: &'a Permissions,
     schemas: BTreeMap<SchemaChoice, Arc<ChosenSchema>>,
+    /// Encoding and validation share it.
+    pub(super) allowance: ValidationAllowance,
 }
 
 struct ChosenSchema {
@@ -92,7 +96,7 @@ struct PendingData {
 
 impl<'a> RecordEncoder<'a> {
     pub(super) fn new(context: &'a Context, permissions: &'a Permissions) -> Self {
-        Self { context, permissions, schemas: BTreeMap::new() }
+        Self { context, permissions, schemas: BTreeMap::new(), allowance: ValidationAllowance::default() }
     }
 
     /// Replaces each key and value that has a schema with its encoded form. Null stays null.
@@ -119,12 +123,24 @@ impl<'a> RecordEncoder<'a> {
             return Ok(());
         }
         let json_bytes: usize = pending.iter().map(|data| data.json.json_bytes()).sum();
-        let memory_bytes = (MEMORY_FACTOR * json_bytes + GROWTH_BYTES).min(MEMORY_BYTES_MAX);
+        if self.allowance.offer(json_bytes).is_none() {
+            return Err(Problem::new(ErrorCode::NotReady, ValidationAllowance::USED_UP));
+        }
+        let documents =
+            pending.iter().filter(|it| it.schema.schema.details.schema.schema_type == SchemaFormat::Json);
+        let tree_bytes = documents.map(|it| json_tree_bytes(it.json.as_json().as_bytes())).max().unwrap_or(0);
+        let memory_bytes = (MEMORY_FACTOR * json_bytes + GROWTH_BYTES).min(MEMORY_BYTES_MAX) + tree_bytes;
+        let sent_bytes = json_bytes + 64 * pending.len();
+        let mut steps = Steps::for_payloads(sent_bytes);
+        let granted = steps.left();
         let partition = &Arc::new(Semaphore::new(1));
         let job = DecompressionJob::Append { memory_bytes, request_bytes: json_bytes, partition };
         let threads = self.context.partitions.services().decompression();
-        let encoded = threads.run(job, move || encode_all(pending, json_bytes)).await;
-        let (encoded, _) = encoded.map_err(|busy| problems::decompression_busy(&busy))?;
+        let encoded = threads.run(job, move || (encode_all(pending, json_bytes, &mut steps), steps)).await;
+        let ((encoded, steps), _) = encoded.map_err(|busy| problems::decompression_busy(&busy))?;
+        let encoded_bytes = |all: &Vec<PendingData>| all.iter().map(|it| it.json.json_bytes()).sum::<usize>();
+        let valid_bytes = encoded.as_ref().map_or(0, |all| sent_bytes + encoded_bytes(all));
+        self.allowance.charge(granted - steps.left(), valid_bytes);
         for PendingData { index, is_key, json, .. } in encoded.map_err(|record| invalid_records(&[record]))? {
             if let Some(record) = records.get_mut(index) {
                 *(if is_key { &mut record.key } else { &mut record.value }) = Some(json);
@@ -160,7 +176,7 @@ impl<'a> RecordEncoder<'a> {
         let schema = Box::pin(self.context.schema_cache.version(&subject, version)).await;
         let schema = schema.map_err(from_registry)?;
         // The errors of the encoder name the fields of referenced schemas.
-        if !sees_references(self.permissions, &schema.details, Some(&subject)) {
+        if !sees_references(self.permissions, &schema.details, &subject) {
             self.permissions.require_references(&schema.details)?;
         }
         let chosen = Arc::new(ChosenSchema { schema, message });
@@ -170,8 +186,11 @@ impl<'a> RecordEncoder<'a> {
 }
 
 /// Replaces the JSON of each key or value with its bytes in base64. Blocks.
-fn encode_all(mut pending: Vec<PendingData>, json_bytes: usize) -> Result<Vec<PendingData>, InvalidRecord> {
-    let mut steps = Steps::for_payloads(json_bytes + 64 * pending.len());
+fn encode_all(
+    mut pending: Vec<PendingData>,
+    json_bytes: usize,
+    steps: &mut Steps,
+) -> Result<Vec<PendingData>, InvalidRecord> {
     let bytes_max = GROWTH_FACTOR * json_bytes + GROWTH_BYTES_PER_RECORD * pending.len() + GROWTH_BYTES;
     let (bytes_max, mut total) = (bytes_max.min(MEMORY_BYTES_MAX / 2), 0);
     for (position, PendingData { index, is_key, json, schema }) in pending.iter_mut().enumerate() {
@@ -181,7 +200,7 @@ fn encode_all(mut pending: Vec<PendingData>, json_bytes: usize) -> Result<Vec<Pe
         };
         let ChosenSchema { schema, message } = &**schema;
         let parsed = schema.parsed().map_err(invalid)?;
-        let bytes = match parsed.encode(schema.details.id, message.as_deref(), json.as_json(), &mut steps) {
+        let bytes = match parsed.encode(schema.details.id, message.as_deref(), json.as_json(), steps) {
             Ok(bytes) => bytes,
             Err(_) if steps.is_exhausted() && position > 0 => {
                 return Err(invalid("the records up to this one need too much work; send fewer".to_owned()));
@@ -202,8 +221,13 @@ fn encode_all(mut pending: Vec<PendingData>, json_bytes: usize) -> Result<Vec<Pe
 /// can include the records of other requests.
 ///
 /// # Errors
-/// Returns INVALID_RECORD, or NOT_READY if the registry does not respond.
-pub(super) async fn validate(context: &Context, topic: &Topic, records: &[NewRecord]) -> Result<(), Problem> {
+/// Returns INVALID_RECORD, or NOT_READY if the registry does not respond or `allowance` is used up.
+pub(super) async fn validate(
+    context: &Context,
+    topic: &Topic,
+    records: &[NewRecord],
+    allowance: &ValidationAllowance,
+) -> Result<(), Problem> {
     let settings = SchemaValidation::new(&topic.configs);
     // The leader reports invalid records, and accepts them.
     if !settings.is_enabled() || settings.mode == ValidationMode::Report {
@@ -214,7 +238,7 @@ pub(super) async fn validate(context: &Context, topic: &Topic, records: &[NewRec
     let mut first = 0;
     while let Some(rest) = records.get(first..).filter(|rest| !rest.is_empty()) {
         let (batch, count) = build_batch(context, topic, rest)?;
-        let check = SchemaCheck { validator, arrived: Instant::now(), request_bytes: batch.len() };
+        let check = SchemaCheck { validator, arrived: Instant::now(), request_bytes: batch.len(), allowance };
         match Box::pin(check.run(&topic.topic_name, settings, &batch.into(), threads)).await {
             Ok(_) => first += count,
             Err(PartitionError::InvalidRecords(mut invalid)) => {

@@ -73,7 +73,7 @@ async fn check_and_commit(
         let topic = context.records.topic(name).await?;
         let encoded = encoder.encode(records, &[key_schema.take(), value_schema.take()]).await;
         encoded.map_err(|problem| problem.with("topicName", name.as_str()))?;
-        schemas::validate(context, &topic, records).await?;
+        schemas::validate(context, &topic, records, &encoder.allowance).await?;
         known.push((topic, records.as_slice()));
     }
     Ok(Json(commit(&context.records, &known).await?))

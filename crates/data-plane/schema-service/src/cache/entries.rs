@@ -7,7 +7,7 @@ use std::{
 };
 
 use common::schemas::SchemaKey;
-use http_api::schemas::{ContextName, SchemaDetails, Scope, Subject, TextForm};
+use http_api::schemas::{ContextName, SchemaDetails, Scope, Subject, TextForm, VersionOfSchema};
 use schema_formats::Schema;
 use tokio::time::Instant;
 
@@ -33,6 +33,9 @@ pub struct CachedSchema {
     pub details: Arc<SchemaDetails>,
     key: SchemaKey,
     details_bytes: usize,
+    /// The indexes of the versions, sorted by the name of their subject. Thousands of subjects can
+    /// share a schema.
+    by_name: Arc<[usize]>,
     /// A refresh keeps it.
     derived: Arc<DerivedForms>,
 }
@@ -46,6 +49,21 @@ struct DerivedForms {
 }
 
 impl CachedSchema {
+    fn new(key: SchemaKey, details: SchemaDetails, derived: Arc<DerivedForms>) -> Self {
+        let mut by_name: Vec<usize> = (0..details.versions.len()).collect();
+        by_name.sort_by_key(|index| name_at(&details, *index));
+        let details_bytes = details_bytes(&details);
+        Self { details: Arc::new(details), key, details_bytes, by_name: by_name.into(), derived }
+    }
+
+    /// Returns the versions whose subject has this name in any context, each with its index.
+    pub fn versions_named(&self, name: &str) -> impl Iterator<Item = (usize, &VersionOfSchema)> {
+        let first = self.by_name.partition_point(|index| name_at(&self.details, *index) < Some(name));
+        let indexes = self.by_name.iter().skip(first);
+        let versions = indexes.filter_map(|index| Some((*index, self.details.versions.get(*index)?)));
+        versions.take_while(move |(_, version)| version.subject.name() == name)
+    }
+
     /// Returns the parsed schema.
     ///
     /// # Errors
@@ -98,9 +116,13 @@ impl CachedSchema {
         Ok(Arc::clone(text.get_or_init(|| schema.text(form).into())))
     }
 
-    fn has_subject(&self, is_wanted: impl Fn(&Subject) -> bool) -> bool {
-        self.details.versions.iter().any(|version| is_wanted(&version.subject))
+    fn has_subject(&self, subject: &Subject) -> bool {
+        self.versions_named(subject.name()).any(|(_, version)| version.subject == *subject)
     }
+}
+
+fn name_at(details: &SchemaDetails, index: usize) -> Option<&str> {
+    details.versions.get(index).map(|version| version.subject.name())
 }
 
 fn name_bytes(subject: &Subject) -> usize {
@@ -141,7 +163,7 @@ impl Entry {
     fn confirmed_for(&self, hint: &Scope) -> Option<Instant> {
         match hint {
             _ if matches!(self.schema.key, SchemaKey::Guid(_)) => Some(self.confirmed_at),
-            Scope::Subject(subject) if self.schema.has_subject(|it| it == subject) => Some(self.confirmed_at),
+            Scope::Subject(subject) if self.schema.has_subject(subject) => Some(self.confirmed_at),
             Scope::Subject(subject) => self.hints.get(subject).copied(),
             Scope::Context(_) | Scope::Global => self.is_in_context_of(hint).then_some(self.confirmed_at),
         }
@@ -160,7 +182,7 @@ impl Entry {
     fn rank(&self, hint: &Scope) -> Option<u8> {
         match hint {
             _ if self.confirmed_for(hint).is_some() => Some(0),
-            Scope::Subject(subject) if self.schema.has_subject(|it| it.name() == subject.name()) => Some(1),
+            Scope::Subject(subject) if self.schema.versions_named(subject.name()).next().is_some() => Some(1),
             _ => self.is_in_context_of(hint).then_some(2),
         }
     }
@@ -221,8 +243,7 @@ impl Entries {
         });
         let (derived, hints) =
             previous.map(|it| (Arc::clone(&it.schema.derived), it.hints)).unwrap_or_default();
-        let details_bytes = details_bytes(&details);
-        let schema = Arc::new(CachedSchema { details: Arc::new(details), key, details_bytes, derived });
+        let schema = Arc::new(CachedSchema::new(key, details, derived));
         if deletions != self.deletions {
             return schema;
         }
@@ -250,11 +271,13 @@ impl Entries {
     pub(super) fn forget(&mut self, subject: &Subject) {
         self.deletions += 1;
         self.remove_all_where(|Entry { schema, .. }| {
-            schema.has_subject(|it| it == subject) || schema.details.referenced_by.contains(subject)
+            schema.has_subject(subject) || schema.details.referenced_by.contains(subject)
         });
     }
 
     /// Counts the memory of a schema again, and evicts the least recently used others if necessary.
+    /// One schema with more than half of the maximum does not count. Otherwise, it and the others
+    /// would evict each other, and each batch would parse it again.
     pub(super) fn resize(&mut self, schema: &CachedSchema) {
         let entry = self.by_key.get_mut(&schema.key).and_then(|it| it.get_mut(&schema.details.context));
         let Some(entry) = entry else { return };
@@ -266,8 +289,14 @@ impl Entries {
         if self.bytes <= self.bytes_max {
             return;
         }
-        let entries = self.by_key.values().flat_map(BTreeMap::values);
-        let mut newest_first: Vec<_> = entries.map(|entry| (entry.last_use, entry.bytes)).collect();
+        let entries = self.by_key.values().flat_map(BTreeMap::values).map(|it| (it.last_use, it.bytes));
+        let small_max = self.bytes_max / 2;
+        let large = entries.clone().filter(|(_, bytes)| *bytes > small_max);
+        let (large_use, large_bytes) = large.max().unwrap_or_default();
+        if self.bytes - large_bytes <= self.bytes_max {
+            return;
+        }
+        let mut newest_first: Vec<_> = entries.filter(|(_, bytes)| *bytes <= small_max).collect();
         newest_first.sort_unstable_by(|a, b| b.cmp(a));
         // The spare room lets many insertions share the cost of one sort.
         let (room, mut total) = (self.bytes_max - self.bytes_max / 8, 0);
@@ -276,7 +305,7 @@ impl Entries {
             total <= room
         });
         let oldest_kept = kept.last().map_or(self.uses, |(last_use, _)| last_use);
-        self.remove_all_where(|entry| entry.last_use < oldest_kept);
+        self.remove_all_where(|it| it.last_use < if it.bytes > small_max { large_use } else { oldest_kept });
     }
 
     fn remove_all_where(&mut self, is_removed: impl Fn(&Entry) -> bool) {

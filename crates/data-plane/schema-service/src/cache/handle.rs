@@ -20,7 +20,7 @@ use super::{
     requests::{PendingReply, RequestLimits, SharedRequests, is_unavailable, retry_until},
 };
 
-/// The memory of all entries, in bytes.
+/// The memory of all entries except one large one, in bytes.
 pub(super) const CACHE_BYTES_MAX: usize = 32 << 20;
 
 /// A read of an older entry starts a refresh, but does not wait for it.

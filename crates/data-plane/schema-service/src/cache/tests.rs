@@ -193,3 +193,29 @@ async fn a_request_never_waits_in_the_queue_of_another_user() {
     }
     assert!(start(2, 100).wait(Instant::now() + 2 * ROUND_TRIP).await.is_ok());
 }
+
+#[tokio::test(start_paused = true)]
+async fn versions_are_found_by_the_name_of_their_subject() {
+    let (owner, cache) = FakeOwner::with_cache();
+    for subject in ["d", "b", "bb", "a", "b"] {
+        owner.add(subject, 1, Avro, "one");
+    }
+    let schema = cache.get(SchemaKey::Id(SchemaId(1)), &Scope::Global).await.unwrap();
+    let indexes = |name| schema.versions_named(name).map(|(index, _)| index).collect::<Vec<_>>();
+    assert_eq!(["a", "b", "c", "d", "e"].map(indexes), [vec![3], vec![1, 4], vec![], vec![0], vec![]]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_schema_that_exceeds_the_cache_stays_beside_the_others() {
+    let (owner, cache) = FakeOwner::with_cache();
+    let large = "x".repeat(CACHE_BYTES_MAX);
+    let is_cached = |id| cache.cached(SchemaKey::Id(SchemaId(id)), &Scope::Global).is_some();
+    for (id, schema) in [(1, "small"), (2, large.as_str()), (3, "small")] {
+        owner.add("a", id, Avro, schema);
+        text(&cache, id, "").await.unwrap();
+    }
+    assert_eq!([1, 2, 3].map(is_cached), [true; 3]);
+    owner.add("a", 4, Avro, &large);
+    text(&cache, 4, "").await.unwrap();
+    assert_eq!([1, 2, 3, 4].map(is_cached), [true, false, true, true]);
+}

@@ -1,14 +1,21 @@
 //! Validation and decoding with real schemas and an owner in memory.
 
-use std::sync::Arc;
+use std::sync::{
+    Arc,
+    atomic::{AtomicUsize, Ordering},
+};
 
 use common::{
     Offset, PartitionId, TopicName,
     schemas::SchemaFormat::{Avro, Json, Protobuf},
 };
+use http_api::schemas::Subject;
 use record_batch::{Batch, BatchBuilder, Compression, NewRecord, RecordHeader};
 use record_service::decoding::{PageDecoder, RecordView};
-use replica_manager::partition::{Decompression, PartitionError, SchemaCheck};
+use replica_manager::partition::{
+    Decompression, PartitionError, RecordValidator as _, SchemaCheck, ValidationAllowance, ValidationEffort,
+    ValidationVerdict,
+};
 use serde_json::{Value, json};
 use settings::topic_config::SchemaValidation;
 use tokio::{sync::Semaphore, time::Instant};
@@ -56,9 +63,19 @@ async fn run(
     settings: &[(&str, &str)],
     batch: &BatchBuilder,
 ) -> Result<usize, PartitionError> {
+    run_in(&ValidationAllowance::default(), cache, topic, settings, batch).await
+}
+
+async fn run_in(
+    allowance: &ValidationAllowance,
+    cache: &Arc<SchemaCache>,
+    topic: &str,
+    settings: &[(&str, &str)],
+    batch: &BatchBuilder,
+) -> Result<usize, PartitionError> {
     let configs = settings.iter().map(|&(name, value)| (name.to_owned(), value.to_owned())).collect();
     let validator = &SchemaValidator(Arc::clone(cache));
-    let check = SchemaCheck { validator, arrived: Instant::now(), request_bytes: 0 };
+    let check = SchemaCheck { validator, arrived: Instant::now(), request_bytes: 0, allowance };
     let (topic, batch) = (TopicName::new(topic).unwrap(), batch.build(Offset(0)).unwrap().into());
     let threads = (&Decompression::default(), &Arc::new(Semaphore::new(1)));
     check.run(&topic, SchemaValidation::new(&configs), &batch, threads).await.map(|reported| reported.len())
@@ -203,6 +220,36 @@ async fn the_steps_grow_with_the_batch_and_a_compressed_batch_can_be_split() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_batches_of_a_request_share_their_steps() {
+    let ((_, cache), allowance) = (registry(), ValidationAllowance::default());
+    let next = async |batch| run_in(&allowance, &cache, "orders", &[VALUES, PAYLOAD], batch).await;
+    let ordinary = values(&vec![framed(1, &[2]); 10]);
+    for _ in 0..2_000 {
+        assert_eq!(next(&ordinary).await, Ok(0));
+    }
+    let mut hostile = BatchBuilder::default();
+    hostile.record(0, Some(&[0; 600]), Some(&framed(4, &HUGE_ARRAY)));
+    assert!(matches!(next(&hostile).await, Err(PartitionError::InvalidRecords(_))));
+    assert_eq!(next(&ordinary).await, Ok(0));
+    let retry = Err(PartitionError::NothingAppended(ValidationAllowance::USED_UP.to_owned()));
+    assert_eq!(next(&hostile).await, retry, "it has not had all of its steps");
+    assert_eq!(next(&ordinary).await, retry);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_json_tree_is_built_only_in_reserved_memory() {
+    let (_, cache) = registry();
+    let batch = values(&[framed(3, format!("[{}0]", "{},".repeat(1_000)).as_bytes())]);
+    assert_eq!(faults(&cache, &[VALUES, PAYLOAD], &batch).await.len(), 1);
+    let configs = [VALUES, PAYLOAD].map(|(name, value)| (name.to_owned(), value.to_owned())).into();
+    let (topic, bytes) = (TopicName::new("orders").unwrap(), batch.build(Offset(0)).unwrap());
+    let mut validation = SchemaValidator(cache).begin(&topic, SchemaValidation::new(&configs));
+    let effort = ValidationEffort::Full { bytes: bytes.len(), steps_max: u64::MAX, tree_bytes: 500_000 };
+    let verdict = validation.check(Batch::split_first(&bytes).unwrap().0.stream(0).unwrap(), effort);
+    assert_eq!(verdict.unwrap(), ValidationVerdict::NeedsMemory(128 << 20));
+}
+
+#[tokio::test(start_paused = true)]
 async fn validation_only_reports_while_the_registry_is_mirrored() {
     let (owner, cache) = registry();
     let batch = values(&[b"text".to_vec()]);
@@ -239,7 +286,7 @@ async fn records_are_decoded_or_shown_as_bytes_with_the_reason() {
         framed(9, &[]),
     ]);
     batch.record(0, Some(&7_i64.to_be_bytes()), Some(b"text"));
-    let records = page(SchemaDecoder::new(&cache, "orders", |_| true, |_| true), &batch).await;
+    let records = page(SchemaDecoder::new(&cache, "orders", |_| true, |_, _| true), &batch).await;
     let column = |name: &str| records.iter().map(|record| record[name].clone()).collect::<Value>();
     assert_eq!(column("valueFormat"), json!(["decoded", "decoded", "decoded", "base64", "text", "text"]));
     assert_eq!(column("value").as_array().unwrap()[..3], [json!({"n": 1}), json!({"n": 1}), json!(7)]);
@@ -253,7 +300,7 @@ async fn records_are_decoded_or_shown_as_bytes_with_the_reason() {
     assert_eq!([&schemas[5], &records[5]["keySchema"]], [&Value::Null; 2]);
 
     owner.state().is_down = true;
-    let records = page(SchemaDecoder::new(&cache, "orders", |_| true, |_| true), &batch).await;
+    let records = page(SchemaDecoder::new(&cache, "orders", |_| true, |_, _| true), &batch).await;
     assert_eq!(records[0]["value"], json!({"n": 1}));
     assert_eq!(records[4]["valueSchema"]["error"], "schema 9 cannot be loaded: no owner");
 }
@@ -262,7 +309,7 @@ async fn records_are_decoded_or_shown_as_bytes_with_the_reason() {
 async fn decoding_needs_a_subject_that_the_client_may_read() {
     let (owner, cache) = registry();
     let schema = async || {
-        let decoder = SchemaDecoder::new(&cache, "orders", |subject| subject.name() == "public", |_| true);
+        let decoder = SchemaDecoder::new(&cache, "orders", |subject| subject.name() == "public", |_, _| true);
         page(decoder, &values(&[framed(1, &[2])])).await[0]["valueSchema"].take()
     };
     assert_eq!(
@@ -271,7 +318,7 @@ async fn decoding_needs_a_subject_that_the_client_may_read() {
     );
     owner.add("public", 1, Avro, ORDER);
     assert_eq!(schema().await, json!({"id": 1, "subject": "public", "version": 1, "schemaType": "AVRO"}));
-    let without_references = SchemaDecoder::new(&cache, "orders", |_| true, |_| false);
+    let without_references = SchemaDecoder::new(&cache, "orders", |_| true, |_, _| false);
     assert!(
         page(without_references, &values(&[framed(1, &[2])])).await[0]["valueSchema"]["error"].is_string()
     );
@@ -281,7 +328,7 @@ async fn decoding_needs_a_subject_that_the_client_may_read() {
 async fn a_page_ends_before_the_record_that_uses_up_its_steps() {
     let (_, cache) = registry();
     let decode = async |records: &[Vec<u8>]| {
-        page(SchemaDecoder::new(&cache, "orders", |_| true, |_| true), &values(records)).await
+        page(SchemaDecoder::new(&cache, "orders", |_| true, |_, _| true), &values(records)).await
     };
     // An array of a million nulls.
     let records = [framed(1, &[2]), framed(4, &[0x80, 0x89, 0x7a, 0]), framed(1, &[2])];
@@ -297,9 +344,35 @@ async fn a_dead_letter_is_decoded_in_the_context_of_its_original_topic() {
         ([RecordHeader { key: b"topic", value: Some(b"imported") }], BatchBuilder::default());
     batch.push(&NewRecord { value: Some(&framed(1, b"17")), headers: &headers, ..NewRecord::default() });
     let records =
-        page(SchemaDecoder::new(&cache, "dlq", |_| true, |_| true).with_topic_header("topic"), &batch).await;
+        page(SchemaDecoder::new(&cache, "dlq", |_| true, |_, _| true).with_topic_header("topic"), &batch)
+            .await;
     assert_eq!(
         [&records[0]["value"], &records[0]["valueSchema"]["subject"]],
         [&json!(17), &json!(":.eu:imported-value")]
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_schema_of_many_topics_counts_once_and_only_the_expected_subject_is_authorized() {
+    let (owner, cache) = registry();
+    let text = format!("{COUNT}{}", " ".repeat(900_000));
+    let topics: Vec<_> = (0..50).map(|number| format!("t{number}")).collect();
+    let mut batch = BatchBuilder::default();
+    for topic in &topics {
+        owner.add(&format!("{topic}-value"), 5, Json, &text);
+        let headers = [RecordHeader { key: b"topic", value: Some(topic.as_bytes()) }];
+        batch.push(&NewRecord { value: Some(&framed(5, b"7")), headers: &headers, ..NewRecord::default() });
+    }
+    assert_eq!(run(&cache, "t7", &[VALUES, PAYLOAD], &values(&[framed(5, b"7")])).await, Ok(0));
+    let checks = Arc::new(AtomicUsize::new(0));
+    let counter = Arc::clone(&checks);
+    let may_read = move |_: &Subject| {
+        counter.fetch_add(1, Ordering::Relaxed);
+        true
+    };
+    let decoder = SchemaDecoder::new(&cache, "dlq", may_read, |_, _| true).with_topic_header("topic");
+    let records = page(decoder, &batch).await;
+    let subjects: Value = records.iter().map(|record| record["valueSchema"]["subject"].clone()).collect();
+    assert_eq!(subjects, topics.iter().map(|topic| format!("{topic}-value")).collect::<Value>());
+    assert_eq!(checks.load(Ordering::Relaxed), topics.len());
 }

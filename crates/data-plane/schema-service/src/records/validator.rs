@@ -12,7 +12,7 @@ use record_batch::{BatchError, Compression, Record, RecordStream};
 use replica_manager::partition::{
     BatchValidation, INVALID_RECORDS_MAX, InvalidRecord, RecordValidator, ValidationEffort, ValidationVerdict,
 };
-use schema_formats::{Framed, Steps};
+use schema_formats::{Framed, JSON_TREE_BYTES_MAX, Steps, json_tree_bytes};
 use settings::topic_config::{SchemaValidation, SubjectNameStrategy, ValidationMode};
 use tokio::time::Instant;
 
@@ -25,6 +25,9 @@ use crate::{CachedSchema, SchemaCache};
 
 /// How long a batch waits for the owner in mode `report`, which accepts it in any case.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The decompressed bytes that cost as much as one step.
+const READ_BYTES_PER_STEP: usize = 64;
 
 /// Validates records with the schemas in a cache.
 #[derive(Debug)]
@@ -39,7 +42,12 @@ impl RecordValidator for SchemaValidator {
         let sides = sides.into_iter().filter(|(_, is_checked, _)| *is_checked);
         let sides =
             sides.map(|(side, _, strategy)| SideCheck::new(&self.0, topic, side, strategy, settings.mode));
-        Box::new(BatchCheck { cache: Arc::clone(&self.0), mode: settings.mode, sides: sides.collect() })
+        Box::new(BatchCheck {
+            cache: Arc::clone(&self.0),
+            mode: settings.mode,
+            sides: sides.collect(),
+            used_steps: 0,
+        })
     }
 }
 
@@ -47,6 +55,7 @@ struct BatchCheck {
     cache: Arc<SchemaCache>,
     mode: ValidationMode,
     sides: Vec<SideCheck>,
+    used_steps: u64,
 }
 
 /// The reason why a key or value has not passed.
@@ -54,32 +63,38 @@ enum Fault {
     Invalid(String),
     NotLoaded,
     NeedsThread,
+    NeedsMemory,
 }
 
-impl BatchValidation for BatchCheck {
-    fn check(
+impl BatchCheck {
+    /// `is_reduced` says that the request has left fewer `steps` than the batch may have.
+    fn check_records(
         &mut self,
-        mut records: RecordStream<'_>,
+        records: &mut RecordStream<'_>,
         effort: ValidationEffort,
+        steps: &mut Steps,
+        is_reduced: bool,
     ) -> Result<ValidationVerdict, BatchError> {
-        let (is_quick, mut steps) = match effort {
-            ValidationEffort::Quick => (true, Steps::for_payloads(0)),
-            ValidationEffort::Full { bytes } => (false, Steps::for_batch(bytes)),
-        };
+        let is_quick = effort == ValidationEffort::Quick;
         let (mut invalid, mut index, mut has_skipped) = (Vec::new(), 0, false);
         let codec = records.header().attributes.compression()?;
         while let Some(record) = records.next() {
             let record = record?;
+            self.used_steps += 1;
             for side in &mut self.sides {
-                let reason = match side.check(&record, is_quick, &mut steps) {
+                let reason = match side.check(&record, effort, steps) {
                     Ok(()) => continue,
                     Err(Fault::NotLoaded) => {
                         has_skipped = true;
                         continue;
                     }
                     Err(Fault::NeedsThread) => return Ok(ValidationVerdict::NeedsThread),
+                    Err(Fault::NeedsMemory) => {
+                        return Ok(ValidationVerdict::NeedsMemory(JSON_TREE_BYTES_MAX));
+                    }
                     Err(Fault::Invalid(reason)) if !steps.is_exhausted() => reason,
                     Err(Fault::Invalid(_)) if is_quick => return Ok(ValidationVerdict::NeedsThread),
+                    Err(Fault::Invalid(_)) if is_reduced => return Ok(ValidationVerdict::NeedsSteps),
                     Err(Fault::Invalid(reason)) if index == 0 => reason,
                     // This becomes MESSAGE_TOO_LARGE, after which Java's producer splits the batch.
                     Err(Fault::Invalid(_)) if codec != Compression::None && invalid.is_empty() => {
@@ -107,6 +122,29 @@ impl BatchValidation for BatchCheck {
             return Ok(ValidationVerdict::NeedsSchemas);
         }
         Ok(ValidationVerdict::Checked(invalid))
+    }
+}
+
+impl BatchValidation for BatchCheck {
+    fn check(
+        &mut self,
+        mut records: RecordStream<'_>,
+        effort: ValidationEffort,
+    ) -> Result<ValidationVerdict, BatchError> {
+        let (own, steps_max) = match effort {
+            ValidationEffort::Quick => (Steps::for_payloads(0), u64::MAX),
+            ValidationEffort::Full { bytes, steps_max, .. } => (Steps::for_batch(bytes), steps_max),
+        };
+        let mut steps = own.at_most(steps_max);
+        let granted = steps.left();
+        let verdict = self.check_records(&mut records, effort, &mut steps, granted < own.left());
+        self.used_steps +=
+            granted - steps.left() + (records.decompressed_bytes() / READ_BYTES_PER_STEP) as u64;
+        verdict
+    }
+
+    fn take_used_steps(&mut self) -> u64 {
+        std::mem::take(&mut self.used_steps)
     }
 
     fn load(&mut self, mut deadline: Instant) -> BoxFuture<'_, Result<(), String>> {
@@ -157,8 +195,7 @@ impl SideCheck {
         // Consumers find the subject in any context. The default context takes precedence, or the
         // writers of any other context could avoid the rules of the topic's subject.
         let in_subject = |schema: &CachedSchema, subject: &Subject| {
-            let mut versions = schema.details.versions.iter();
-            versions.position(|version| version.subject.name() == subject.name() && !version.is_shadowed)
+            schema.versions_named(subject.name()).find(|(_, it)| !it.is_shadowed).map(|(index, _)| index)
         };
         Self {
             side,
@@ -174,7 +211,12 @@ impl SideCheck {
     }
 
     #[inline]
-    fn check(&mut self, record: &Record<'_>, is_quick: bool, steps: &mut Steps) -> Result<(), Fault> {
+    fn check(
+        &mut self,
+        record: &Record<'_>,
+        effort: ValidationEffort,
+        steps: &mut Steps,
+    ) -> Result<(), Fault> {
         let Some(framed) = self.side.framed(record) else { return Ok(()) };
         let framed = framed.map_err(invalid)?;
         let topic_subject = self.topic_subject.as_ref().ok_or_else(|| invalid("the topic has no subject"))?;
@@ -193,9 +235,15 @@ impl SideCheck {
             )),
             _ => no_schema(reason, framed.schema, subject),
         })?;
-        match schema.details.schema.schema_type {
-            // Its library builds a tree of the document.
-            SchemaFormat::Json if self.checks_payload && is_quick => Err(Fault::NeedsThread),
+        let format = schema.details.schema.schema_type;
+        // Its library builds a tree of the document.
+        if format == SchemaFormat::Json && self.checks_payload {
+            let ValidationEffort::Full { tree_bytes, .. } = effort else { return Err(Fault::NeedsThread) };
+            if json_tree_bytes(framed.payload()) > tree_bytes {
+                return Err(Fault::NeedsMemory);
+            }
+        }
+        match format {
             _ if self.checks_payload => {
                 schema.parsed().map_err(invalid)?.validate(&framed, steps).map_err(invalid)
             }

@@ -1,12 +1,12 @@
 //! Schemas and payloads that try to exhaust the stack, the memory or the CPU.
 
-use common::schemas::{CompatibilityPolicy, Direction};
+use common::schemas::{CompatibilityPolicy, Direction, SchemaFormat};
 
 use super::{
     AvroSchema, check_reads, decimal, decode, encode, findings, order, parse, parse_error, validate,
     with_field,
 };
-use crate::{ReferencedSchema, Steps, TextForm, compatibility::Comparison, steps::OutOfSteps};
+use crate::{ReferencedSchema, Schema, Steps, TextForm, compatibility::Comparison, steps::OutOfSteps};
 
 const TOO_MUCH_WORK: &str = "the value needs more work than its size allows";
 
@@ -139,4 +139,14 @@ fn dense_payloads_stay_within_their_steps() {
     assert_eq!(validate(&schema, &payload), Ok(()));
     assert_eq!(check_reads(&schema, &schema, &payload), Ok(()));
     assert_eq!(encode(&schema, &decode(&schema, &payload).unwrap()).unwrap(), payload);
+}
+
+#[test]
+fn the_values_of_references_are_limited_and_count_as_parsing_time() {
+    // The parser drops `symbols` here, so the memory of the schema does not show the work.
+    let text = format!(r#"{{"type":"int","symbols":[{}0]}}"#, "0,".repeat(100_000));
+    let references = [ReferencedSchema { name: "wide", text: &text }; 3];
+    let parse = |references| Schema::parse(SchemaFormat::Avro, r#""int""#, references);
+    assert!(parse(&references[..1]).unwrap().parsing_micros() > 100_000);
+    assert!(parse(&references).unwrap_err().0.ends_with("JSON values; the maximum is 250000"));
 }

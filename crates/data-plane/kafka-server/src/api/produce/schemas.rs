@@ -4,7 +4,9 @@
 
 use bytes::Bytes;
 use kafka_wire::messages::produce::BatchIndexAndErrorMessage;
-use replica_manager::partition::{InvalidRecord, Partition, PartitionError, PreparedBatch, SchemaCheck};
+use replica_manager::partition::{
+    InvalidRecord, Partition, PartitionError, PreparedBatch, SchemaCheck, ValidationAllowance,
+};
 use settings::topic_config::SchemaValidation;
 
 use crate::api::shared::RequestContext;
@@ -15,10 +17,11 @@ pub(super) async fn validate(
     settings: SchemaValidation,
     sent: &Bytes,
     prepared: &PreparedBatch,
+    allowance: &ValidationAllowance,
 ) -> Result<(), PartitionError> {
     let (server, topic) = (&context.server, partition.name().topic.as_str());
     let (validator, request_bytes) = (&*server.validator, context.memory.bytes());
-    let check = SchemaCheck { validator, arrived: context.arrived, request_bytes };
+    let check = SchemaCheck { validator, arrived: context.arrived, request_bytes, allowance };
     let warn = |records: &[InvalidRecord], message: &str| {
         let client = context.client.writer(context.client_id());
         tracing::warn!(

@@ -2,7 +2,14 @@
 //! [`RecordValidator`] knows the schemas, and this module provides the threads and the memory.
 //! Replicated and imported batches are never validated.
 
-use std::{fmt::Debug, sync::Arc, time::Duration};
+use std::{
+    fmt::Debug,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
+};
 
 use bytes::Bytes;
 use common::TopicName;
@@ -30,9 +37,47 @@ const DECOMPRESSED_BYTES_MAX: usize = 64 << 20;
 /// The size of compressed records is not known in advance. Their memory assumes this ratio.
 const COMPRESSION_RATIO: usize = 256;
 
-/// The memory for the tree of a JSON document: for each of its bytes, and at most.
-const TREE_FACTOR: usize = 16;
+/// The first reservation for the tree of a JSON document: for each of its bytes, and at most. A
+/// larger tree is not built before its memory is reserved; see [`ValidationVerdict::NeedsMemory`].
+const TREE_FACTOR: usize = 64;
 const TREE_BYTES_MAX: usize = 16 << 20;
+
+/// The steps that the batches of a request share, and those that each byte of a valid batch adds.
+const REQUEST_STEPS: u64 = 8_000_000;
+const STEPS_PER_BYTE: u64 = 16;
+
+/// The work that the batches of one request share. Invalid batches earn no steps, so together they
+/// cost about as much as one of them can.
+#[derive(Debug, Default)]
+pub struct ValidationAllowance {
+    used: AtomicU64,
+}
+
+impl ValidationAllowance {
+    /// The reason for work that is refused because the allowance is used up.
+    pub const USED_UP: &str =
+        "the request needs too much work for its schemas; retry the rest, or send smaller requests";
+
+    /// Returns the most steps for a batch of `bytes`, or `None` if the allowance is used up. It
+    /// does not limit the first batch, so each retry makes progress.
+    pub fn offer(&self, bytes: usize) -> Option<u64> {
+        match self.used.load(Ordering::Relaxed) {
+            0 => Some(u64::MAX),
+            REQUEST_STEPS.. => None,
+            used => Some((REQUEST_STEPS - used).saturating_add(earned_steps(bytes))),
+        }
+    }
+
+    /// Counts the `steps` of a batch. `valid_bytes` is its size, or 0 if it has not passed.
+    pub fn charge(&self, steps: u64, valid_bytes: usize) {
+        let used = self.used.load(Ordering::Relaxed).saturating_add(steps);
+        self.used.store(used.saturating_sub(earned_steps(valid_bytes)), Ordering::Relaxed);
+    }
+}
+
+fn earned_steps(bytes: usize) -> u64 {
+    (bytes as u64).saturating_mul(STEPS_PER_BYTE)
+}
 
 /// A record that does not match the schema settings of its topic.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -74,6 +119,9 @@ pub trait BatchValidation: Send {
         effort: ValidationEffort,
     ) -> Result<ValidationVerdict, BatchError>;
 
+    /// Returns the steps that all checks have taken since the previous call.
+    fn take_used_steps(&mut self) -> u64;
+
     /// Loads the schemas that the last check has missed. An error is the reason for the producer.
     fn load(&mut self, deadline: Instant) -> BoxFuture<'_, Result<(), String>>;
 
@@ -87,7 +135,13 @@ pub enum ValidationEffort {
     /// It runs on a thread that serves connections.
     Quick,
     /// It may block, in proportion to the size of the batch as it was sent.
-    Full { bytes: usize },
+    Full {
+        bytes: usize,
+        /// The steps that the request has left for this batch.
+        steps_max: u64,
+        /// The memory that is reserved for the tree of a document.
+        tree_bytes: usize,
+    },
 }
 
 /// The result of one check.
@@ -99,6 +153,10 @@ pub enum ValidationVerdict {
     NeedsSchemas,
     /// Check again with [`ValidationEffort::Full`].
     NeedsThread,
+    /// Check again with this many bytes for a tree.
+    NeedsMemory(usize),
+    /// The batch needs more than `steps_max`, but it may pass in another request.
+    NeedsSteps,
 }
 
 /// The request whose batches are validated.
@@ -108,6 +166,7 @@ pub struct SchemaCheck<'a> {
     pub arrived: Instant,
     /// The memory that the request holds.
     pub request_bytes: usize,
+    pub allowance: &'a ValidationAllowance,
 }
 
 impl SchemaCheck<'_> {
@@ -127,20 +186,22 @@ impl SchemaCheck<'_> {
         let is_enforced = settings.mode != ValidationMode::Report;
         let parsed = single(batch).map_err(invalid)?;
         let mut validation = self.validator.begin(topic, settings);
-        let (mut is_quick, deadline) = (is_small(&parsed), self.arrived + REGISTRY_TIMEOUT);
+        let (mut is_quick, mut is_late) = (is_small(&parsed), false);
         let unavailable = |reason: String| match is_enforced {
             true => Err(PartitionError::NothingAppended(reason)),
             false => Ok(Vec::new()),
         };
-        let mut is_late = false;
+        let used_up = || unavailable(ValidationAllowance::USED_UP.to_owned());
+        let Some(steps_max) = self.allowance.offer(batch.len()) else { return used_up() };
+        let (reading_bytes, mut tree_bytes) = memory_bytes(&parsed, settings.mode);
         let records = loop {
             let verdict;
             if is_quick {
                 verdict = check(validation.as_mut(), batch, ValidationEffort::Quick);
             } else {
-                let (effort, memory_bytes) = full_effort(&parsed, settings.mode);
+                let effort = ValidationEffort::Full { bytes: batch.len(), steps_max, tree_bytes };
                 let job = DecompressionJob::Append {
-                    memory_bytes,
+                    memory_bytes: reading_bytes + tree_bytes,
                     request_bytes: self.request_bytes,
                     partition: permits,
                 };
@@ -151,6 +212,8 @@ impl SchemaCheck<'_> {
                     Err(busy) => return unavailable(busy.to_string()),
                 }
             }
+            let is_valid = matches!(&verdict, Ok(ValidationVerdict::Checked(records)) if records.is_empty());
+            self.allowance.charge(validation.take_used_steps(), if is_valid { batch.len() } else { 0 });
             match verdict {
                 Ok(ValidationVerdict::Checked(records)) => break records,
                 Ok(ValidationVerdict::NeedsThread) | Err(InvalidBatch::DecompressedTooLarge { .. })
@@ -158,8 +221,11 @@ impl SchemaCheck<'_> {
                 {
                     is_quick = false;
                 }
+                Ok(ValidationVerdict::NeedsMemory(more)) if more > tree_bytes => tree_bytes = more,
+                Ok(ValidationVerdict::NeedsSteps) => return used_up(),
                 Ok(_) if is_late => return unavailable("the schemas could not be loaded in time".to_owned()),
                 Ok(_) => {
+                    let deadline = self.arrived + REGISTRY_TIMEOUT;
                     is_late = Instant::now() >= deadline;
                     if let Err(reason) = validation.load(deadline).await {
                         return unavailable(reason);
@@ -186,14 +252,14 @@ fn is_small(batch: &Batch<'_>) -> bool {
     batch.header().record_count <= SMALL_RECORDS && batch.bytes().len() <= bytes_max
 }
 
-/// Returns the effort for a batch on a blocking thread, and its memory in bytes.
-fn full_effort(batch: &Batch<'_>, mode: ValidationMode) -> (ValidationEffort, usize) {
+/// Returns the memory of a batch on a blocking thread: for reading it, and for a tree.
+fn memory_bytes(batch: &Batch<'_>, mode: ValidationMode) -> (usize, usize) {
     let (bytes, reading_bytes) = match batch.decompression_memory_bytes() {
         0 => (batch.bytes().len(), 0),
         window => (batch.bytes().len().saturating_mul(COMPRESSION_RATIO), window + RECORD_BYTES_MAX),
     };
     let tree_bytes = if mode == ValidationMode::Id { 0 } else { bytes.saturating_mul(TREE_FACTOR) };
-    (ValidationEffort::Full { bytes: batch.bytes().len() }, reading_bytes + tree_bytes.min(TREE_BYTES_MAX))
+    (reading_bytes, tree_bytes.min(TREE_BYTES_MAX))
 }
 
 fn check(

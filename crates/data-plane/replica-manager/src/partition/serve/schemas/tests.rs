@@ -43,6 +43,9 @@ impl BatchValidation for FakeValidator {
             match record?.value.unwrap() {
                 b"new" if !state.has_schemas => return Ok(ValidationVerdict::NeedsSchemas),
                 b"slow" if effort == ValidationEffort::Quick => return Ok(ValidationVerdict::NeedsThread),
+                b"tree" if !matches!(effort, ValidationEffort::Full { tree_bytes: 50_000_000, .. }) => {
+                    return Ok(ValidationVerdict::NeedsMemory(50_000_000));
+                }
                 value if value == b"bad" || state.rejects_all => {
                     invalid.push(InvalidRecord { index, reason: "value: bad".to_owned() });
                 }
@@ -50,6 +53,10 @@ impl BatchValidation for FakeValidator {
             }
         }
         Ok(ValidationVerdict::Checked(invalid))
+    }
+
+    fn take_used_steps(&mut self) -> u64 {
+        0
     }
 
     fn load(&mut self, _: Instant) -> BoxFuture<'_, Result<(), String>> {
@@ -81,7 +88,8 @@ impl Fixture {
     /// Returns whether the batch is a duplicate, and the number of reported records.
     async fn produce(&self, batch: Bytes) -> Result<(bool, usize), PartitionError> {
         let Self { partition, validator } = self;
-        let check = SchemaCheck { validator, arrived: Instant::now(), request_bytes: 0 };
+        let allowance = &ValidationAllowance::default();
+        let check = SchemaCheck { validator, arrived: Instant::now(), request_bytes: 0, allowance };
         let (settings, prepared) =
             (partition.schema_validation().unwrap(), partition.prepare(batch.clone())?);
         let reported = partition.validate_schemas(check, settings, &batch, &prepared).await?;
@@ -169,4 +177,24 @@ async fn a_damaged_batch_is_corrupt_and_not_invalid() {
     bytes[vowel] = b'a';
     let error = Fixture::new("id").produce(bytes.into()).await.unwrap_err();
     assert_eq!(error.code(), kafka_wire::ErrorCode::CORRUPT_MESSAGE);
+}
+
+#[tokio::test]
+async fn a_large_tree_is_checked_again_with_more_memory() {
+    let fixture = Fixture::new("payload");
+    assert_eq!(fixture.produce(batch(&["slow", "tree"])).await, Ok((false, 0)));
+    assert_eq!(fixture.state().efforts.len(), 3);
+}
+
+#[test]
+fn only_valid_batches_earn_steps_and_they_cannot_save_them() {
+    let allowance = ValidationAllowance::default();
+    for _ in 0..1_000 {
+        allowance.charge(1_000_000, 100_000);
+    }
+    assert_eq!(allowance.offer(0), Some(u64::MAX));
+    allowance.charge(REQUEST_STEPS - 1, 0);
+    assert_eq!(allowance.offer(10), Some(1 + 10 * STEPS_PER_BYTE));
+    allowance.charge(1, 0);
+    assert_eq!(allowance.offer(1 << 20), None);
 }
