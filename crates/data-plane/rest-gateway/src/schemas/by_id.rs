@@ -2,8 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use access::Operation::Read;
+use auth::Permissions;
 use axum::{body::Body, response::Response};
-use http_api::schemas::{ContextId, RegistryError, SchemaDetails, SubjectVersion, TextForm, routes};
+use http_api::schemas::{ContextId, RegistryError, SchemaDetails, Scope, SubjectVersion, TextForm, routes};
+use schema_service::CachedSchema;
+use settings::services_json::AuthorizationMode;
 
 use super::{Reply, json, request::RegistryRequest};
 
@@ -13,15 +17,15 @@ pub(super) async fn schema(request: &RegistryRequest) -> Reply {
     let (cache, key, hint) = (&context.schema_cache, request.key()?, request.hint());
     let checks_references = query.format == TextForm::Resolved && !permissions.is_unlimited();
     let mut cached = cache.get(key, &hint).await?;
-    // The cache can lack the subject that allows the read.
-    if query.fetch_max_id
-        || (checks_references && !cached.details.referenced.is_empty())
-        || !permissions.sees_schema(&cached.details)
-    {
-        cached = Box::pin(cache.fetch(key, &hint)).await?;
+    let needs_owner = query.fetch_max_id || (checks_references && !cached.details.referenced.is_empty());
+    if needs_owner || !holds_on_cached(permissions, &cached, &hint) {
+        // The cache can lack the subject that allows the read.
+        if needs_owner || context.authorizer.mode() == AuthorizationMode::Enforce {
+            cached = Box::pin(cache.fetch(key, &hint)).await?;
+        }
+        permissions.require_schema(&cached.details)?;
     }
     let details = &cached.details;
-    permissions.require_schema(details)?;
     if checks_references {
         permissions.require_references(details)?;
     }
@@ -38,6 +42,15 @@ pub(super) async fn schema(request: &RegistryRequest) -> Reply {
     }
     schema.max_id = query.fetch_max_id.then_some(details.max_id);
     Ok(json(&schema))
+}
+
+/// Whether the ACLs allow the read. Checks the subject of the hint first, because thousands of
+/// subjects can share a schema.
+fn holds_on_cached(permissions: &Permissions, cached: &CachedSchema, hint: &Scope) -> bool {
+    let holds_named =
+        |name| cached.versions_named(name).any(|(_, it)| permissions.holds_on_subject(Read, &it.subject));
+    matches!(hint, Scope::Subject(subject) if holds_named(subject.name()))
+        || permissions.holds_on_schema(&cached.details)
 }
 
 /// Returns the subjects, the versions or the ids that have a schema.

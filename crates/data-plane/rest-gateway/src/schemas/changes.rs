@@ -26,8 +26,8 @@ pub(super) async fn register(request: &RegistryRequest, body: &[u8]) -> Reply {
     if !is_reader {
         permissions.require_subject(Write, &subject)?;
     }
-    let schema = body::parse_schema(request, body).await?;
-    request.require_references(&subject, &schema.references).await?;
+    let mut schema = body::parse_schema(request, body).await?;
+    request.require_references(&subject, &mut schema.references).await?;
     if is_reader {
         match service.register(&subject, schema.clone(), false, form).await {
             Ok(existing) => {

@@ -27,7 +27,7 @@ use axum::{
 use common::{PrincipalName, schemas::SchemaFormat};
 use http_api::{
     ErrorCode, Problem, headers,
-    schemas::{ConfigUpdate, ModeSetting, RegistryCode, RegistryError, Subject, routes},
+    schemas::{ConfigUpdate, ModeSetting, RegistryCode, RegistryError, routes},
 };
 use http_server::{AuditNote, RegistryErrorResponse, refuse};
 use serde::Serialize;
@@ -97,7 +97,7 @@ async fn send_to_owner(request: &RegistryRequest, body: Body) -> Reply {
     if request.parts.method == Method::DELETE
         && request.query.permanent
         && let Ok(subject) = request.subject()
-        && may_have_deleted(request, &subject, &reply)
+        && may_have_deleted(&reply, request.permissions.holds_on_subject(Operation::Delete, &subject))
     {
         request.context.schema_cache.forget(&subject);
     }
@@ -106,11 +106,9 @@ async fn send_to_owner(request: &RegistryRequest, body: Body) -> Reply {
 
 /// Whether a deletion may have taken effect. Other requests must not clear the cache, which
 /// validation needs while the owner changes.
-fn may_have_deleted(request: &RegistryRequest, subject: &Subject, reply: &Reply) -> bool {
+fn may_have_deleted(reply: &Reply, may_delete: bool) -> bool {
     let status = reply.as_ref().map_or_else(|error| error.code.status(), |it| it.status().as_u16());
-    status == 200
-        || (status == RegistryCode::OUTCOME_UNKNOWN.status()
-            && request.permissions.holds_on_subject(Operation::Delete, subject))
+    status == 200 || (status == RegistryCode::OUTCOME_UNKNOWN.status() && may_delete)
 }
 
 /// Adds the facts to an audit entry that the path of the route lacks.
@@ -140,4 +138,29 @@ fn describe_change(request: &RegistryRequest, body: &[u8], note: &AuditNote) {
 fn json(value: &impl Serialize) -> Response {
     // Serializing the API's own types cannot fail.
     Response::new(Body::from(serde_json::to_vec(value).unwrap_or_default()))
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::http::StatusCode;
+
+    use super::*;
+
+    #[test]
+    fn only_a_possible_deletion_clears_the_cache() {
+        let cases = [
+            (RegistryCode::DENIED, false),
+            (RegistryCode::SUBJECT_NOT_FOUND, false),
+            (RegistryCode::UNAVAILABLE, false),
+            (RegistryCode::OUTCOME_UNKNOWN, true),
+        ];
+        for (code, is_possible) in cases {
+            let relayed = StatusCode::from_u16(code.status()).unwrap().into_response();
+            for reply in [Ok(relayed), Err(RegistryError::new(code, "reason"))] {
+                assert_eq!(may_have_deleted(&reply, true), is_possible, "{code:?}");
+                assert!(!may_have_deleted(&reply, false), "{code:?}");
+            }
+        }
+        assert!(may_have_deleted(&Ok(json(&[1])), false), "`report` mode needs no permission");
+    }
 }

@@ -71,19 +71,34 @@ impl RegistryRequest {
 
     /// Requires Read on all versions that a schema of `subject` references, directly or not.
     /// Otherwise a user could read any schema by referencing it.
+    ///
+    /// It replaces each -1 by a number and refuses missing versions, so that the request cannot use
+    /// a version that is added after this check.
     pub(super) async fn require_references(
+        &self,
+        subject: &Subject,
+        references: &mut Vec<SchemaReference>,
+    ) -> Result<(), RegistryError> {
+        if self.permissions.is_unlimited() || references.is_empty() {
+            return Ok(());
+        }
+        let resolved = self.service().resolve_references(subject.context(), references).await;
+        // A denial takes precedence, because the error reveals which versions exist.
+        self.require_referenced_versions(subject, resolved.as_ref().unwrap_or(references)).await?;
+        *references = resolved?;
+        Ok(())
+    }
+
+    async fn require_referenced_versions(
         &self,
         subject: &Subject,
         references: &[SchemaReference],
     ) -> Result<(), RegistryError> {
-        if self.permissions.is_unlimited() {
-            return Ok(());
-        }
         let (mut known, mut pending, mut bytes) = (BTreeSet::new(), Vec::new(), 0);
         pending.push((subject.context().clone(), references.to_vec()));
         while let Some((context, references)) = pending.pop() {
             for reference in references {
-                // The service reports invalid and missing references.
+                // The resolution reports invalid and missing references.
                 let Ok(subject) = Subject::parse_in(&reference.subject, &context) else { continue };
                 let version = if reference.version > 0 {
                     VersionSelector::Number(reference.version)

@@ -6,7 +6,8 @@ use access::Operation::Read;
 use axum::{body::Body, response::Response};
 use common::schemas::SchemaKey;
 use http_api::schemas::{
-    ContextName, SchemaVersion, Scope, SubjectPrefix, TextForm, VersionSelector, routes,
+    CompatibilityResult, ContextName, RegistryCode, SchemaVersion, Scope, SubjectPrefix, TextForm,
+    VersionSelector, routes,
 };
 use schema_service::Deleted;
 
@@ -48,8 +49,8 @@ pub(super) async fn version(request: &RegistryRequest) -> Reply {
 pub(super) async fn look_up(request: &RegistryRequest, body: &[u8]) -> Reply {
     let (subject, query) = (request.subject()?, &request.query);
     request.require_version(&subject, None).await?;
-    let schema = body::parse_schema(request, body).await?;
-    request.require_references(&subject, &schema.references).await?;
+    let mut schema = body::parse_schema(request, body).await?;
+    request.require_references(&subject, &mut schema.references).await?;
     let found = request.service().look_up(&subject, schema, query.deleted, query.format).await;
     Ok(json(&shown(request, request.authorize_found(&subject, found).await?)))
 }
@@ -57,8 +58,14 @@ pub(super) async fn look_up(request: &RegistryRequest, body: &[u8]) -> Reply {
 pub(super) async fn check_compatibility(request: &RegistryRequest, body: &[u8]) -> Reply {
     let (subject, version) = (request.subject()?, request.version()?);
     request.permissions.require_subject(Read, &subject)?;
-    let schema = body::parse_schema(request, body).await?;
-    request.require_references(&subject, &schema.references).await?;
+    let mut schema = body::parse_schema(request, body).await?;
+    match request.require_references(&subject, &mut schema.references).await {
+        Err(error) if request.query.verbose && error.code == RegistryCode::INVALID_SCHEMA => {
+            let messages = vec![error.message];
+            return Ok(json(&CompatibilityResult { is_compatible: false, messages, report: None }));
+        }
+        other => other?,
+    }
     let mut result =
         request.service().check_compatibility(&subject, version, schema, request.query.verbose).await?;
     if let Some(report) = &result.report

@@ -50,19 +50,19 @@ struct SideDecoder {
 impl SchemaDecoder {
     /// Creates a decoder for records of `topic`. It uses only schemas that have a subject which the
     /// client `may_read`, and whose references it `may_follow`. The JSON reveals those, too.
+    /// `may_follow` also gets the selected subject, which most likely allows the references.
     pub fn new(
         cache: &Arc<SchemaCache>,
         topic: &str,
         may_read: impl Fn(&Subject) -> bool + Clone + Send + Sync + 'static,
-        may_follow: impl Fn(&SchemaDetails) -> bool + Clone + Send + Sync + 'static,
+        may_follow: impl Fn(&SchemaDetails, &Subject) -> bool + Clone + Send + Sync + 'static,
     ) -> Self {
         let select = move |schema: &CachedSchema, expected: &Subject| {
             let versions = || schema.details.versions.iter().enumerate();
-            let own =
-                versions().filter(|(_, it)| it.subject.name() == expected.name() && may_read(&it.subject));
+            let own = schema.versions_named(expected.name()).filter(|(_, it)| may_read(&it.subject));
             let own = own.max_by_key(|(_, it)| (!it.deleted, it.version));
-            let (index, _) = own.or_else(|| versions().find(|(_, it)| may_read(&it.subject)))?;
-            may_follow(&schema.details).then_some(index)
+            let (index, version) = own.or_else(|| versions().find(|(_, it)| may_read(&it.subject)))?;
+            may_follow(&schema.details, &version.subject).then_some(index)
         };
         let sides = [RecordSide::Key, RecordSide::Value].map(|side| SideDecoder {
             side,

@@ -1,6 +1,9 @@
 //! [`SchemaSet`]: the schemas of one batch or page.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use common::schemas::{SchemaFormat, SchemaKey};
 use http_api::schemas::{RegistryCode, Scope, Subject};
@@ -17,6 +20,9 @@ pub(super) const REFUSED_MAX: usize = 8;
 
 /// A set accepts no further schemas once they have this size, in bytes.
 const BYTES_MAX: usize = 32 << 20;
+
+/// The size of a schema that the set already has for another subject, in bytes.
+const REPEATED_BYTES: usize = 1 << 10;
 
 /// Returns the index of the version through which a record of `subject` may use a schema.
 pub(super) type SelectVersion = Box<dyn Fn(&CachedSchema, &Subject) -> Option<usize> + Send + Sync>;
@@ -45,6 +51,8 @@ pub(super) struct SchemaSet {
     known: BTreeMap<Subject, BTreeMap<SchemaKey, Result<usize, NoSchema>>>,
     /// Each with the index of its selected version.
     schemas: Vec<(Arc<CachedSchema>, usize)>,
+    /// The addresses of `schemas`, so that each counts with its size only once.
+    counted: BTreeSet<usize>,
     missing: Vec<(SchemaKey, Subject)>,
     refused: usize,
     bytes: usize,
@@ -52,8 +60,18 @@ pub(super) struct SchemaSet {
 
 impl SchemaSet {
     pub(super) fn new(cache: &Arc<SchemaCache>, parses_all: bool, select: SelectVersion) -> Self {
-        let (known, schemas, missing) = Default::default();
-        Self { cache: Arc::clone(cache), select, parses_all, known, schemas, missing, refused: 0, bytes: 0 }
+        let (known, schemas, counted, missing) = Default::default();
+        Self {
+            cache: Arc::clone(cache),
+            select,
+            parses_all,
+            known,
+            schemas,
+            counted,
+            missing,
+            refused: 0,
+            bytes: 0,
+        }
     }
 
     /// Returns the schema that `key` names in a record of `subject`, and the index of its version.
@@ -133,7 +151,8 @@ impl SchemaSet {
         found: Result<(Arc<CachedSchema>, usize), NoSchema>,
     ) -> Result<usize, NoSchema> {
         let index = found.map(|found| {
-            self.bytes += found.0.memory_bytes();
+            let is_new = self.counted.insert(Arc::as_ptr(&found.0).addr());
+            self.bytes += if is_new { found.0.memory_bytes() } else { REPEATED_BYTES };
             self.schemas.push(found);
             self.schemas.len() - 1
         });

@@ -2,7 +2,10 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use common::{SchemaId, schemas::SchemaKey};
+use common::{
+    SchemaId,
+    schemas::{SchemaKey, SchemaReference},
+};
 use coordinator::schemas::{Deleted, Registry, StoredVersion};
 use http_api::schemas::{
     ContextName, RegistryError, RegistryQuery, SchemaDetails, SchemaVersion, Scope, Subject, SubjectPrefix,
@@ -129,6 +132,16 @@ impl SchemaService {
     ) -> Result<Vec<Subject>, RegistryError> {
         let subject = subject.clone();
         self.store.read(move |registry| Ok(registry.referring_subjects(&subject, version))).await
+    }
+
+    /// Returns the references of a schema in `context` with a number in place of each -1.
+    pub async fn resolve_references(
+        &self,
+        context: &ContextName,
+        references: &[SchemaReference],
+    ) -> Result<Vec<SchemaReference>, RegistryError> {
+        let (context, references) = (context.clone(), references.to_vec());
+        self.store.read(move |registry| Ok(registry.resolve(&context, &references)?.direct)).await
     }
 
     /// Returns the subjects that these versions reference, directly or indirectly.

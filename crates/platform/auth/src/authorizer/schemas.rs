@@ -29,8 +29,10 @@ impl Permissions {
 
     /// Whether the ACLs allow reading a schema by its id or GUID, in any mode. Records no denial.
     pub fn holds_on_schema(&self, details: &SchemaDetails) -> bool {
-        self.is_unlimited()
-            || details.versions.iter().any(|it| self.holds_on_version(&it.subject, &details.referenced_by))
+        // All versions have the same referrers, so each of those is checked only once.
+        let mut referrers = details.referenced_by.iter().map(Subject::to_string);
+        let mut names = details.versions.iter().map(|it| it.subject.to_string());
+        self.is_unlimited() || self.with_gate(|gate| names.any(|it| gate.reads_version(&it, &mut referrers)))
     }
 
     /// Whether a response may contain the name and all versions of a subject.
@@ -41,7 +43,9 @@ impl Permissions {
 
     /// Whether the client may read a schema, and get records decoded with it. Records no denial.
     pub fn sees_schema(&self, details: &SchemaDetails) -> bool {
-        self.holds_on_schema(details) || details.versions.iter().any(|it| self.sees_subject(&it.subject))
+        // In `report` mode, the client sees each subject.
+        details.versions.first().is_some_and(|it| self.sees_subject(&it.subject))
+            || self.holds_on_schema(details)
     }
 
     /// Requires permission to perform `operation` on a subject.

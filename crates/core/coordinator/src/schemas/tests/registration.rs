@@ -267,3 +267,13 @@ fn a_live_subject_of_the_default_context_shadows_those_of_others() {
     owner.delete("a", false).unwrap();
     assert!(!is_shadowed(&owner, ":.eu:a"));
 }
+
+/// The limit of a list is based on this size.
+#[test]
+fn the_size_of_a_schema_includes_its_escapes() {
+    let mut owner = Owner::default();
+    owner.register("a", &"\u{1}".repeat(1_000));
+    let stored = owner.registry.version(&subject("a"), Latest, false).unwrap().schema;
+    assert_eq!(stored.content_bytes(), json!(stored.text.unescape()).to_string().len());
+    assert!(stored.content_bytes() > 6_000);
+}

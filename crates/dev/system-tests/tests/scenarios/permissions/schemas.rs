@@ -139,6 +139,7 @@ async fn the_schema_registry_enforces_its_permissions() {
     a_deny_wins(&registry).await;
     findings_reveal_no_denied_reference(&registry).await;
     responses_name_only_readable_subjects(&registry).await;
+    references_are_authorized_as_resolved(&registry).await;
     each_route_needs_its_permission(&registry).await;
     changes_are_audited(&registry).await;
 }
@@ -151,6 +152,7 @@ async fn topics_imply_read(registry: &Registry) {
             "/schemas/ids/4?format=resolved",
             "/subjects/money/versions/1",
             "/schemas/ids/2",
+            "/schemas/ids/4?subject=orders-value",
         ] {
             registry.expect(user, &format!("GET {path}"), None, 200).await;
         }
@@ -161,6 +163,7 @@ async fn topics_imply_read(registry: &Registry) {
             "/subjects/money/versions/latest",
             "/subjects/money/versions",
             "/schemas/ids/3",
+            "/schemas/ids/3?subject=orders-value",
         ] {
             registry.expect(user, &format!("GET {path}"), None, 403).await;
         }
@@ -182,6 +185,7 @@ async fn a_deny_wins(registry: &Registry) {
     for path in [
         "/subjects/salaries-value/versions/1",
         "/schemas/ids/7",
+        "/schemas/ids/7?subject=salaries-value",
         "/subjects/secret/versions/1",
         "/schemas/ids/5",
         "/subjects/orders-key/versions/1?format=resolved",
@@ -235,6 +239,25 @@ async fn responses_name_only_readable_subjects(registry: &Registry) {
             .expect(SUBJECT_ADMINISTRATOR, "PUT /mode/own?force=true", Some(&json!({"mode": mode})), status)
             .await;
     }
+}
+
+async fn references_are_authorized_as_resolved(registry: &Registry) {
+    let referencing = |subject, version: i32| {
+        let mut schema = record("Other", "Salary", Some(subject));
+        schema["references"][0]["version"] = json!(version);
+        schema
+    };
+    // Only version 1 of `money` is readable.
+    registry.expect(PRODUCER, "POST /subjects/orders-value", Some(&referencing("money", -1)), 403).await;
+    let line = "POST /compatibility/subjects/own/versions";
+    for (subject, version, status) in
+        [("own", -1, 200), ("own", 9, 422), ("own", 0, 422), ("absent", -1, 403)]
+    {
+        registry.expect(OUTSIDER, line, Some(&referencing(subject, version)), status).await;
+    }
+    let verbose = format!("{line}?verbose=true");
+    let result = registry.expect(OUTSIDER, &verbose, Some(&referencing("own", 9)), 200).await;
+    assert!(result.contains("needs version 9"), "{result}");
 }
 
 /// The requests change no schema: the new one is incompatible, and the deletions lack a soft one.
