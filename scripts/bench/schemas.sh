@@ -11,6 +11,8 @@
 # failover    imports 20,000 schemas of 5 KB. Then it kills the owner of the registry several times,
 #             while clients register schemas and read cached ids
 #
+# With TMPDIR=/dev/shm, the disk neither hides the cost of validation nor adds noise. This needs 4 GB.
+#
 # -q runs each part briefly and with 200 schemas, and ignores the limits. DMQ is the path of an
 # existing binary; without it, the script builds one. Needs Go and python3.
 set -euo pipefail
@@ -28,6 +30,9 @@ if [ -z "${DMQ:-}" ]; then
     cargo build --quiet --release
     export DMQ=${CARGO_TARGET_DIR:-target}/release/dmq
 fi
+
+# Each round writes 1 GB, and then deletes its topic.
+export DMQ_FILE_DELETE_DELAY_MS=0
 
 measure() { "$out/schema-load" "${options[@]}" -dir "$dir" -bootstrap "$servers" "$1"; }
 

@@ -28,8 +28,13 @@ const (
 
 func dmq(args ...string) []byte {
 	command := exec.Command(os.Getenv("DMQ"), append(args, "--services", *dir+"/services.json")...)
-	command.Stderr = os.Stderr
-	return must(command.Output())
+	var messages strings.Builder
+	command.Stderr = &messages
+	output, err := command.Output()
+	if err != nil {
+		log.Fatalf("dmq %s: %s%v", args, messages.String(), err)
+	}
+	return output
 }
 
 // order returns a framed record of about 1 KiB with 82 values.
@@ -108,7 +113,7 @@ func produce() {
 	modes := []string{"off", "id", "payload"}
 	rates, costs, shares := map[string][]float64{}, map[string][]float64{}, map[string][]float64{}
 	produceOnce("off", -1)
-	for round := range choose(9, 1) {
+	for round := range choose(15, 1) {
 		for n := range modes {
 			mode := modes[(n+round)%len(modes)]
 			rate, cost := produceOnce(mode, round)

@@ -62,6 +62,7 @@ func foreignRegistry(versions int) string {
 	routes := http.NewServeMux()
 	for path, body := range map[string]string{
 		"/contexts": `["."]`, "/config": `{"compatibilityLevel":"BACKWARD"}`, "/mode": `{"mode":"READWRITE"}`,
+		"/subjects/{subject}/versions": `[1,2,3,4,5,6,7,8,9,10]`,
 	} {
 		routes.HandleFunc(path, func(out http.ResponseWriter, _ *http.Request) { io.WriteString(out, body) })
 	}
@@ -118,7 +119,7 @@ func failover() {
 // Its clients use a broker that stays alive.
 func killOwner(round int) (pause float64, failedReads int) {
 	var topic struct{ Partitions []struct{ Leader int } }
-	check(json.Unmarshal(dmq("topic", "describe", "__schema_registry", "--json"), &topic))
+	check(json.Unmarshal(dmq("topic", "describe", "__schema_registry", "-o", "json"), &topic))
 	var url string
 	for _, broker := range brokers() {
 		if broker.ID != topic.Partitions[0].Leader {

@@ -27,6 +27,8 @@ struct OtherRegistry {
     modes: BTreeMap<String, Value>,
     /// The id of a schema that the server refuses.
     refused_id: Option<i32>,
+    /// A subject whose paths a proxy does not pass on.
+    blocked: Option<&'static str>,
     requests: Vec<String>,
 }
 
@@ -62,6 +64,7 @@ impl OtherRegistry {
             Some(all.into_iter().skip(offset).take(self.page.unwrap_or(usize::MAX)).collect())
         };
         match *path {
+            ["subjects", subject, ..] if self.blocked == Some(subject) => None,
             ["contexts"] if self.has_lists => Some(json!([".", ".eu"])),
             ["schemas"] if self.has_lists => {
                 page(visible.filter(is_listed).filter(|it| it["deleted"] != true).cloned().collect())
@@ -244,4 +247,14 @@ fn a_move_to_a_context_keeps_references_and_separates_ids() {
 fn raised_ids_end_at_the_largest_one() {
     let next_ids = content(&[version("a", 1, i32::MAX - 5)]).next_ids_after(ID_MARGIN);
     assert_eq!(json!(next_ids), json!({".": i32::MAX}));
+}
+
+#[tokio::test]
+async fn a_listed_subject_that_cannot_be_read_is_an_error() {
+    let versions = vec![version("a", 1, 1), version("b", 1, 2)];
+    serve(OtherRegistry { versions, blocked: Some("b"), ..OtherRegistry::default() }, async |client, _| {
+        let error = client.read_versions().await.map(drop).unwrap_err().to_string();
+        assert!(error.contains("/subjects/b/versions") && error.contains("is listed"), "{error}");
+    })
+    .await;
 }

@@ -78,8 +78,29 @@ impl SchemaRegistry {
             }
             let live = self.list_subjects(&contexts, false).await?;
             let listed = self.list(paths::SCHEMAS, "deleted=true", &contexts).await.unwrap_or_default();
-            Ok(self.walk(subjects, listed, &live, &KnownVersions::new()).await?)
+            let content = self.walk(subjects.clone(), listed, &live, &KnownVersions::new()).await?;
+            self.check_deleted(&contexts, &subjects - &content.subjects()).await?;
+            Ok(content)
         })
+    }
+
+    /// Checks that subjects without versions are no longer listed. A proxy can also return 404.
+    async fn check_deleted(
+        &self,
+        contexts: &[ContextName],
+        subjects: BTreeSet<Subject>,
+    ) -> Result<(), RegistryFailure> {
+        if subjects.is_empty() {
+            return Ok(());
+        }
+        match self.list_subjects(contexts, false).await?.intersection(&subjects).next() {
+            Some(subject) => Err(self.failure(
+                Some(404),
+                &paths::versions(subject),
+                "the subject is listed, but has no versions",
+            )),
+            None => Ok(()),
+        }
     }
 
     /// Reads the versions that are not in `known`. This misses deletions, and can miss new
