@@ -18,7 +18,7 @@ const VERSIONS_MAX: usize = 10;
 /// The most estimated time for parsing the schemas of one check, in microseconds. The new schema
 /// and the latest version are always compared. The size of a text does not bound this time: the
 /// patterns in 100 bytes of JSON Schema can take 0.1 s.
-const PARSING_MICROS_MAX: usize = 1_000_000;
+const PARSING_MICROS_MAX: usize = 600_000;
 
 /// A live version of a subject.
 #[derive(Debug, Clone, Copy)]
