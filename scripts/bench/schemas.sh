@@ -11,8 +11,6 @@
 # failover    imports 20,000 schemas of 5 KB. Then it kills the owner of the registry several times,
 #             while clients register schemas and read cached ids
 #
-# With TMPDIR=/dev/shm, the disk neither hides the cost of validation nor adds noise. This needs 4 GB.
-#
 # -q runs each part briefly and with 200 schemas, and ignores the limits. DMQ is the path of an
 # existing binary; without it, the script builds one. Needs Go and python3.
 set -euo pipefail

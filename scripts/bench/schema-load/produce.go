@@ -113,7 +113,7 @@ func produce() {
 	modes := []string{"off", "id", "payload"}
 	rates, costs, shares := map[string][]float64{}, map[string][]float64{}, map[string][]float64{}
 	produceOnce("off", -1)
-	for round := range choose(15, 1) {
+	for round := range choose(9, 1) {
 		for n := range modes {
 			mode := modes[(n+round)%len(modes)]
 			rate, cost := produceOnce(mode, round)

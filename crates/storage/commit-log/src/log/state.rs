@@ -91,6 +91,16 @@ pub struct Log {
     pub(super) context: Arc<JobContext>,
 }
 
+/// The cache would otherwise keep the files of a deleted log open, and so occupy their disk space.
+impl Drop for Log {
+    fn drop(&mut self) {
+        for segment in &self.segments {
+            self.files.forget(&segment.log_path());
+            self.files.forget(&segment.frames_path());
+        }
+    }
+}
+
 /// Name of the marker file that is created after a failed sync, or after a write that failed for a
 /// reason other than lack of space.
 pub(super) const FENCED_NAME: &str = "fenced";

@@ -615,3 +615,17 @@ fn small_segments_in_rapid_succession_need_an_allowance() {
     append(&mut log, &vec![plain(0, 1); 10], EPOCH).unwrap();
     assert_eq!(log.segment_count(), 6, "other logs cannot prevent an occasional segment");
 }
+
+/// An open file keeps its disk space after its directory has been deleted.
+#[test]
+fn a_dropped_log_leaves_no_file_open() {
+    let files = Arc::new(OpenFiles::new(Arc::new(SimDisk::new()), 64));
+    let (mut log, _) = Log::open(Path::new(DIR), Arc::clone(&files), options()).unwrap();
+    for seed in 0..24 {
+        append(&mut log, &[batch(seed)], EPOCH).unwrap();
+    }
+    log.flush().unwrap();
+    assert!(log.segments().len() > 2 && files.open_count() > 2);
+    drop(log);
+    assert_eq!(files.open_count(), 0);
+}
