@@ -29,7 +29,7 @@ if [ -z "${DMQ:-}" ]; then
     export DMQ=${CARGO_TARGET_DIR:-target}/release/dmq
 fi
 
-# Each round writes 1 GB, and then deletes its topic.
+# Each round writes 400 MB, and then deletes its topic.
 export DMQ_FILE_DELETE_DELAY_MS=0
 
 measure() { "$out/schema-load" "${options[@]}" -dir "$dir" -bootstrap "$servers" "$1"; }

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -77,6 +78,11 @@ func produceOnce(mode string, round int) (rate, cost float64) {
 	dmq(args...)
 	value := order(must(register(brokers()[0].URL, topic+"-value", orderSchema)))
 	checkMode(topic, mode, value)
+	if !*quick {
+		// The disk would otherwise still write and free the records of the previous round.
+		time.Sleep(time.Second)
+		syscall.Sync()
+	}
 
 	var count atomic.Int64
 	var clients sync.WaitGroup
@@ -85,7 +91,7 @@ func produceOnce(mode string, round int) (rate, cost float64) {
 		clients.Go(func() {
 			client := producer(topic)
 			defer client.Close()
-			for key := uint64(0); key < choose[uint64](40000, 500); key++ {
+			for key := uint64(0); key < choose[uint64](15000, 500); key++ {
 				record := &kgo.Record{Key: binary.BigEndian.AppendUint64(nil, key), Value: value}
 				client.Produce(context.Background(), record, func(_ *kgo.Record, err error) { check(err); count.Add(1) })
 			}
@@ -113,7 +119,7 @@ func produce() {
 	modes := []string{"off", "id", "payload"}
 	rates, costs, shares := map[string][]float64{}, map[string][]float64{}, map[string][]float64{}
 	produceOnce("off", -1)
-	for round := range choose(9, 1) {
+	for round := range choose(24, 1) {
 		for n := range modes {
 			mode := modes[(n+round)%len(modes)]
 			rate, cost := produceOnce(mode, round)
@@ -125,8 +131,9 @@ func produce() {
 		}
 	}
 	for _, mode := range modes {
-		fmt.Printf("%-8s %7.0f records/s, %.2f µs of the brokers per record (medians); each round: %.0f %%\n",
-			mode, percentile(rates[mode], 0.5), percentile(costs[mode], 0.5), shares[mode])
+		fmt.Printf("%-8s %7.0f records/s, %.2f µs of the brokers per record (medians); quartiles %.0f to %.0f %% of `off`\n",
+			mode, percentile(rates[mode], 0.5), percentile(costs[mode], 0.5),
+			percentile(shares[mode], 0.25), percentile(shares[mode], 0.75))
 	}
 	report("produce rate with `id`, median in % of `off`", percentile(shares["id"], 0.5), ">=", 95)
 	report("produce rate with `payload`, median in % of `off`", percentile(shares["payload"], 0.5), ">=", 70)

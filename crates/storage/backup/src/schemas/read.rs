@@ -84,7 +84,7 @@ impl SchemaRegistry {
         })
     }
 
-    /// Checks that subjects without versions are no longer listed. A proxy can also return 404.
+    /// Checks that subjects without versions have left the list. A proxy can also return 404.
     async fn check_deleted(
         &self,
         contexts: &[ContextName],
