@@ -166,9 +166,17 @@ async fn redrives_delay_topics_and_dead_letters_report_a_rejection_and_continue(
         api.post("groups/g/ack", json!({"lease": polled["lease"], "reject": true}), 200).await;
     }
     assert_eq!(json!(polled_values), values);
-    let letters = api.expect_values(0, "groups/g/dead?format=decoded", "deadLetters", values).await;
-    assert_eq!(letters[1]["valueSchema"]["subject"], "orders-value");
-    let shown = api.site.command(&format!("group dead show g {}", letters[1]["id"].as_str().unwrap())).await;
+    // Dead letters are written concurrently, so they can be in either order.
+    let list = async || api.get(0, "groups/g/dead?format=decoded").await["deadLetters"].take();
+    wait_until("both records are decoded dead letters", DEADLINE, async || {
+        [&values, &json!([order(1), "text"])].contains(&&column(&list().await, "value"))
+    })
+    .await;
+    let letters = list().await;
+    let (invalid, valid) = if letters[0]["value"] == "text" { (0, 1) } else { (1, 0) };
+    assert_eq!(letters[valid]["valueSchema"]["subject"], "orders-value");
+    let id = letters[valid]["id"].as_str().unwrap();
+    let shown = api.site.command(&format!("group dead show g {id}")).await;
     assert!(shown.contains("version 1 of `orders-value`") && shown.contains(r#"{"id":1,"#), "{shown}");
 
     let dead_topic = api.get(0, "groups/g/dead").await["topic"].as_str().unwrap().to_owned();
@@ -184,8 +192,8 @@ async fn redrives_delay_topics_and_dead_letters_report_a_rejection_and_continue(
         .await;
     }
     let redriven = &api.post("groups/g/redrive", json!({"dryRun": false}), 409).await["deadLetters"];
-    assert_detail(&redriven[0]["problem"], "it begins with byte 0x74");
-    assert!(redriven[1]["offset"].is_i64(), "{redriven}");
+    assert_detail(&redriven[invalid]["problem"], "it begins with byte 0x74");
+    assert!(redriven[valid]["offset"].is_i64(), "{redriven}");
 
     // The subject of the dead letter topic does not have the schema.
     let polled = api.poll("orders").await;
