@@ -62,7 +62,9 @@ async fn a_trim_fails_until_all_replicas_that_can_lead_have_confirmed_it() {
     let mut cluster =
         Cluster::start(dmq(), Storage::Sqlite, |spec| (spec.nodes, spec.brokers) = (1, 2)).await;
     let shell = Shell::new(&mut cluster);
-    run(&shell, &["topic", "create", "orders", "-p", "1", "-r", "2", "-c", "min.insync.replicas=2"]).await;
+    // Broker 102 must be the follower. A new leader may be unable to list its offsets (KIP-207).
+    run(&shell, &["topic", "create", "orders", "--assignment", "101,102", "-c", "min.insync.replicas=2"])
+        .await;
     produce(&shell, "orders", "a\nb\n").await;
     cluster.terminate("broker-102").await;
     let trim = ["topic", "trim", "orders", "--before-offset", "1", "--execute"];
