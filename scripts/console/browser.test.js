@@ -175,7 +175,7 @@ test('the timeline shows the cluster before a change', async () => {
   await checkPage(page, 'the past');
   // Links keep the time.
   await page.getByRole('navigation', { name: 'Pages', exact: true }).getByRole('link', { name: /^Topics/ }).click();
-  await row('orders').getByRole('link').click();
+  await row('orders').getByRole('link', { name: 'orders', exact: true }).click();
   await headline(/^At .*, orders had 3 partitions/);
   await checkPage(page, 'an earlier topic');
   await page.goBack();

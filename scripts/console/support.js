@@ -1,14 +1,14 @@
 /**
  * Shared by the browser tests. `run.sh` sets these variables: CONSOLE, the address of the console;
  * CLUSTER_DIR, the directory of the cluster; DMQ, the program; NODE_PATH, the directory of the packages.
- * If ASSETS is set, pages load their scripts and styles from that directory.
+ * If ASSETS is set, pages load their scripts and styles from that directory. FRAME_DELAY_MS delays each drawing.
  */
 const assert = require('node:assert/strict');
 const fs = require('node:fs');
 const path = require('node:path');
 const { chromium } = require('playwright-core');
 
-const { ASSETS, CONSOLE, CLUSTER_DIR } = process.env;
+const { ASSETS, CONSOLE, CLUSTER_DIR, FRAME_DELAY_MS } = process.env;
 const AXE = fs.readFileSync(require.resolve('axe-core/axe.min.js'), 'utf8');
 const DESKTOP = { width: 1440, height: 900 };
 const PHONE = { width: 390, height: 844 };
@@ -32,8 +32,15 @@ async function newPage(options = {}) {
     // Responses with an error status are part of some tests.
     if (message.type() === 'error' && !message.text().startsWith('Failed to load resource')) errors.push(message.text());
   });
+  if (FRAME_DELAY_MS) await page.addInitScript(delayFrames, Number(FRAME_DELAY_MS));
   if (ASSETS) await page.route('/assets/*/*', route => route.fulfill({ path: path.join(ASSETS, path.basename(route.request().url())) }));
   return page;
+}
+
+/** Runs in the page. The console draws in the next frame, so a test that does not wait for that fails. */
+function delayFrames(delayMs) {
+  const request = requestAnimationFrame;
+  globalThis.requestAnimationFrame = draw => setTimeout(() => request(draw), delayMs);
 }
 
 const closeBrowser = () => browser?.close();

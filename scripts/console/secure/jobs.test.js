@@ -1,7 +1,7 @@
 /** Queues, new jobs and schedules. */
 const assert = require('node:assert/strict');
 const { test } = require('node:test');
-const { ADMIN, GUEST, addUser, button, call, checkPage, dmq, headline, logIn, refusal, row, runShownCommand, settle, useSecureCluster, visit } = require('./support.js');
+const { ADMIN, GUEST, addUser, button, call, checkPage, dmq, headline, logIn, refusal, row, runFormCommand, settle, useSecureCluster, visit } = require('./support.js');
 
 useSecureCluster();
 
@@ -30,7 +30,7 @@ test('an administrator creates a queue and adds jobs', async () => {
   await checkPage(page, 'new job');
   for (const program of ['dmq', 'curl']) {
     await fill(page, { Delay: '2h', ID: program });
-    await runShownCommand(page, program);
+    await runFormCommand(page, program);
   }
   await fill(page, { ID: 'form' });
   await button('Add').click();
@@ -47,7 +47,7 @@ test('an administrator creates a queue and adds jobs', async () => {
   await button('Create').click();
   await page.getByText('The queue jobs-mail already exists.').waitFor();
   await fill(page, { Name: 'jobs-other' });
-  for (const program of ['dmq', 'curl']) await runShownCommand(page, program);
+  for (const program of ['dmq', 'curl']) await runFormCommand(page, program);
 });
 
 test('an administrator creates, lists and deletes schedules', async () => {
@@ -56,14 +56,14 @@ test('an administrator creates, lists and deletes schedules', async () => {
   await page.getByText('There are no schedules.').waitFor();
   await button('Create a schedule…').click();
   await fill(page, { Name: 'daily', 'Cron expression': '0 9 * * MON-FRI', 'Time zone': 'Europe/Berlin', Body: 'report', Priority: '2' });
-  for (const program of ['dmq', 'curl']) await runShownCommand(page, program);
+  for (const program of ['dmq', 'curl']) await runFormCommand(page, program);
   await button('Create').click();
   await row('0 9 * * MON-FRI Europe/Berlin').waitFor();
   await button('Create a schedule…').click();
   await fill(page, { Name: 'daily', Runs: 'At an interval', Interval: '90m', Body: '-x' });
   await page.getByText('This replaces the schedule daily.').waitFor();
   await fill(page, { Name: 'often' });
-  await runShownCommand(page, 'dmq');
+  await runFormCommand(page, 'dmq');
   await button('Create').click();
   await row('every 90m').waitFor();
   await checkPage(page, 'schedules');

@@ -4,7 +4,7 @@ const { spawn } = require('node:child_process');
 const { once } = require('node:events');
 const { createInterface } = require('node:readline');
 const { after, before, test } = require('node:test');
-const { ADMIN, GUEST, addUser, button, call, checkPage, dmq, headline, logIn, refusal, row, runShownCommand, settle, until, useSecureCluster } = require('./support.js');
+const { ADMIN, GUEST, addUser, button, call, checkPage, dmq, headline, logIn, refusal, row, runFormCommand, runPageCommand, settle, until, useSecureCluster } = require('./support.js');
 
 const MIRRORS = '/api/v1/mirrors', TOPIC = 'mirrors-orders';
 let source, restUrl;
@@ -56,7 +56,7 @@ test('a mirror shows its lag, and is stopped, resumed and deleted', async () => 
   await page.getByText('Move the clients').click();
   await page.getByText('dmq mirror promote legacy --dry-run').waitFor();
   await checkPage(page);
-  assert.match(await runShownCommand(page, 'dmq'), /copying/);
+  assert.match(await runPageCommand(page, 'dmq'), /copying/);
 
   await button('Stop…').click();
   await button('Stop').click();
@@ -66,7 +66,7 @@ test('a mirror shows its lag, and is stopped, resumed and deleted', async () => 
   await row(new RegExp(`${TOPIC}\\s*copying\\s*7$`)).waitFor();
 
   await button('Resume…').click();
-  await runShownCommand(page, 'curl');
+  await runFormCommand(page, 'curl');
   await page.keyboard.press('Escape');
   await headline('The mirror legacy has caught up.');
 

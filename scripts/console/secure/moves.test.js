@@ -1,7 +1,7 @@
 /** The page Moves: plans, a real rebalance, its cancellation, and cordons. */
 const assert = require('node:assert/strict');
 const { before, test } = require('node:test');
-const { ADMIN, GUEST, button, call, checkPage, dmq, headline, logIn, loginOf, refusal, row, runShownCommand, settle, until, useSecureCluster, visit } = require('./support.js');
+const { ADMIN, GUEST, button, call, checkPage, dmq, headline, logIn, loginOf, refusal, row, runFormCommand, runPageCommand, settle, until, useSecureCluster, visit } = require('./support.js');
 
 const MOVES = '/api/v1/moves', RATE = 'follower.replication.throttled.rate';
 const TOPIC = 'moves-skewed', PARTITIONS = 6;
@@ -60,9 +60,9 @@ test('moves of dmq are shown, and so is a throttle that remains', async () => {
   dmq(['topic', 'reassign', `${TOPIC}:${id}=102`]);
   const page = await logIn(ADMIN, '/moves');
   await headline('1 partition is moving.');
-  assert.match(await runShownCommand(page, 'dmq'), new RegExp(TOPIC));
+  assert.match(await runPageCommand(page, 'dmq'), new RegExp(TOPIC));
   await button('Cancel the moves…').click();
-  await runShownCommand(page, 'dmq');
+  await runFormCommand(page, 'dmq');
   await page.keyboard.press('Escape');
   await button('Remove the throttle…').click();
   await submit(page, 'Remove');
@@ -91,7 +91,7 @@ test('an impossible drain is explained, and a cordon is set and removed', async 
   await page.getByText('Cordoned broker 103.').waitFor();
   await visit('/moves');
   await row('ONLINE, cordoned').getByRole('button', { name: 'Uncordon…' }).click();
-  await runShownCommand(page, 'curl');
+  await runFormCommand(page, 'curl');
   await until('/api/v1/metadata/brokers', brokers => brokers.every(it => !it.cordoned));
   dmq(['topic', 'delete', TOPIC]);
   await settle();

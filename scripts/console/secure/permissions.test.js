@@ -1,7 +1,7 @@
 /** Permissions, quotas and the audit log. */
 const assert = require('node:assert/strict');
 const { test } = require('node:test');
-const { ADMIN, addUser, button, call, checkPage, dmq, headline, logIn, loginOf, row, runShownCommand, settle, until, useSecureCluster } = require('./support.js');
+const { ADMIN, addUser, button, call, checkPage, dmq, headline, logIn, loginOf, row, runFormCommand, runPageCommand, settle, until, useSecureCluster } = require('./support.js');
 
 const { CONSOLE } = process.env;
 
@@ -21,7 +21,7 @@ test('the form and both of its commands add the same ACLs', async () => {
   for (const way of ['dmq', 'curl', 'form']) {
     await page.getByLabel(/^User/).fill(`acl-${way}`);
     await page.getByText(`acl-${way} may read topics that begin with acl-logs- from 10.0.0.0/8`).waitFor();
-    if (way !== 'form') await runShownCommand(page, way);
+    if (way !== 'form') await runFormCommand(page, way);
   }
   await checkPage(page, 'the form for permissions');
   await button('Save').click();
@@ -36,7 +36,7 @@ test('the form and both of its commands add the same ACLs', async () => {
   for (const way of ['dmq', 'curl', 'form']) {
     await row(`acl-${way} may consume as the group`).getByRole('button', { name: 'Remove…' }).click();
     await button('Remove').waitFor();
-    if (way !== 'form') await runShownCommand(page, way);
+    if (way !== 'form') await runFormCommand(page, way);
     await button(way === 'form' ? 'Remove' : 'Cancel').click();
     await until(`/api/v1/metadata/acls?principal=User:acl-${way}`, ({ acls }) => acls.length === 2);
   }
@@ -59,7 +59,7 @@ test('a refusal in the audit log leads to the rule that decides', async () => {
   await headline(/^\d+ refusals? in the last 24h/);
   for (const text of await page.locator('main tbody tr').allTextContents()) assert.match(text, /acl-bob.*Refused/s);
   await checkPage(page, 'the audit log');
-  for (const program of ['dmq', 'curl']) assert.match(await runShownCommand(page, program), /missing Write permission on Topic `acl-payroll`/);
+  for (const program of ['dmq', 'curl']) assert.match(await runPageCommand(page, program), /missing Write permission on Topic `acl-payroll`/);
   await page.getByLabel('Until').fill('2020-01-01 12:00');
   await headline(/^No entries in the 24h before 2020-01-01/);
   await page.getByLabel('Until').fill('');
@@ -70,7 +70,7 @@ test('a refusal in the audit log leads to the rule that decides', async () => {
   await row('acl-payroll').getByRole('link', { name: 'Why?' }).click();
   await headline('No, this is refused.');
   await page.getByText('This ACL decides: acl-bob may not write to the topic acl-payroll.').waitFor();
-  assert.match(await runShownCommand(page, 'dmq'), /^no: acl-bob may not write/);
+  assert.match(await runPageCommand(page, 'dmq'), /^no: acl-bob may not write/);
   await page.getByLabel('Name').fill('acl-orders');
   await page.getByText('This ACL decides: users with the role acl-writers may write to topics that begin with acl-.').waitFor();
   await headline('Yes, this is allowed.');
@@ -105,7 +105,7 @@ test('a quota is set with a unit, throttles a client and is removed', async () =
   await page.getByLabel(/^User/).fill('acl-bulk');
   for (const [program, text, value] of [['dmq', '2MiB/s', 2 << 20], ['curl', '3MB/s', 3e6]]) {
     await page.getByLabel(/^Limit/).fill(text);
-    await runShownCommand(page, program);
+    await runFormCommand(page, program);
     assert.deepEqual(await limits(), { producer_byte_rate: value });
   }
   await page.getByLabel(/^Limit/).fill('fast');

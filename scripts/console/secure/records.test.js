@@ -1,7 +1,7 @@
 /** The produce form and the search of records. */
 const assert = require('node:assert/strict');
 const { test } = require('node:test');
-const { ADMIN, GUEST, button, checkPage, dmq, logIn, refusal, row, runShownCommand, settle, until, useSecureCluster } = require('./support.js');
+const { ADMIN, GUEST, button, checkPage, dmq, logIn, refusal, row, runFormCommand, runPageCommand, settle, until, useSecureCluster } = require('./support.js');
 
 useSecureCluster();
 
@@ -24,8 +24,8 @@ test('the produce form and its commands write the same record with headers', asy
   await form.getByRole('alert').getByText('The header “source” has no value').waitFor();
   await form.getByLabel('Headers').fill("source=web shop\n\nquery: a='b'");
   await checkPage(page, 'produce');
-  await runShownCommand(page, 'dmq');
-  await runShownCommand(page, 'curl');
+  await runFormCommand(page, 'dmq');
+  await runFormCommand(page, 'curl');
   await form.getByRole('button', { name: 'Produce', exact: true }).click();
   await page.getByText('Written to records-form, partition 0, offset 2.').waitFor();
   const headers = [{ key: 'source', value: 'web shop' }, { key: 'query', value: "a='b'" }];
@@ -36,7 +36,7 @@ test('the produce form and its commands write the same record with headers', asy
   assert.equal(await form.getByLabel('Headers').inputValue(), "source=web shop\nquery=a='b'");
   await form.getByLabel('Key').fill('7');
   await form.getByLabel('Value').fill('paid');
-  await runShownCommand(page, 'dmq');
+  await runFormCommand(page, 'dmq');
   assert.deepEqual(contentsOf('records-form')[3], { key: '7', value: 'paid', headers });
 });
 
@@ -62,14 +62,14 @@ test('the histogram shows where the matches are, and what is not searched', asyn
   await hasBars('matches', 24, 24);
   await hasBars('searched', 0, 95);
   await checkPage(page, 'search');
-  assert.equal(await runShownCommand(page, 'dmq'), '{"n":2550,"state":"lost"}\n');
+  assert.equal(await runPageCommand(page, 'dmq'), '{"n":2550,"state":"lost"}\n');
 
   // The search ends after its first step, because that has enough matches.
   await find('value.n>=9800');
   await page.getByText('Searched 5,000 of 10,000 offsets').waitFor();
   await hasBars('matches', 94, 95);
   await page.waitForFunction(() => document.querySelector('.histogram .waiting').getAttribute('d').startsWith('M1 '));
-  assert.equal((await runShownCommand(page, 'dmq')).trim().split('\n').length, 200);
+  assert.equal((await runPageCommand(page, 'dmq')).trim().split('\n').length, 200);
 });
 
 test('a user without permissions learns which one producing needs', async () => {

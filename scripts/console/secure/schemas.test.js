@@ -1,7 +1,7 @@
 /** The page Schemas, and records that are decoded with their schemas. */
 const assert = require('node:assert/strict');
 const { test } = require('node:test');
-const { ADMIN, GUEST, addUser, button, call, checkPage, dmq, headline, logIn, refusal, row, runShownCommand, settle, until, useSecureCluster, visit } = require('./support.js');
+const { ADMIN, GUEST, addUser, button, call, checkPage, dmq, headline, logIn, refusal, row, runPageCommand, settle, until, useSecureCluster, visit } = require('./support.js');
 
 const REGISTRY = '/api/v1/registry', TOPIC = 'schemas-orders', SUBJECT = `${TOPIC}-value`;
 const pageOf = subject => `/schemas?subject=${encodeURIComponent(subject)}`;
@@ -36,8 +36,8 @@ test('records are decoded and searched as JSON, or shown as bytes with the reaso
   await panel.getByRole('link', { name: `${SUBJECT}, version 1` }).waitFor();
   assert.equal(await button('Produce again…').count(), 0);
   await checkPage(page, 'a decoded record');
-  assert.equal(await runShownCommand(page, 'dmq'), '{"id":9007199254740993,"total":"19.90"}\n');
-  assert.equal(JSON.parse(await runShownCommand(page, 'curl')).records[0].value.total, '19.90');
+  assert.equal(await runPageCommand(page, 'dmq'), '{"id":9007199254740993,"total":"19.90"}\n');
+  assert.equal(JSON.parse(await runPageCommand(page, 'curl')).records[0].value.total, '19.90');
 
   await page.getByLabel('Raw bytes').check();
   await panel.getByText(/^00 00 00 00 \w\w 82 80/).waitFor();
@@ -61,26 +61,26 @@ test('two versions are compared with their findings', async () => {
   const page = await logIn(ADMIN, '/schemas');
   await row(new RegExp(`${subject}\\s*Avro\\s*3`)).waitFor();
   await checkPage(page, 'subjects');
-  assert.match(await runShownCommand(page, 'dmq'), /schemas\/shop\/order/);
+  assert.match(await runPageCommand(page, 'dmq'), /schemas\/shop\/order/);
   await row(subject).getByRole('link').click();
   await page.getByText('New consumers must read the records of the previous version.').waitFor();
   await page.getByText('"currency"').waitFor();
   await checkPage(page, 'a subject');
-  assert.match(await runShownCommand(page, 'dmq'), /currency/);
-  assert.equal(JSON.parse(await runShownCommand(page, 'curl')).version, 3);
+  assert.match(await runPageCommand(page, 'dmq'), /currency/);
+  assert.equal(JSON.parse(await runPageCommand(page, 'curl')).version, 3);
 
   await page.getByLabel('Compare with').selectOption('1');
   await headline(`Version 3 of ${subject} is not compatible with version 1.`);
   await page.locator('.why li', { hasText: /Error at Order\.currency.*Fix: /s }).waitFor();
   await page.locator('.diff .removed', { hasText: '"scale": 2' }).waitFor();
   await checkPage(page, 'a difference');
-  assert.match(await runShownCommand(page, 'curl'), /"version": 1.*"version": 3/s);
+  assert.match(await runPageCommand(page, 'curl'), /"version": 1.*"version": 3/s);
 
   await page.getByRole('combobox', { name: /^Version/ }).selectOption('2');
   await page.waitForURL(/version=2&compare=1/);
   await page.reload();
   await headline(`Version 2 of ${subject} is compatible with version 1, with 1 warning.`);
-  assert.match(await runShownCommand(page, 'dmq'), /scale/);
+  assert.match(await runPageCommand(page, 'dmq'), /scale/);
 });
 
 test('20,000 subjects are listed in pages, and found by the search', async () => {

@@ -1,7 +1,7 @@
 /** Settings with their sources, their changes in the timeline, and deleted topics. */
 const assert = require('node:assert/strict');
 const { test } = require('node:test');
-const { ADMIN, GUEST, button, call, checkPage, dmq, headline, logIn, refusal, row, runShownCommand, settle, until, useSecureCluster, visit } = require('./support.js');
+const { ADMIN, GUEST, button, call, checkPage, dmq, headline, logIn, refusal, row, runFormCommand, runPageCommand, settle, until, useSecureCluster, visit } = require('./support.js');
 
 useSecureCluster();
 
@@ -25,13 +25,13 @@ test('a value passes from the cluster to a broker and a topic', async t => {
   await submit(page, 'Change');
   await setting(page, ofBrokers, '3 d', 'cluster');
   await checkPage(page, 'settings');
-  assert.match(await runShownCommand(page, 'curl'), /"text": "3 d"/);
+  assert.match(await runPageCommand(page, 'curl'), /"text": "3 d"/);
 
   await visit('/topics/settings-orders?tab=settings');
   await setting(page, ofTopics, '3 d', 'cluster');
   await button(`Change ${ofTopics}`).click();
   await page.getByRole('dialog').getByLabel('Value').fill('4d');
-  await runShownCommand(page, 'dmq');
+  await runFormCommand(page, 'dmq');
   await settle();
   await submit(page, 'Change');
   await setting(page, ofTopics, '4 d', 'topic');

@@ -82,11 +82,17 @@ async function logIn(user, path = '/', routes = {}) {
 /** Waits until the page or its form names a missing permission. `text` can be a part of the command that grants it. */
 const refusal = (page, text) => page.locator('.refusal', { hasText: text }).first().waitFor();
 
-/** Runs the `dmq` or `curl` command that the open form shows, or else the page, as the administrator. Returns its output. */
-async function runShownCommand(page, program, input) {
-  const isForm = await page.locator('dialog[open] form').count();
-  if (!isForm) await page.locator('.foot').getByRole('button', { name: program, exact: true }).click();
-  const shown = page.locator(isForm ? 'dialog[open] form > .command' : '.foot code', { hasText: new RegExp(`(^|\\$ |\\| )${program} `) });
+/** Waits for a form, and runs its `dmq` or `curl` command as the administrator. Returns the output. */
+const runFormCommand = (page, program, input) => runShownCommand(page, 'dialog[open] form > .command', program, input);
+
+/** Like `runFormCommand`, for the command at the foot of the page. */
+async function runPageCommand(page, program) {
+  await page.locator('.foot').getByRole('button', { name: program, exact: true }).click();
+  return runShownCommand(page, '.foot code', program);
+}
+
+async function runShownCommand(page, selector, program, input) {
+  const shown = page.locator(selector, { hasText: new RegExp(`(^|\\$ |\\| )${program} `) });
   const command = (await shown.textContent()).replace(/^\$ /, '').replaceAll(/curl -u \S+/g, `curl --fail-with-body -u ${ADMIN}:${passwordOf(ADMIN)}`);
   const script = `set -eo pipefail; dmq() { "$DMQ" "$@"; }; ${command}`;
   const { status, stdout, stderr } = spawnSync('bash', ['-c', script], { encoding: 'utf8', cwd: CLUSTER_DIR, timeout: 60_000, env: ENVIRONMENT, input });
@@ -94,4 +100,4 @@ async function runShownCommand(page, program, input) {
   return stdout;
 }
 
-module.exports = { ...support, ADMIN, ENVIRONMENT, GUEST, addUser, call, dmq, logIn, loginOf, passwordOf, refusal, runShownCommand, settle, tryDmq, until, useSecureCluster };
+module.exports = { ...support, ADMIN, ENVIRONMENT, GUEST, addUser, call, dmq, logIn, loginOf, passwordOf, refusal, runFormCommand, runPageCommand, settle, tryDmq, until, useSecureCluster };

@@ -1,7 +1,7 @@
 /** The page Tiers. `run.sh` gives the brokers a directory as their object storage. */
 const assert = require('node:assert/strict');
 const { test } = require('node:test');
-const { ADMIN, GUEST, button, call, checkPage, dmq, headline, logIn, refusal, row, runShownCommand, settle, until, useSecureCluster } = require('./support.js');
+const { ADMIN, GUEST, button, call, checkPage, dmq, headline, logIn, refusal, row, runFormCommand, runPageCommand, settle, until, useSecureCluster } = require('./support.js');
 
 const TOPIC = 'tiers-events';
 const configs = async () => (await call(`/api/v1/metadata/topics/${TOPIC}?consistency=linearizable`)).configs;
@@ -25,12 +25,12 @@ test('a topic is tiered, shows its sizes, and gets another local retention', asy
   await headline(/1 topic has \d+ kB in object storage/);
   await row(new RegExp(`${TOPIC}\\s*240 kB.*6 h`, 's')).waitFor();
   await checkPage(page);
-  assert.match(await runShownCommand(page, 'dmq'), new RegExp(TOPIC));
+  assert.match(await runPageCommand(page, 'dmq'), new RegExp(TOPIC));
 
   await row(TOPIC).getByRole('button', { name: 'Change…' }).click();
   await page.getByLabel('Time on the disks').fill('');
   await page.getByLabel('Size on the disks').fill('1GB');
-  await runShownCommand(page, 'dmq');
+  await runFormCommand(page, 'dmq');
   const { 'local.retention.ms': time, 'local.retention.bytes': size, 'remote.storage.enable': isTiered } = await configs();
   assert.deepEqual([time, size, isTiered], [undefined, '1000000000', 'true']);
 });

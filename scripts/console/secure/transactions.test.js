@@ -2,7 +2,7 @@
 const assert = require('node:assert/strict');
 const { spawn } = require('node:child_process');
 const { after, before, test } = require('node:test');
-const { ADMIN, GUEST, addUser, button, call, checkPage, dmq, headline, logIn, refusal, row, runShownCommand, settle, until, useSecureCluster } = require('./support.js');
+const { ADMIN, GUEST, addUser, button, call, checkPage, dmq, headline, logIn, refusal, row, runPageCommand, settle, until, useSecureCluster } = require('./support.js');
 
 const ID = 'checkout/7', TOPIC = 'transactions-orders', GROUP = 'transactions-billing';
 const LIST = '/api/v1/transactional-ids?filter=checkout', PAGE = '/transactions?filter=checkout';
@@ -51,7 +51,7 @@ test('an open transaction shows its partitions and the group that it holds back,
   await headline(`The transaction of ${ID} has been open for`);
   await row(new RegExp(`${ID}.*${TOPIC} 0.*${GROUP}`, 's')).waitFor();
   await checkPage(page);
-  for (const program of ['dmq', 'curl']) assert.match(await runShownCommand(page, program), /Ongoing/);
+  for (const program of ['dmq', 'curl']) assert.match(await runPageCommand(page, program), /Ongoing/);
   await abort(page);
   await headline('No transaction with “checkout” is open.');
   await page.getByText('Last transaction of other ids').waitFor();

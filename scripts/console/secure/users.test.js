@@ -1,7 +1,7 @@
 /** Users with their passwords, tokens, roles and refusals. */
 const assert = require('node:assert/strict');
 const { test } = require('node:test');
-const { ADMIN, GUEST, addUser, button, call, checkPage, dmq, headline, logIn, loginOf, refusal, row, runShownCommand, settle, tryDmq, until, useSecureCluster, visit } = require('./support.js');
+const { ADMIN, GUEST, addUser, button, call, checkPage, dmq, headline, logIn, loginOf, refusal, row, runFormCommand, settle, tryDmq, until, useSecureCluster, visit } = require('./support.js');
 
 useSecureCluster();
 
@@ -72,8 +72,8 @@ test('tokens and roles are added and removed, and then the user', async () => {
 
   await button('Add a role…').click();
   await page.getByLabel(/^Role/).fill('users-builders');
-  await runShownCommand(page, 'dmq');
-  await runShownCommand(page, 'curl');
+  await runFormCommand(page, 'dmq');
+  await runFormCommand(page, 'curl');
   await button('Add role').click();
   await headline('users with the role users-builders may read the topic users-builds.');
   await page.locator('section', { hasText: 'Add a role…' }).getByRole('button', { name: 'Remove…' }).click();
@@ -102,7 +102,7 @@ test('a typed password is in no command, and only the page of a user replaces it
   await button('Set password…').click();
   await page.getByLabel(/^Password/).fill('correct-horse');
   assert.doesNotMatch(await page.getByRole('dialog').textContent(), /correct-horse/);
-  await runShownCommand(page, 'curl', '{"password": "from-curl"}');
+  await runFormCommand(page, 'curl', '{"password": "from-curl"}');
   assert.equal(await statusWith(loginOf('users-ann', 'from-curl')), 200);
   await button('Set password').click();
   await page.getByText('users-ann has the new password.').waitFor();
