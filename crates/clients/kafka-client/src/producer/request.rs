@@ -29,6 +29,9 @@ use crate::{
 /// a cached id stays valid when its topic is deleted and restored under another name.
 const VERSION_WITH_NAMES: i16 = 12;
 
+/// The time that the last attempt has for replication. With less, its result would often be unknown.
+const BROKER_WAIT_MIN: Duration = Duration::from_secs(5);
+
 /// The batches of one request, at most one per partition.
 #[derive(Debug, Default)]
 pub(super) struct RequestBatches {
@@ -94,7 +97,10 @@ impl RequestBatches {
         topic: impl Fn(QueueId) -> Option<Arc<TopicMetadata>>,
     ) -> PreparedRequest {
         self.batches.sort_by_key(|(queue_id, _)| (queue_id.topic, queue_id.partition));
-        let timeout_ms = state.cluster.options().connection.request_timeout.as_millis();
+        // A batch in flight does not expire. Once all are due, the broker must stop waiting for replicas.
+        let newest = self.batches.iter().map(|(_, batch)| batch.created.elapsed()).min().unwrap_or_default();
+        let time_left = state.options.delivery_timeout.saturating_sub(newest).max(BROKER_WAIT_MIN);
+        let timeout_ms = state.cluster.options().connection.request_timeout.min(time_left).as_millis();
         let mut produce = ProduceRequest {
             transactional_id: state.transaction.as_ref().map(|transaction| transaction.id().to_owned()),
             acks: state.options.acks.code(),

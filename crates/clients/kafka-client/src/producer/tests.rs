@@ -350,6 +350,33 @@ fn records_that_the_broker_does_not_read_expire() {
     });
 }
 
+#[test]
+fn a_broker_waits_for_replicas_only_until_the_delivery_timeout() {
+    with_paused_clock(async {
+        let partition = Arc::new(Mutex::new(Partition::default()));
+        let mock_broker = MockBroker::start(move |request| {
+            let partition = partition.clone();
+            async move {
+                if request.header.key == ApiKey::Produce {
+                    let timeout_ms = request.read::<ProduceRequest>().timeout_ms;
+                    tokio::time::sleep(Duration::from_millis(timeout_ms.try_into().unwrap())).await;
+                    let fault = Fault::WrittenThen(ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND);
+                    partition.lock().unwrap().faults.push_back(fault);
+                }
+                respond(&request, &partition)
+            }
+        })
+        .await;
+        let cluster = Cluster::new([mock_broker.address.clone()], ClusterOptions::default());
+        let options = ProducerOptions { delivery_timeout: Duration::from_secs(8), ..Default::default() };
+        let started = tokio::time::Instant::now();
+        let error = send(&Producer::new(cluster, options), 1).await.remove(0).unwrap_err();
+        assert!(error.is_unknown(), "{error}");
+        assert!(error.to_string().contains("NOT_ENOUGH_REPLICAS_AFTER_APPEND"), "{error}");
+        assert_eq!(started.elapsed().as_secs(), 8);
+    });
+}
+
 #[tokio::test]
 async fn a_record_above_the_size_limit_is_not_sent() {
     let broker = Broker::start(Vec::new()).await;
