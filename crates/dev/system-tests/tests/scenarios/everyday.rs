@@ -51,6 +51,8 @@ async fn a_refused_write_is_explained_while_it_is_retried() {
         if is_alone { Ok(()) } else { Err(format!("{:?}", topic.partitions)) }
     })
     .await;
+    // Until the leader knows this too, it appends the record and waits for the other replica.
+    cluster.wait_for_metadata().await;
     let refused = shell.run_with_input(&["produce", "orders", "--delivery-timeout", "8s"], "hello\n").await;
     assert_eq!(refused.exit, 1, "{}", refused.stderr);
     let (before, _) = refused.stderr.split_once("was not written").expect("the final error");
