@@ -64,6 +64,11 @@ impl Walk<'_> {
         let same = Nesting { same_value: outer.same_value + 1, tracks_evaluation, ..inner };
         match value {
             Value::Object(members) => {
+                self.steps.take(node.names_steps)?;
+                // `boon` stops here, except in the outermost subschema, whose errors it describes.
+                if outer.depth > 0 && node.required.iter().any(|name| !members.contains_key(name)) {
+                    return Ok(());
+                }
                 self.visit_object(node, members, inner)?;
                 for (_, &id) in node.dependent_schemas.iter().filter(|it| members.contains_key(it.0)) {
                     self.visit(id, value, same)?;
@@ -76,9 +81,13 @@ impl Walk<'_> {
             }
             _ => {}
         }
-        let conditions = node.subschemas.iter().filter(|it| matches!(*it.0, "not" | "if" | "then" | "else"));
-        for &id in node.all_of.iter().chain(&node.any_of).chain(&node.one_of).chain(conditions.map(|it| it.1))
-        {
+        let keywords: &[&str] = match &node.tag_test {
+            Some(test) if test.passes(value) => &["if", "then"],
+            Some(_) => &["if", "else"],
+            None => &["not", "if", "then", "else"],
+        };
+        let conditions = node.subschemas.iter().filter(|it| keywords.contains(it.0)).map(|it| it.1);
+        for &id in node.applied_branches().into_iter().flat_map(|it| it.1).chain(conditions) {
             self.visit(id, value, same)?;
         }
         Ok(())
@@ -97,7 +106,6 @@ impl Walk<'_> {
         members: &Map<String, Value>,
         inner: Nesting,
     ) -> Result<(), Refusal> {
-        self.steps.take(node.names_steps)?;
         let others =
             node.subschema("additionalProperties").or_else(|| node.subschema("unevaluatedProperties"));
         let names = node.subschema("propertyNames");

@@ -130,6 +130,27 @@ pub(super) struct Node {
     pub(super) subschemas: BTreeMap<&'static str, NodeId>,
     /// For a node that is only a reference, the end of the chain of references.
     pub(super) alias: Option<NodeId>,
+    /// A node that accepts the same values as `any_of` and `one_of`, with less work.
+    pub(super) decision_tree: Option<NodeId>,
+    /// In a decision tree, the meaning of the keyword `if`.
+    pub(super) tag_test: Option<Box<TagTest>>,
+}
+
+/// A condition whose result is known without the validator.
+#[derive(Debug)]
+pub(super) struct TagTest {
+    pub(super) tag: String,
+    /// `None` tests only that the value is an object with the tag.
+    pub(super) values: Option<BTreeSet<String>>,
+}
+
+impl TagTest {
+    pub(super) fn passes(&self, value: &Value) -> bool {
+        match (value.get(&self.tag), &self.values) {
+            (member, None) => member.is_some(),
+            (member, Some(values)) => member.and_then(Value::as_str).is_some_and(|it| values.contains(it)),
+        }
+    }
 }
 
 impl Node {
@@ -139,6 +160,23 @@ impl Node {
 
     pub(super) fn subschema(&self, keyword: &str) -> Option<NodeId> {
         self.subschemas.get(keyword).copied()
+    }
+
+    /// Returns the lists of subschemas that validation applies to the value itself, by keyword.
+    pub(super) fn applied_branches(&self) -> [(&'static str, &[NodeId]); 3] {
+        match &self.decision_tree {
+            // `anyOf` with one branch leaves `allOf` to the schema.
+            Some(tree) => [("allOf", &self.all_of), ("anyOf", std::slice::from_ref(tree)), ("oneOf", &[])],
+            None => [("allOf", &self.all_of), ("anyOf", &self.any_of), ("oneOf", &self.one_of)],
+        }
+    }
+
+    /// Returns all subschemas that the text gives this node.
+    pub(super) fn children(&self) -> impl Iterator<Item = NodeId> {
+        let lists = [&self.prefix_items, &self.all_of, &self.any_of, &self.one_of].into_iter().flatten();
+        let named = self.properties.values().chain(self.dependent_schemas.values());
+        let patterns = self.pattern_properties.iter().map(|it| &it.1);
+        lists.chain(named).chain(patterns).chain(self.subschemas.values()).copied()
     }
 
     pub(super) fn has_branches(&self) -> bool {

@@ -2,6 +2,7 @@
 //!
 //! `reader` resolves all references and drafts into one `Graph`. `compare` walks two graphs.
 //! `validator` passes the graph to the library `boon`, after `cost` has bounded its work.
+//! `tagged_unions` makes large unions cheap for both.
 
 mod compare;
 mod cost;
@@ -9,6 +10,7 @@ mod graph;
 mod pattern;
 mod reader;
 mod resources;
+mod tagged_unions;
 #[cfg(test)]
 mod tests;
 mod text;
@@ -60,7 +62,8 @@ impl JsonSchema {
             Ok((name, parse(text).map_err(invalid)?))
         });
         let documents = documents.collect::<Result<Vec<_>, InvalidSchema>>()?;
-        let graph = reader::read(&Resources::collect(&root, &documents)?)?;
+        let mut graph = reader::read(&Resources::collect(&root, &documents)?)?;
+        tagged_unions::add_decision_trees(&mut graph);
         Ok(Self {
             text: text::compact(text),
             title: root.get("title").and_then(Value::as_str).map(str::to_owned),

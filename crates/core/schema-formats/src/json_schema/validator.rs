@@ -152,7 +152,9 @@ impl Validator {
             value = descend(error, value, &mut path);
             let next = match &error.kind {
                 ErrorKind::Reference { url, .. } => url.rsplit('/').next().and_then(|it| it.parse().ok()),
-                ErrorKind::AnyOf => intended_branch(graph, &node.any_of, value),
+                ErrorKind::AnyOf => {
+                    node.decision_tree.or_else(|| intended_branch(graph, &node.any_of, value))
+                }
                 ErrorKind::OneOf(None) => intended_branch(graph, &node.one_of, value),
                 _ => None,
             };
@@ -341,13 +343,9 @@ impl Definition<'_> {
             let schema = self.use_node(keyword.to_owned(), id);
             self.add(keyword, schema);
         }
-        let lists = [
-            ("allOf", &node.all_of),
-            ("anyOf", &node.any_of),
-            ("oneOf", &node.one_of),
-            ("prefixItems", &node.prefix_items),
-        ];
-        for (keyword, ids) in lists.into_iter().filter(|it| !it.1.is_empty()) {
+        let lists =
+            node.applied_branches().into_iter().chain([("prefixItems", node.prefix_items.as_slice())]);
+        for (keyword, ids) in lists.filter(|it| !it.1.is_empty()) {
             let schemas =
                 ids.iter().enumerate().map(|(index, &id)| self.use_node(format!("{keyword}/{index}"), id));
             let schemas: Value = schemas.collect();

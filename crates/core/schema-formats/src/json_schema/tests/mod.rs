@@ -4,6 +4,7 @@ mod compatibility;
 mod hostile;
 mod payloads;
 mod texts;
+mod unions;
 
 use common::{SchemaId, schemas::SchemaFormat};
 
