@@ -26,10 +26,11 @@ impl Steps {
 
     /// Returns the budget for a batch that a producer has sent in `bytes`. The size after
     /// decompression is not known in advance, and valid records of a large union need many steps.
-    /// The second term lets a large batch exceed the maximum of `for_payloads`.
+    /// Only a batch of more than 2 MB, which a topic must allow, exceeds the maximum of
+    /// `for_payloads`.
     pub fn for_batch(bytes: usize) -> Self {
-        let proportional = u64::try_from(bytes).unwrap_or(u64::MAX).saturating_mul(16);
-        Self { left: Self::for_payloads(bytes.saturating_mul(256)).left.saturating_add(proportional) }
+        let proportional = u64::try_from(bytes).unwrap_or(u64::MAX).saturating_mul(4);
+        Self { left: Self::for_payloads(bytes.saturating_mul(256)).left.max(proportional) }
     }
 
     /// Returns the steps that are left.

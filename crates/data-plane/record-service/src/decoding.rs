@@ -14,15 +14,16 @@ const SCHEMA_FIELDS_BYTES: usize = 128;
 
 /// Decodes the keys and values of a page.
 pub trait RecordDecoder: Send + Sync {
-    /// Renews the budget of work for a pass over about `bytes` of records.
-    fn begin_page(&mut self, bytes: usize);
+    /// Renews the budget of work for a pass over about `bytes` of records. Returns the memory
+    /// that the pass needs in addition to the page, in bytes.
+    fn begin_page(&mut self, bytes: usize) -> usize;
 
     /// Returns the key and the value, each if it names a schema. Returns `None` if the page must
     /// end before this record, which is never its first. Can block.
     fn decode(&mut self, record: &Record<'_>) -> Option<[Option<DecodedData>; 2]>;
 
     /// Loads the schemas that the last pass has missed, after which the pass must be repeated.
-    /// Returns `None` if the result of the pass is final.
+    /// So must a pass that has lacked memory. Returns `None` if the result of the pass is final.
     fn load(&mut self) -> Option<BoxFuture<'_, ()>>;
 
     /// Returns why schemas could not be loaded, if a later request may succeed.

@@ -183,7 +183,10 @@ pub async fn run_conversion<I: Send + 'static, T: Send + 'static>(
         if decompression_memory_bytes > 0 { bytes.saturating_mul(COMPRESSION_RATIO) } else { bytes };
     loop {
         let mut own = decoder.take();
-        own.iter_mut().for_each(|decoder| decoder.begin_page(record_bytes));
+        let mut job = job;
+        if let (Some(decoder), DecompressionJob::Read { memory_bytes }) = (&mut own, &mut job) {
+            *memory_bytes += decoder.begin_page(record_bytes);
+        }
         let (converted, memory);
         ((converted, input, *decoder), memory) =
             threads.run(job, move || (convert(&input, &mut own), input, own)).await?;

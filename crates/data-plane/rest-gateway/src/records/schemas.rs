@@ -123,24 +123,24 @@ impl<'a> RecordEncoder<'a> {
             return Ok(());
         }
         let json_bytes: usize = pending.iter().map(|data| data.json.json_bytes()).sum();
-        if self.allowance.offer(json_bytes).is_none() {
-            return Err(Problem::new(ErrorCode::NotReady, ValidationAllowance::USED_UP));
-        }
+        let used_up = || Problem::new(ErrorCode::NotReady, ValidationAllowance::USED_UP);
+        let steps_max = self.allowance.offer().ok_or_else(used_up)?;
         let documents =
             pending.iter().filter(|it| it.schema.schema.details.schema.schema_type == SchemaFormat::Json);
         let tree_bytes = documents.map(|it| json_tree_bytes(it.json.as_json().as_bytes())).max().unwrap_or(0);
         let memory_bytes = (MEMORY_FACTOR * json_bytes + GROWTH_BYTES).min(MEMORY_BYTES_MAX) + tree_bytes;
-        let sent_bytes = json_bytes + 64 * pending.len();
-        let mut steps = Steps::for_payloads(sent_bytes);
+        let own = Steps::for_payloads(json_bytes + 64 * pending.len());
+        let mut steps = own.at_most(steps_max);
         let granted = steps.left();
         let partition = &Arc::new(Semaphore::new(1));
         let job = DecompressionJob::Append { memory_bytes, request_bytes: json_bytes, partition };
         let threads = self.context.partitions.services().decompression();
         let encoded = threads.run(job, move || (encode_all(pending, json_bytes, &mut steps), steps)).await;
         let ((encoded, steps), _) = encoded.map_err(|busy| problems::decompression_busy(&busy))?;
-        let encoded_bytes = |all: &Vec<PendingData>| all.iter().map(|it| it.json.json_bytes()).sum::<usize>();
-        let valid_bytes = encoded.as_ref().map_or(0, |all| sent_bytes + encoded_bytes(all));
-        self.allowance.charge(granted - steps.left(), valid_bytes);
+        self.allowance.charge(granted - steps.left());
+        if steps.is_exhausted() && granted < own.left() {
+            return Err(used_up());
+        }
         for PendingData { index, is_key, json, .. } in encoded.map_err(|record| invalid_records(&[record]))? {
             if let Some(record) = records.get_mut(index) {
                 *(if is_key { &mut record.key } else { &mut record.value }) = Some(json);

@@ -10,7 +10,7 @@ use http_api::{
 };
 use record_batch::{Record, buffer_bytes_max};
 use record_service::decoding::{DecodedData, RecordDecoder};
-use schema_formats::{Framed, Steps};
+use schema_formats::{Framed, Steps, json_tree_bytes};
 use tokio::time::Instant;
 
 use super::{
@@ -26,6 +26,9 @@ const LOAD_TIMEOUT: Duration = Duration::from_secs(2);
 /// The largest JSON of a key or value, in bytes.
 const JSON_BYTES_MAX: usize = 8 << 20;
 
+/// The memory of a page also covers a JSON tree of this size, in bytes.
+const SMALL_TREE_BYTES: usize = 1 << 20;
+
 /// Decodes the records of one page for one client.
 pub struct SchemaDecoder {
     cache: Arc<SchemaCache>,
@@ -33,6 +36,10 @@ pub struct SchemaDecoder {
     /// The header that names the original topic of a record.
     topic_header: Option<&'static str>,
     steps: Steps,
+    /// The memory for the tree of a JSON Schema payload: what this pass has, and the most that its
+    /// records need. The next pass gets the latter.
+    tree_bytes: usize,
+    needed_tree_bytes: usize,
     /// Whether this pass has not returned a record yet.
     is_first: bool,
     deadline: Option<Instant>,
@@ -70,7 +77,17 @@ impl SchemaDecoder {
             schemas: SchemaSet::new(cache, true, Box::new(select.clone())),
         });
         let (cache, steps) = (Arc::clone(cache), Steps::for_payloads(0));
-        Self { cache, sides, topic_header: None, steps, is_first: true, deadline: None, failure: None }
+        Self {
+            cache,
+            sides,
+            topic_header: None,
+            steps,
+            tree_bytes: 0,
+            needed_tree_bytes: 0,
+            is_first: true,
+            deadline: None,
+            failure: None,
+        }
     }
 
     /// Takes the topic of each record from this header, as for dead letters.
@@ -82,11 +99,17 @@ impl SchemaDecoder {
     fn needs_load(&self) -> bool {
         self.failure.is_none() && self.sides.iter().any(|side| side.schemas.has_missing())
     }
+
+    fn needs_memory(&self) -> bool {
+        self.needed_tree_bytes > self.tree_bytes
+    }
 }
 
 impl RecordDecoder for SchemaDecoder {
-    fn begin_page(&mut self, bytes: usize) {
+    fn begin_page(&mut self, bytes: usize) -> usize {
         (self.steps, self.is_first) = (Steps::for_payloads(bytes), true);
+        self.tree_bytes = std::mem::take(&mut self.needed_tree_bytes);
+        self.tree_bytes
     }
 
     fn decode(&mut self, record: &Record<'_>) -> Option<[Option<DecodedData>; 2]> {
@@ -102,8 +125,12 @@ impl RecordDecoder for SchemaDecoder {
                 SchemaKey::Guid(_) => None,
             };
             let original = topic.and_then(|topic| side.subject_of(topic));
-            match schemas.get(framed.schema, original.as_ref().or(subject.as_ref())?) {
-                _ if only_collects => None,
+            let found = schemas.get(framed.schema, original.as_ref().or(subject.as_ref())?);
+            if let Ok((schema, _)) = found {
+                self.needed_tree_bytes = self.needed_tree_bytes.max(tree_reservation(schema, &framed));
+            }
+            match found {
+                _ if only_collects || self.needed_tree_bytes > self.tree_bytes => None,
                 Ok((schema, version)) => Some(decode(schema, version, &framed, &mut self.steps)),
                 Err(reason) => {
                     let error = Some(shorten(no_schema(reason, framed.schema, self.failure.as_deref())));
@@ -120,7 +147,7 @@ impl RecordDecoder for SchemaDecoder {
 
     fn load(&mut self) -> Option<BoxFuture<'_, ()>> {
         if !self.needs_load() {
-            return None;
+            return self.needs_memory().then(|| std::future::ready(()).boxed());
         }
         let deadline = *self.deadline.get_or_insert_with(|| self.cache.optional_deadline(LOAD_TIMEOUT));
         let load = async move {
@@ -135,6 +162,15 @@ impl RecordDecoder for SchemaDecoder {
 
     fn failure(&self) -> Option<&str> {
         self.failure.as_deref()
+    }
+}
+
+/// Returns the memory to reserve for a payload. Powers of two limit the number of passes.
+fn tree_reservation(schema: &CachedSchema, framed: &Framed<'_>) -> usize {
+    let is_json = schema.details.schema.schema_type == SchemaFormat::Json;
+    match is_json.then(|| json_tree_bytes(framed.payload())) {
+        Some(bytes @ SMALL_TREE_BYTES..) => bytes.next_power_of_two(),
+        _ => 0,
     }
 }
 

@@ -11,7 +11,7 @@ use common::{
 };
 use http_api::schemas::Subject;
 use record_batch::{Batch, BatchBuilder, Compression, NewRecord, RecordHeader};
-use record_service::decoding::{PageDecoder, RecordView};
+use record_service::decoding::{PageDecoder, RecordDecoder as _, RecordView};
 use replica_manager::partition::{
     Decompression, PartitionError, RecordValidator as _, SchemaCheck, ValidationAllowance, ValidationEffort,
     ValidationVerdict,
@@ -205,18 +205,32 @@ async fn errors_and_requests_are_limited_for_each_batch() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_steps_grow_with_the_batch_and_a_compressed_batch_can_be_split() {
+async fn only_a_very_large_batch_has_more_steps_and_a_compressed_batch_can_be_split() {
     let (_, cache) = registry();
     // An array of 8,192 nulls.
     let nulls = framed(4, &[0x80, 0x80, 1, 0]);
     let mut large = values(&vec![nulls.clone(); 1_000]);
-    large.record(0, Some(&vec![0; 100_000]), None);
+    large.record(0, Some(&vec![0; 1_000_000]), None);
+    let found = faults(&cache, &[VALUES, PAYLOAD], &large).await;
+    assert_faults(&found, &[(found[0].0, "value: the records up to this one need too much work")]);
+    large.record(0, Some(&vec![0; 1_200_000]), None);
     assert_eq!(run(&cache, "orders", &[VALUES, PAYLOAD], &large).await, Ok(0));
 
     let mut compressed = BatchBuilder::new(Compression::Zstd);
     compressed.record(0, None, Some(&nulls)).record(0, None, Some(&framed(4, &HUGE_ARRAY)));
     let error = run(&cache, "orders", &[VALUES, PAYLOAD], &compressed).await.unwrap_err();
     assert!(format!("{error:?}").contains("DecompressedTooLarge"), "{error:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_record_takes_its_steps_once_even_if_the_batch_is_checked_again() {
+    let ((_, cache), allowance) = (registry(), ValidationAllowance::default());
+    let nulls = framed(4, &[0x80, 0x80, 1, 0]);
+    assert_eq!(run(&cache, "orders", &[VALUES, PAYLOAD], &values(std::slice::from_ref(&nulls))).await, Ok(0));
+    // Each part takes 3.3 million steps, and the schema between them is not cached yet.
+    let batch = values(&[vec![nulls.clone(); 400], vec![framed(1, &[2])], vec![nulls; 400]].concat());
+    assert_eq!(run_in(&allowance, &cache, "orders", &[VALUES, PAYLOAD], &batch).await, Ok(0));
+    assert!(allowance.offer().is_some_and(|left| left < 2_000_000), "{allowance:?}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -273,6 +287,25 @@ async fn page(decoder: SchemaDecoder, batch: &BatchBuilder) -> Vec<Value> {
         let Some(load) = decoder.as_mut().unwrap().load() else { return page };
         load.await;
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_large_json_tree_is_decoded_only_in_a_pass_with_its_memory() {
+    let (owner, cache) = registry();
+    owner.add("orders-value", 5, Json, "{}");
+    let batch = values(&[framed(5, format!("[{}0]", "{},".repeat(2_000)).as_bytes())]);
+    let bytes = batch.build(Offset(0)).unwrap();
+    let mut decoder = SchemaDecoder::new(&cache, "orders", |_| true, |_, _| true);
+    let mut passes = Vec::new();
+    loop {
+        let memory_bytes = decoder.begin_page(1 << 20);
+        let mut records = Batch::split_first(&bytes).unwrap().0.stream(0).unwrap();
+        let [_, value] = decoder.decode(&records.next().unwrap().unwrap()).unwrap();
+        passes.push((memory_bytes, value.is_some_and(|it| it.json.is_some())));
+        let Some(load) = decoder.load() else { break };
+        load.await;
+    }
+    assert_eq!(passes, [(0, false), (0, false), (2 << 20, true)]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -46,6 +46,8 @@ impl RecordValidator for SchemaValidator {
             cache: Arc::clone(&self.0),
             mode: settings.mode,
             sides: sides.collect(),
+            passed_records: 0,
+            payload_steps: 0,
             used_steps: 0,
         })
     }
@@ -55,6 +57,10 @@ struct BatchCheck {
     cache: Arc<SchemaCache>,
     mode: ValidationMode,
     sides: Vec<SideCheck>,
+    /// The first records, which the next check of the batch skips.
+    passed_records: usize,
+    /// The steps that all checks have taken from the budget of the batch.
+    payload_steps: u64,
     used_steps: u64,
 }
 
@@ -81,8 +87,13 @@ impl BatchCheck {
         while let Some(record) = records.next() {
             let record = record?;
             self.used_steps += 1;
+            if index < self.passed_records {
+                index += 1;
+                continue;
+            }
             for side in &mut self.sides {
-                let reason = match side.check(&record, effort, steps) {
+                // After a missing schema, this check only looks for others, and the next one repeats it.
+                let reason = match side.check(&record, effort, (!has_skipped).then_some(&mut *steps)) {
                     Ok(()) => continue,
                     Err(Fault::NotLoaded) => {
                         has_skipped = true;
@@ -115,6 +126,9 @@ impl BatchCheck {
                 break;
             }
             index += 1;
+            if invalid.is_empty() && !has_skipped {
+                self.passed_records = index;
+            }
         }
         // A record stays unchecked only if another one has already failed the batch.
         let has_missing = self.sides.iter_mut().flat_map(SideCheck::sets).any(|set| set.has_missing());
@@ -135,9 +149,10 @@ impl BatchValidation for BatchCheck {
             ValidationEffort::Quick => (Steps::for_payloads(0), u64::MAX),
             ValidationEffort::Full { bytes, steps_max, .. } => (Steps::for_batch(bytes), steps_max),
         };
-        let mut steps = own.at_most(steps_max);
+        let mut steps = own.at_most(own.left().min(steps_max).saturating_sub(self.payload_steps));
         let granted = steps.left();
-        let verdict = self.check_records(&mut records, effort, &mut steps, granted < own.left());
+        let verdict = self.check_records(&mut records, effort, &mut steps, steps_max < own.left());
+        self.payload_steps += granted - steps.left();
         self.used_steps +=
             granted - steps.left() + (records.decompressed_bytes() / READ_BYTES_PER_STEP) as u64;
         verdict
@@ -210,12 +225,13 @@ impl SideCheck {
         self.named.iter_mut().map(|(_, set)| set).chain([&mut self.registered])
     }
 
+    /// Without `steps`, the payload is not checked.
     #[inline]
     fn check(
         &mut self,
         record: &Record<'_>,
         effort: ValidationEffort,
-        steps: &mut Steps,
+        steps: Option<&mut Steps>,
     ) -> Result<(), Fault> {
         let Some(framed) = self.side.framed(record) else { return Ok(()) };
         let framed = framed.map_err(invalid)?;
@@ -236,22 +252,21 @@ impl SideCheck {
             _ => no_schema(reason, framed.schema, subject),
         })?;
         let format = schema.details.schema.schema_type;
+        let steps = steps.filter(|_| self.checks_payload);
         // Its library builds a tree of the document.
-        if format == SchemaFormat::Json && self.checks_payload {
+        if format == SchemaFormat::Json && steps.is_some() {
             let ValidationEffort::Full { tree_bytes, .. } = effort else { return Err(Fault::NeedsThread) };
             if json_tree_bytes(framed.payload()) > tree_bytes {
                 return Err(Fault::NeedsMemory);
             }
         }
-        match format {
-            _ if self.checks_payload => {
-                schema.parsed().map_err(invalid)?.validate(&framed, steps).map_err(invalid)
-            }
+        match (format, steps) {
+            (_, Some(steps)) => schema.parsed().map_err(invalid)?.validate(&framed, steps).map_err(invalid),
             // An imported schema that cannot be parsed still has a valid id.
-            SchemaFormat::Protobuf => {
+            (SchemaFormat::Protobuf, None) => {
                 schema.parsed().map_or(Ok(()), |schema| schema.validate_framing(&framed)).map_err(invalid)
             }
-            SchemaFormat::Avro | SchemaFormat::Json => Ok(()),
+            (SchemaFormat::Avro | SchemaFormat::Json, None) => Ok(()),
         }
     }
 }

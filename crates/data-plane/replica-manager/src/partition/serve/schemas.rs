@@ -42,12 +42,10 @@ const COMPRESSION_RATIO: usize = 256;
 const TREE_FACTOR: usize = 64;
 const TREE_BYTES_MAX: usize = 16 << 20;
 
-/// The steps that the batches of a request share, and those that each byte of a valid batch adds.
+/// The steps that the batches of a request share. They take less than a second of CPU time.
 const REQUEST_STEPS: u64 = 8_000_000;
-const STEPS_PER_BYTE: u64 = 16;
 
-/// The work that the batches of one request share. Invalid batches earn no steps, so together they
-/// cost about as much as one of them can.
+/// The work that the batches of one request share.
 #[derive(Debug, Default)]
 pub struct ValidationAllowance {
     used: AtomicU64,
@@ -58,25 +56,20 @@ impl ValidationAllowance {
     pub const USED_UP: &str =
         "the request needs too much work for its schemas; retry the rest, or send smaller requests";
 
-    /// Returns the most steps for a batch of `bytes`, or `None` if the allowance is used up. It
-    /// does not limit the first batch, so each retry makes progress.
-    pub fn offer(&self, bytes: usize) -> Option<u64> {
+    /// Returns the most steps for the next batch, or `None` if the allowance is used up. It does
+    /// not limit the first batch, so each retry makes progress.
+    pub fn offer(&self) -> Option<u64> {
         match self.used.load(Ordering::Relaxed) {
             0 => Some(u64::MAX),
             REQUEST_STEPS.. => None,
-            used => Some((REQUEST_STEPS - used).saturating_add(earned_steps(bytes))),
+            used => Some(REQUEST_STEPS - used),
         }
     }
 
-    /// Counts the `steps` of a batch. `valid_bytes` is its size, or 0 if it has not passed.
-    pub fn charge(&self, steps: u64, valid_bytes: usize) {
-        let used = self.used.load(Ordering::Relaxed).saturating_add(steps);
-        self.used.store(used.saturating_sub(earned_steps(valid_bytes)), Ordering::Relaxed);
+    /// Counts the `steps` of a batch.
+    pub fn charge(&self, steps: u64) {
+        self.used.fetch_add(steps, Ordering::Relaxed);
     }
-}
-
-fn earned_steps(bytes: usize) -> u64 {
-    (bytes as u64).saturating_mul(STEPS_PER_BYTE)
 }
 
 /// A record that does not match the schema settings of its topic.
@@ -109,7 +102,7 @@ pub trait RecordValidator: Debug + Send + Sync {
 
 /// The validation of one batch. It keeps the schemas that it has loaded.
 pub trait BatchValidation: Send {
-    /// Checks the records without waiting.
+    /// Checks the records without waiting. Repeated checks of the batch share their steps.
     ///
     /// # Errors
     /// The records cannot be read.
@@ -192,7 +185,7 @@ impl SchemaCheck<'_> {
             false => Ok(Vec::new()),
         };
         let used_up = || unavailable(ValidationAllowance::USED_UP.to_owned());
-        let Some(steps_max) = self.allowance.offer(batch.len()) else { return used_up() };
+        let Some(steps_max) = self.allowance.offer() else { return used_up() };
         let (reading_bytes, mut tree_bytes) = memory_bytes(&parsed, settings.mode);
         let records = loop {
             let verdict;
@@ -212,8 +205,7 @@ impl SchemaCheck<'_> {
                     Err(busy) => return unavailable(busy.to_string()),
                 }
             }
-            let is_valid = matches!(&verdict, Ok(ValidationVerdict::Checked(records)) if records.is_empty());
-            self.allowance.charge(validation.take_used_steps(), if is_valid { batch.len() } else { 0 });
+            self.allowance.charge(validation.take_used_steps());
             match verdict {
                 Ok(ValidationVerdict::Checked(records)) => break records,
                 Ok(ValidationVerdict::NeedsThread) | Err(InvalidBatch::DecompressedTooLarge { .. })

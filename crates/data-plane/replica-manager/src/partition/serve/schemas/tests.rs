@@ -187,14 +187,11 @@ async fn a_large_tree_is_checked_again_with_more_memory() {
 }
 
 #[test]
-fn only_valid_batches_earn_steps_and_they_cannot_save_them() {
+fn only_the_first_batch_of_a_request_has_all_of_its_steps() {
     let allowance = ValidationAllowance::default();
-    for _ in 0..1_000 {
-        allowance.charge(1_000_000, 100_000);
-    }
-    assert_eq!(allowance.offer(0), Some(u64::MAX));
-    allowance.charge(REQUEST_STEPS - 1, 0);
-    assert_eq!(allowance.offer(10), Some(1 + 10 * STEPS_PER_BYTE));
-    allowance.charge(1, 0);
-    assert_eq!(allowance.offer(1 << 20), None);
+    assert_eq!(allowance.offer(), Some(u64::MAX));
+    allowance.charge(REQUEST_STEPS - 1);
+    assert_eq!(allowance.offer(), Some(1));
+    allowance.charge(1);
+    assert_eq!(allowance.offer(), None);
 }
