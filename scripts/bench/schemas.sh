@@ -7,7 +7,8 @@
 # reads       reads by id from all brokers, with 64 connections
 # register    registrations of 2 KB, one at a time
 # produce     1 KiB Avro records with keys from 8 clients to 64 partitions, without validation and
-#             with the modes `id` and `payload`. The three alternate within one cluster
+#             with the modes `id` and `payload`. The three alternate within one cluster, and
+#             the results have two standard errors
 # failover    imports 20,000 schemas of 5 KB. Then it kills the owner of the registry several times,
 #             while clients register schemas and read cached ids
 #
@@ -29,7 +30,7 @@ if [ -z "${DMQ:-}" ]; then
     export DMQ=${CARGO_TARGET_DIR:-target}/release/dmq
 fi
 
-# Each round writes 400 MB, and then deletes its topic.
+# Each round writes 2.6 GB, and then deletes its topics.
 export DMQ_FILE_DELETE_DELAY_MS=0
 
 measure() { "$out/schema-load" "${options[@]}" -dir "$dir" -bootstrap "$servers" "$1"; }

@@ -6,11 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"log"
+	"math"
+	"math/rand/v2"
 	"os"
 	"os/exec"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -68,39 +69,57 @@ func brokerSeconds() (seconds float64) {
 	return seconds
 }
 
-// produceOnce returns records per second, and the brokers' CPU time per record in µs.
-func produceOnce(mode string, round int) (rate, cost float64) {
+// load is a topic with one mode of validation, and its connected clients.
+type load struct {
+	mode, topic string
+	value       []byte
+	clients     []*kgo.Client
+	// The sums of all bursts: records, their duration, and the CPU time of the brokers.
+	records, seconds, brokerSeconds float64
+}
+
+func newLoad(mode string, round int) *load {
 	topic := fmt.Sprint(mode, round)
 	args := []string{"topic", "create", topic, "--partitions", "64"}
 	if mode != "off" {
 		args = append(args, "-c", "confluent.value.schema.validation=true", "-c", "schema.validation.mode="+mode)
 	}
 	dmq(args...)
-	value := order(must(register(brokers()[0].URL, topic+"-value", orderSchema)))
-	checkMode(topic, mode, value)
-	if !*quick {
-		// The disk would otherwise still write and free the records of the previous round.
-		time.Sleep(time.Second)
-		syscall.Sync()
-	}
-
-	var count atomic.Int64
-	var clients sync.WaitGroup
-	begun, before := time.Now(), brokerSeconds()
+	it := &load{mode: mode, topic: topic, value: order(must(register(brokers()[0].URL, topic+"-value", orderSchema)))}
+	checkMode(topic, mode, it.value)
 	for range 8 {
+		it.clients = append(it.clients, producer(topic))
+	}
+	// The first burst opens the connections and the logs.
+	it.burst()
+	it.records, it.seconds, it.brokerSeconds = 0, 0, 0
+	return it
+}
+
+func (it *load) burst() {
+	var clients sync.WaitGroup
+	records := choose[uint64](4000, 250)
+	before, begun := brokerSeconds(), time.Now()
+	for _, client := range it.clients {
 		clients.Go(func() {
-			client := producer(topic)
-			defer client.Close()
-			for key := uint64(0); key < choose[uint64](15000, 500); key++ {
-				record := &kgo.Record{Key: binary.BigEndian.AppendUint64(nil, key), Value: value}
-				client.Produce(context.Background(), record, func(_ *kgo.Record, err error) { check(err); count.Add(1) })
+			for key := range records {
+				record := &kgo.Record{Key: binary.BigEndian.AppendUint64(nil, key), Value: it.value}
+				client.Produce(context.Background(), record, func(_ *kgo.Record, err error) { check(err) })
 			}
 			check(client.Flush(context.Background()))
 		})
 	}
 	clients.Wait()
-	records := float64(count.Load())
-	return records / time.Since(begun).Seconds(), (brokerSeconds() - before) * 1e6 / records
+	it.seconds += time.Since(begun).Seconds()
+	it.brokerSeconds += brokerSeconds() - before
+	it.records += float64(records) * float64(len(it.clients))
+}
+
+func (it *load) close() {
+	for _, client := range it.clients {
+		client.Close()
+	}
+	dmq("topic", "delete", it.topic, "--purge")
 }
 
 // checkMode proves that the topic validates as much as its mode says.
@@ -115,26 +134,51 @@ func checkMode(topic, mode string, value []byte) {
 	}
 }
 
+// produce alternates short bursts in random order, because the rate of a disk changes by far more
+// within seconds than validation costs. Each round has new topics, and counts as one sample.
 func produce() {
 	modes := []string{"off", "id", "payload"}
 	rates, costs, shares := map[string][]float64{}, map[string][]float64{}, map[string][]float64{}
-	produceOnce("off", -1)
-	for round := range choose(24, 1) {
-		for n := range modes {
-			mode := modes[(n+round)%len(modes)]
-			rate, cost := produceOnce(mode, round)
-			rates[mode], costs[mode] = append(rates[mode], rate), append(costs[mode], cost)
-			dmq("topic", "delete", fmt.Sprint(mode, round), "--purge")
+	for round := range choose(20, 2) {
+		var loads []*load
+		for _, index := range rand.Perm(len(modes)) {
+			loads = append(loads, newLoad(modes[index], round))
+		}
+		syscall.Sync()
+		for range choose(8, 1) {
+			for _, index := range rand.Perm(len(loads)) {
+				loads[index].burst()
+			}
+		}
+		for _, it := range loads {
+			rates[it.mode] = append(rates[it.mode], it.records/it.seconds)
+			costs[it.mode] = append(costs[it.mode], it.brokerSeconds*1e6/it.records)
+			it.close()
 		}
 		for _, mode := range modes {
 			shares[mode] = append(shares[mode], 100*rates[mode][round]/rates["off"][round])
 		}
 	}
+	means := map[string]float64{}
 	for _, mode := range modes {
-		fmt.Printf("%-8s %7.0f records/s, %.2f µs of the brokers per record (medians); quartiles %.0f to %.0f %% of `off`\n",
-			mode, percentile(rates[mode], 0.5), percentile(costs[mode], 0.5),
-			percentile(shares[mode], 0.25), percentile(shares[mode], 0.75))
+		mean, standardError := geometricMean(shares[mode])
+		means[mode] = mean
+		fmt.Printf("%-8s %7.0f records/s, %.2f µs of the brokers per record (medians); %.1f ± %.1f %% of `off`\n",
+			mode, percentile(rates[mode], 0.5), percentile(costs[mode], 0.5), mean, 2*standardError)
 	}
-	report("produce rate with `id`, median in % of `off`", percentile(shares["id"], 0.5), ">=", 95)
-	report("produce rate with `payload`, median in % of `off`", percentile(shares["payload"], 0.5), ">=", 70)
+	report("produce rate with `id`, mean in % of `off`", means["id"], ">=", 95)
+	report("produce rate with `payload`, mean in % of `off`", means["payload"], ">=", 70)
+}
+
+func geometricMean(values []float64) (mean, standardError float64) {
+	var sum, squares float64
+	count := float64(len(values))
+	for _, value := range values {
+		sum += math.Log(value)
+	}
+	for _, value := range values {
+		squares += math.Pow(math.Log(value)-sum/count, 2)
+	}
+	mean = math.Exp(sum / count)
+	return mean, mean * math.Sqrt(squares/(count-1)/count)
 }
