@@ -190,10 +190,10 @@ impl Schema {
     /// Returns [`InvalidPayload`], also if `steps` are used up.
     pub fn validate(&self, record: &Framed<'_>, steps: &mut Steps) -> Result<(), InvalidPayload> {
         match &self.0 {
-            Parsed::Avro(it) => it.validate(record.payload(), steps),
+            Parsed::Avro(it) => steps.with_short_steps(|steps| it.validate(record.payload(), steps)),
             Parsed::Protobuf(it) => {
                 let (indexes, payload) = record.indexed_payload()?;
-                it.validate(&indexes, payload, steps)
+                steps.with_short_steps(|steps| it.validate(&indexes, payload, steps))
             }
             Parsed::Json(it) => it.validate(record.payload(), steps),
         }

@@ -7,6 +7,9 @@ pub struct Steps {
     left: u64,
 }
 
+/// The values of Avro or Protobuf that validation can skip in the time of one step.
+const SKIPPED_VALUES_PER_STEP: u64 = 5;
+
 /// All steps are used.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct OutOfSteps;
@@ -47,6 +50,15 @@ impl Steps {
     /// Whether a call has failed because it needed more steps.
     pub fn is_exhausted(&self) -> bool {
         self.left == 0
+    }
+
+    /// Runs a validator that builds no values, and whose own steps are therefore much shorter.
+    #[inline]
+    pub(crate) fn with_short_steps<T>(&mut self, validate: impl FnOnce(&mut Self) -> T) -> T {
+        let mut short = Self { left: self.left.saturating_mul(SKIPPED_VALUES_PER_STEP) };
+        let result = validate(&mut short);
+        self.left = short.left / SKIPPED_VALUES_PER_STEP;
+        result
     }
 
     #[inline]

@@ -17,6 +17,9 @@ use crate::{InvalidPayload, Steps};
 /// The most subschemas that are applied inside each other. This bounds the stack of `boon`.
 const DEPTH_MAX: u64 = 200;
 
+/// The steps of one call in `boon`. A node with constraints takes three: `$ref`, `if` and itself.
+const CALL_STEPS: u64 = 3;
+
 /// The state of the validator when it applies a subschema.
 #[derive(Debug, Clone, Copy, Default)]
 struct Nesting {
@@ -49,9 +52,9 @@ impl Walk<'_> {
             })?;
         }
         if node.is_simple() {
-            return Ok(self.steps.take(1 + outer.same_value / 8)?);
+            return Ok(self.steps.take(CALL_STEPS + outer.same_value / 8)?);
         }
-        self.steps.take(4 + outer.same_value / 4)?;
+        self.steps.take(3 * CALL_STEPS + outer.same_value / 4)?;
         if outer.depth == DEPTH_MAX {
             let reason = format!("the payload needs more than {DEPTH_MAX} subschemas inside each other");
             return Err(Refusal::Invalid(InvalidPayload::whole(reason)));

@@ -2,7 +2,7 @@
 //!
 //! `reader` resolves all references and drafts into one `Graph`. `compare` walks two graphs.
 //! `validator` passes the graph to the library `boon`, after `cost` has bounded its work.
-//! `tagged_unions` makes large unions cheap for both.
+//! `unions` makes large unions cheap for both.
 
 mod compare;
 mod cost;
@@ -10,10 +10,10 @@ mod graph;
 mod pattern;
 mod reader;
 mod resources;
-mod tagged_unions;
 #[cfg(test)]
 mod tests;
 mod text;
+mod unions;
 mod validator;
 
 use std::borrow::Cow;
@@ -63,7 +63,7 @@ impl JsonSchema {
         });
         let documents = documents.collect::<Result<Vec<_>, InvalidSchema>>()?;
         let mut graph = reader::read(&Resources::collect(&root, &documents)?)?;
-        tagged_unions::add_decision_trees(&mut graph);
+        unions::add_decision_trees(&mut graph);
         Ok(Self {
             text: text::compact(text),
             title: root.get("title").and_then(Value::as_str).map(str::to_owned),
@@ -127,7 +127,8 @@ impl JsonSchema {
     }
 
     fn check(&self, json: &str, steps: &mut Steps) -> Result<(), Refusal> {
-        steps.take(text::parsing_steps(json))?;
+        // Unlike those of a schema, the values are not copied again.
+        steps.take(text::parsing_steps(json) / 2)?;
         let value = text::check_memory(json).and_then(|()| text::parse(json));
         let value = value.map_err(|reason| Refusal::Invalid(InvalidPayload::whole(reason)))?;
         self.validator.validate(&self.graph, &value, steps)

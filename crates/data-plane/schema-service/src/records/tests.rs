@@ -37,6 +37,9 @@ const PAYLOAD: (&str, &str) = ("schema.validation.mode", "payload");
 /// An Avro array that claims 2^60 items.
 const HUGE_ARRAY: [u8; 10] = [0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x20, 0];
 
+/// An Avro array of 40,960 nulls, which take 8,192 steps.
+const MANY_NULLS: [u8; 4] = [0x80, 0x80, 5, 0];
+
 fn framed(id: i32, payload: &[u8]) -> Vec<u8> {
     [&[0], id.to_be_bytes().as_slice(), payload].concat()
 }
@@ -207,8 +210,7 @@ async fn errors_and_requests_are_limited_for_each_batch() {
 #[tokio::test(start_paused = true)]
 async fn only_a_very_large_batch_has_more_steps_and_a_compressed_batch_can_be_split() {
     let (_, cache) = registry();
-    // An array of 8,192 nulls.
-    let nulls = framed(4, &[0x80, 0x80, 1, 0]);
+    let nulls = framed(4, &MANY_NULLS);
     let mut large = values(&vec![nulls.clone(); 1_000]);
     large.record(0, Some(&vec![0; 1_000_000]), None);
     let found = faults(&cache, &[VALUES, PAYLOAD], &large).await;
@@ -225,7 +227,7 @@ async fn only_a_very_large_batch_has_more_steps_and_a_compressed_batch_can_be_sp
 #[tokio::test(start_paused = true)]
 async fn a_record_takes_its_steps_once_even_if_the_batch_is_checked_again() {
     let ((_, cache), allowance) = (registry(), ValidationAllowance::default());
-    let nulls = framed(4, &[0x80, 0x80, 1, 0]);
+    let nulls = framed(4, &MANY_NULLS);
     assert_eq!(run(&cache, "orders", &[VALUES, PAYLOAD], &values(std::slice::from_ref(&nulls))).await, Ok(0));
     // Each part takes 3.3 million steps, and the schema between them is not cached yet.
     let batch = values(&[vec![nulls.clone(); 400], vec![framed(1, &[2])], vec![nulls; 400]].concat());

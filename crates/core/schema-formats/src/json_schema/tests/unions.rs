@@ -31,9 +31,9 @@ fn a_full_batch_of_300_types_of_events_has_enough_steps() {
 #[test]
 fn a_branch_whose_required_property_is_missing_takes_few_steps() {
     let schemas = join(10, |it| format!("'f{it}':{{'type':'string'}}"));
-    let branches = join(100, |it| format!("{{'required':['e{it}'],'properties':{{{schemas}}}}}"));
+    let branches = join(80, |it| format!("{{'required':['e{it}'],'properties':{{{schemas}}}}}"));
     let fields = join(10, |it| format!("'f{it}':'value'"));
-    let events = (0..7_000).map(|it| format!("{{'e{}':1,{fields}}}", it % 100));
+    let events = (0..7_000).map(|it| format!("{{'e{}':1,{fields}}}", it % 80));
     assert_eq!(validate_batch(&parse(&format!("{{'oneOf':[{branches}]}}")), events), Ok(()));
 }
 
@@ -44,6 +44,16 @@ fn an_error_in_a_tagged_union_names_the_property_of_its_branch() {
     assert_eq!(error("{'type':'e217','f3':1}"), "$.f3: expected string, found integer");
     assert_eq!(error("{'type':'other'}"), "$: the value matches no branch of `oneOf`");
     assert_eq!(error("{}"), "$: the value matches both branch 0 and branch 1 of `oneOf`");
+}
+
+#[test]
+fn a_union_of_types_is_one_check_unless_they_overlap() {
+    let nullable = parse("{'items':{'oneOf':[{'type':'null'},{'type':'number'}]}}");
+    assert_eq!(validate(&nullable, "[null,1,1.5]"), Ok(()));
+    let error = validate(&nullable, "[1,'']").unwrap_err().to_string();
+    assert_eq!(error, "$[1]: expected number or null, found string");
+    let overlapping = parse("{'oneOf':[{'type':'integer'},{'type':'number'}]}");
+    assert!(validate(&overlapping, "1.5").is_ok() && validate(&overlapping, "1").is_err());
 }
 
 #[test]

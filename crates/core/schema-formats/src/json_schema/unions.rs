@@ -1,7 +1,8 @@
-//! Decision trees for unions whose branches differ in a constant property, the *tag*.
+//! Cheaper forms of `anyOf` and `oneOf`, of which `boon` tries each branch. Only validation uses
+//! them.
 //!
-//! `boon` tries each branch of a `oneOf`. The tree consists of ordinary `if` nodes, and leads an
-//! object to the few branches that can have its tag. Only validation uses it.
+//! If the branches differ in a constant property, the *tag*, a tree of ordinary `if` nodes leads an
+//! object to the few branches that can have its tag. If they are only types, one node checks them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,8 +25,9 @@ const TAG_VALUE_BYTES: usize = 256 + 4 * TAG_BYTES_MAX;
 /// A branch, and the values that it allows for the tag.
 type TaggedBranch = (NodeId, Vec<String>);
 
-/// Sets [`Node::decision_tree`] of the tagged unions.
+/// Sets [`Node::decision_tree`] where possible.
 pub(super) fn add_decision_trees(graph: &mut Graph) {
+    add_type_checks(graph);
     if graph.nodes.iter().all(|node| branches(node).len() < BRANCHES_MIN) {
         return;
     }
@@ -37,6 +39,24 @@ pub(super) fn add_decision_trees(graph: &mut Graph) {
         let root = Tree { graph, tag, path, is_one_of }.add_root(&tagged);
         if let Some(node) = graph.nodes.get_mut(id) {
             node.decision_tree = Some(root);
+        }
+    }
+}
+
+fn add_type_checks(graph: &mut Graph) {
+    let mut added = BTreeMap::new();
+    for id in 0..graph.nodes.len() {
+        let union = branches(&graph[id]).iter().try_fold(Types::NONE, |all, &branch| {
+            let branch = graph.resolved(branch);
+            (branch.is_simple() && !all.overlaps(branch.types())).then(|| all.union(branch.types()))
+        });
+        let Some(types) = union.filter(|_| branches(&graph[id]).len() > 1) else { continue };
+        let check = *added.entry(types).or_insert_with(|| {
+            graph.nodes.push(Node { types: Some(types), ..Node::default() });
+            graph.nodes.len() - 1
+        });
+        if let Some(node) = graph.nodes.get_mut(id) {
+            node.decision_tree = Some(check);
         }
     }
 }
