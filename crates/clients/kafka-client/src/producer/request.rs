@@ -29,7 +29,7 @@ use crate::{
 /// a cached id stays valid when its topic is deleted and restored under another name.
 const VERSION_WITH_NAMES: i16 = 12;
 
-/// The time that the last attempt has for replication. With less, its result would often be unknown.
+/// The time that the last attempt has for replication. With less, its result is often unknown.
 const BROKER_WAIT_MIN: Duration = Duration::from_secs(5);
 
 /// The batches of one request, at most one per partition.
@@ -97,7 +97,7 @@ impl RequestBatches {
         topic: impl Fn(QueueId) -> Option<Arc<TopicMetadata>>,
     ) -> PreparedRequest {
         self.batches.sort_by_key(|(queue_id, _)| (queue_id.topic, queue_id.partition));
-        // A batch in flight does not expire. Once all are due, the broker must stop waiting for replicas.
+        // Batches in flight do not expire, so the broker must stop waiting when all are due.
         let newest = self.batches.iter().map(|(_, batch)| batch.created.elapsed()).min().unwrap_or_default();
         let time_left = state.options.delivery_timeout.saturating_sub(newest).max(BROKER_WAIT_MIN);
         let timeout_ms = state.cluster.options().connection.request_timeout.min(time_left).as_millis();

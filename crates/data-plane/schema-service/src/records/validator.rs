@@ -92,7 +92,7 @@ impl BatchCheck {
                 continue;
             }
             for side in &mut self.sides {
-                // After a missing schema, this check only looks for others, and the next one repeats it.
+                // After a missing schema, the payloads are left to the next check.
                 let reason = match side.check(&record, effort, (!has_skipped).then_some(&mut *steps)) {
                     Ok(()) => continue,
                     Err(Fault::NotLoaded) => {
