@@ -294,7 +294,8 @@ async def test_topics(clients):
 async def test_settings(clients):
     topic, admin = await clients.topic(), await clients.admin()
     resource = ConfigResource(ConfigResourceType.TOPIC, topic, {"retention.ms": "12345"})
-    await admin.alter_configs([resource])
+    [response] = await admin.alter_configs([resource])
+    assert response.resources[0][0] == 0, response
 
     async def is_changed():
         [response] = await admin.describe_configs([ConfigResource(ConfigResourceType.TOPIC, topic)])

@@ -56,6 +56,9 @@ pub(super) async fn handle(
     request: CreateTopicsRequest,
 ) -> CreateTopicsResponse {
     let deadline = context.arrived + Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
+    if request.validate_only {
+        context.catch_up().await;
+    }
     let duplicates = find_duplicates(request.topics.iter().map(|topic| topic.name.as_str()));
     let (context, duplicates) = (&*context, &duplicates);
     let results = request.topics.iter().map(|topic| async move {

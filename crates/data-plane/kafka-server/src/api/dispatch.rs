@@ -2,7 +2,7 @@
 
 use std::{
     future::Future,
-    sync::{Arc, Mutex},
+    sync::{Arc, Mutex, atomic::AtomicBool},
 };
 
 use auth::quotas::{BROKER_CLIENT_IDS, measure};
@@ -78,6 +78,7 @@ pub(crate) async fn start(
         request_bytes: request.bytes.len(),
         is_pipelined: request.is_pipelined,
         is_long_work: false,
+        has_stale_metadata: AtomicBool::new(false),
         arrived,
         quota,
     };
@@ -306,6 +307,9 @@ async fn run_checked<R: Guarded, F: Future<Output = R::Response>>(
     request: R,
     handle: fn(Arc<RequestContext>, R) -> F,
 ) -> R::Response {
+    if needs_current_metadata(context.header.key) {
+        context.catch_up().await;
+    }
     let (request, finish) = match rights::check(context, request) {
         Verdict::Allowed(request, finish) => (request, finish),
         Verdict::Refused(response) => return response,
@@ -314,6 +318,23 @@ async fn run_checked<R: Guarded, F: Future<Output = R::Response>>(
     let mut response = handle(Arc::clone(context), request).await;
     rights::finish(context, finish, &mut response);
     response
+}
+
+/// Whether the handler reads metadata that Kafka's controller would read. A client can send such a
+/// request to any broker, right after another broker has acknowledged a change.
+fn needs_current_metadata(key: ApiKey) -> bool {
+    matches!(
+        key,
+        ApiKey::AlterConfigs
+            | ApiKey::IncrementalAlterConfigs
+            | ApiKey::DeleteTopics
+            | ApiKey::CreatePartitions
+            | ApiKey::ElectLeaders
+            | ApiKey::AlterPartitionReassignments
+            | ApiKey::ListPartitionReassignments
+            | ApiKey::UpdateFeatures
+            | ApiKey::UnregisterBroker
+    )
 }
 
 /// Closes the connection if the requests behind a long wait hold memory that others need.

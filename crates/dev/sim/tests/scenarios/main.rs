@@ -30,6 +30,7 @@ mod retention;
 mod schema_owner;
 mod share_groups;
 mod simulator;
+mod stale_metadata;
 mod support;
 mod throttle;
 mod tombstones;

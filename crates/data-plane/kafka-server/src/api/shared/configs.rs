@@ -1,7 +1,10 @@
 //! Topic, broker and group settings: identifying resources, tracing values to their sources, and
 //! applying changes.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, atomic::Ordering},
+};
 
 use cluster_link::broker_config::ConfigSource;
 use common::{BrokerId, Topic, TopicName};
@@ -299,6 +302,11 @@ impl RequestContext {
         {
             let message = format!("broker {id} is not registered");
             return Err(Refusal::new(ErrorCode::BROKER_ID_NOT_REGISTERED, message));
+        }
+        // A difference to outdated settings can omit a change that the client has requested.
+        if !validate_only && self.has_stale_metadata.load(Ordering::Relaxed) {
+            let message = "the broker cannot read the current settings from the controller; retry";
+            return Err(Refusal::new(ErrorCode::REQUEST_TIMED_OUT, message));
         }
         if validate_only || configs.is_empty() {
             return Ok(());

@@ -1,7 +1,10 @@
 //! The context of a request: its server, its client and its header. Also encodes responses.
 
 use std::{
-    sync::{Arc, Mutex, OnceLock},
+    sync::{
+        Arc, Mutex, OnceLock,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 
@@ -83,6 +86,8 @@ pub(crate) struct RequestContext {
     pub(crate) is_pipelined: bool,
     /// Whether the handler runs on its owner's thread for long work.
     pub(crate) is_long_work: bool,
+    /// Whether [`RequestContext::catch_up`] has failed.
+    pub(crate) has_stale_metadata: AtomicBool,
     pub(crate) arrived: Instant,
     pub(crate) quota: RequestQuota,
 }
@@ -197,6 +202,13 @@ impl RequestContext {
     /// brokers for this listener.
     pub(crate) fn listener(&self) -> &ListenerName {
         self.client.session.listener()
+    }
+
+    /// Waits until this broker's metadata includes every acknowledged change. Without a quorum, the
+    /// wait ends after a few seconds, and the request continues with the local metadata.
+    pub(crate) async fn catch_up(&self) {
+        let is_current = Box::pin(self.server.groups.topic().catch_up()).await;
+        self.has_stale_metadata.store(!is_current, Ordering::Relaxed);
     }
 
     /// Sends a call to the metadata nodes on behalf of the client's user.
