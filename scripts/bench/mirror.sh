@@ -186,7 +186,9 @@ compare() {
     }'
 }
 
-jars=$(scripts/compat/kafka-tools.sh jars)
+jars=$PWD/target/mirror-maker
+mvn --quiet --batch-mode --file scripts/bench/mirror-maker.xml dependency:copy-dependencies -DincludeScope=runtime \
+    "-DoutputDirectory=$jars" >&2
 old_brokers=$(scripts/bench/kafka-cluster.sh start "$old")
 written=0
 for topic in history live; do

@@ -141,6 +141,21 @@ test('a stuck consumer group is explained', async t => {
   await checkPage(page, 'the overview');
 });
 
+test('a streams group shows its tasks, or why it is not ready', async () => {
+  // Only Kafka Streams can join such a group, so the responses are examples.
+  const { streamsGroup, unreadyGroup } = await import('../../crates/tools/console/tests/pages/examples.js');
+  const rows = [streamsGroup, unreadyGroup].map(group => ({ ...group, members: group.members.length, measuredAt: Date.now() }));
+  await page.route(url => url.pathname === '/api/v1/lists/groups', route => route.fulfill({ json: { rows, total: rows.length } }));
+  for (const json of [streamsGroup, unreadyGroup]) await page.route(`/api/v1/groups/${json.groupId}`, route => route.fulfill({ json }));
+  await page.goto('/groups');
+  await row(/joins.*streams.*NotReady/s).getByRole('link', { name: 'joins' }).click();
+  await headline('joins is not ready because its source topic refunds does not exist.');
+  await page.locator('main pre.command', { hasText: 'dmq topic create refunds' }).waitFor();
+  await visit('/groups/counts');
+  await row(/0b9d44c2\/1.*–.*0_0–1, 0_3/s).waitFor();
+  await checkPage(page);
+});
+
 test('a killed controller is visible without a reload', async t => {
   await page.goto('/quorum');
   await page.getByRole('heading', { name: /^Election of node/ }).waitFor();

@@ -102,9 +102,9 @@ def main():
     for name, versions in apis():
         snake = re.sub(r"(?<!^)(?=[A-Z])", "_", name).lower()
         for version in versions:
-            known = schema_name_map[snake].get(version)
+            known = schema_name_map.get(snake, {}).get(version)
             if known is None:
-                print(f"kio has no {name} v{version}")
+                print(f"kio has no {name} v{version}; run RandomGoldens.java")
                 continue
             for side in (EntityType.request, EntityType.response):
                 module, _, cls = known[side].partition(":")

@@ -15,8 +15,6 @@ from counters import Window
 SCRIPTS = Path(__file__).resolve().parents[1]
 TARGET = SCRIPTS.parents[1] / "target"
 DMQ = Path(os.environ.get("DMQ", TARGET / "release/dmq")).resolve()
-KAFKA_JARS = TARGET / "kafka-4.4.0"
-KAFKA_POM = SCRIPTS.parent / "compat/mirror-secured/pom.xml"
 
 # The only settings of both systems that are not defaults. Retention must run within a measurement, and
 # deleted files must be gone before the next one.
@@ -93,13 +91,9 @@ class Kafka(Cluster):
     def __init__(self):
         super().__init__("kafka", "kafka-cluster.sh")
         self.security = self.dir / "tls"
-        self.env = {"KAFKA_JARS": str(KAFKA_JARS), "KAFKA_TLS": str(self.security)}
+        self.env = {"KAFKA_TLS": str(self.security)}
 
     def start(self):
-        if not (KAFKA_JARS / "complete").exists():
-            run("mvn", "--quiet", "--batch-mode", "--file", KAFKA_POM, "dependency:copy-dependencies",
-                "-DincludeScope=runtime", f"-DoutputDirectory={KAFKA_JARS}")
-            (KAFKA_JARS / "complete").touch()
         run(DMQ, "cert", "node", "broker-1", "--host", "127.0.0.1", "--ca", self.security / "ca", "--out", self.security)
         parts = [(self.security / f"broker-1.{kind}").read_text() for kind in ("key", "crt")]
         (self.security / "keystore.pem").write_text("".join(parts))
@@ -108,7 +102,7 @@ class Kafka(Cluster):
         self.settle()
 
     def failover_options(self):
-        hook = f"env KAFKA_JARS={KAFKA_JARS} {self.script} hook {self.dir}"
+        hook = f"{self.script} hook {self.dir}"
         return ["--bootstrap", self.bootstrap, "--hook", hook]
 
 

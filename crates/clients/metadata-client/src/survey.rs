@@ -4,7 +4,7 @@
 use std::{cmp::Reverse, time::Duration};
 
 use common::NodeId;
-use explain::{ObservedGroups, ObservedNode, groups::is_behind};
+use explain::{ObservedGroups, ObservedNode, groups::is_behind, streams::is_not_ready};
 use futures_util::future::{BoxFuture, join_all};
 use http_api::{ErrorCode, Readiness, groups::GroupListEntry, paths, raft::RaftStatus};
 
@@ -115,8 +115,8 @@ pub async fn readiness(client: &dyn SurveyClient, url: &str, limit: Duration) ->
     response.map_err(|error| error.to_string())?.json().map_err(|error| error.to_string())
 }
 
-/// Sorts `groups` by descending lag. Requests the details of those furthest behind from the first
-/// of `brokers` that has them.
+/// Sorts `groups` by descending lag. Requests the details of those furthest behind, and then of
+/// those that are not ready, from the first of `brokers` that has them.
 pub async fn lagging_groups(
     client: &dyn SurveyClient,
     brokers: &[String],
@@ -124,8 +124,10 @@ pub async fn lagging_groups(
 ) -> ObservedGroups {
     groups.sort_by_key(|group| Reverse((group.lag_ms, group.lag)));
     let lagging: Vec<_> = groups.iter().filter(|group| is_behind(group)).collect();
+    let not_ready = groups.iter().filter(|group| is_not_ready(&group.summary) && !is_behind(group));
+    let not_ready: Vec<_> = not_ready.collect();
     let mut behind = Vec::new();
-    for group in lagging.iter().take(EXPLAINED_GROUPS_MAX) {
+    for group in lagging.iter().chain(&not_ready).take(EXPLAINED_GROUPS_MAX) {
         // A group that was deleted in the meantime is omitted.
         for broker in brokers {
             if let Ok(details) = read(client, broker, api::group(&group.summary.group_id)).await {

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, str::FromStr, sync::Arc};
 
 use thiserror::Error;
 
-use crate::GroupId;
+use crate::{GroupId, StreamsConfig, StreamsGroupConfig};
 
 /// Whether a group with members can change its protocol (`group.consumer.migration.policy`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -83,13 +83,15 @@ pub struct CoordinatorConfig {
     pub group_share_heartbeat_interval_ms: i32,
     /// `group.consumer.migration.policy`.
     pub group_consumer_migration_policy: MigrationPolicy,
+    /// `group.streams.*`.
+    pub streams: StreamsConfig,
     /// Per-group configuration overrides.
     pub group_configs: Arc<BTreeMap<GroupId, GroupConfig>>,
 }
 
 /// The configuration of one group. Times are in ms. Fields that are `None` fall back to the
 /// coordinator's [configuration](CoordinatorConfig).
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct GroupConfig {
     /// `consumer.session.timeout.ms`: the session timeout of its members.
     pub consumer_session_timeout_ms: Option<i32>,
@@ -99,6 +101,8 @@ pub struct GroupConfig {
     pub share_session_timeout_ms: Option<i32>,
     /// `share.heartbeat.interval.ms`: the heartbeat interval for share group members.
     pub share_heartbeat_interval_ms: Option<i32>,
+    /// `streams.*`.
+    pub streams: StreamsGroupConfig,
 }
 
 impl CoordinatorConfig {
@@ -110,10 +114,11 @@ impl CoordinatorConfig {
 
     /// The session timeout and the heartbeat interval of this share group, in ms.
     pub(crate) fn share_intervals_ms(&self, group_id: &GroupId) -> (i32, i32) {
-        let own = self.group_configs.get(group_id).copied().unwrap_or_default();
+        let own = self.group_configs.get(group_id);
         (
-            own.share_session_timeout_ms.unwrap_or(self.group_share_session_timeout_ms),
-            own.share_heartbeat_interval_ms.unwrap_or(self.group_share_heartbeat_interval_ms),
+            own.and_then(|own| own.share_session_timeout_ms).unwrap_or(self.group_share_session_timeout_ms),
+            own.and_then(|own| own.share_heartbeat_interval_ms)
+                .unwrap_or(self.group_share_heartbeat_interval_ms),
         )
     }
 
@@ -149,6 +154,7 @@ impl Default for CoordinatorConfig {
             group_share_session_timeout_ms: 45_000,
             group_share_heartbeat_interval_ms: 5_000,
             group_consumer_migration_policy: MigrationPolicy::Bidirectional,
+            streams: StreamsConfig::default(),
             group_configs: Arc::default(),
         }
     }

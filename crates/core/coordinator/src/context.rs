@@ -16,6 +16,8 @@ pub(crate) struct Context<'a> {
     pub(crate) now: Now,
     pub(crate) config: &'a CoordinatorConfig,
     pub(crate) topics: &'a Topics,
+    /// Changes whenever `topics` does.
+    pub(crate) topics_version: u64,
     pub(crate) memory: &'a GroupMemory,
     pub(crate) timers: &'a mut Timers,
     pub(crate) decision: &'a mut Decision,
@@ -50,6 +52,11 @@ impl Context<'_> {
     /// Sets a timer that fires after `delay_ms`.
     pub(crate) fn set_timer(&mut self, timer: Timer, delay_ms: i32) {
         self.timers.set(timer, self.now.monotonic_ms.saturating_add(i64::from(delay_ms.max(0))));
+    }
+
+    pub(crate) fn cancel_member_timers(&mut self, group_id: &GroupId, member_id: &MemberId) {
+        self.timers.cancel(Timer::Session(group_id.clone(), member_id.clone()));
+        self.timers.cancel(Timer::Step(group_id.clone(), member_id.clone()));
     }
 
     /// Restarts the session timeout of a member.

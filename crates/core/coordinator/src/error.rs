@@ -3,7 +3,10 @@
 use common::limits::GROUP_ID_BYTES_MAX;
 use thiserror::Error;
 
-use crate::{InvalidRegularExpression, api::TopicSearch};
+use crate::{
+    GroupId, InvalidRegularExpression, MemberId,
+    api::{InvalidTopology, TopicSearch},
+};
 
 /// An error of a group request. Each variant names its Kafka error code; the caller maps them one
 /// to one.
@@ -118,4 +121,24 @@ pub enum GroupError {
     /// no member epoch.
     #[error("this request version does not support member epochs; use OffsetCommit v9 or later")]
     UnsupportedVersion,
+    /// INVALID_REQUEST (42). This and the following errors of streams groups have the messages that
+    /// Kafka's tests expect.
+    #[error("{reason}")]
+    InvalidStreamsRequest { reason: String },
+    /// STREAMS_INVALID_TOPOLOGY (130).
+    #[error(transparent)]
+    InvalidTopology(InvalidTopology),
+    /// UNKNOWN_MEMBER_ID (25): the member has to give up its tasks and join again.
+    #[error("Member {member_id} is not a member of group {group_id}.")]
+    UnknownStreamsMember { group_id: GroupId, member_id: MemberId },
+    /// FENCED_MEMBER_EPOCH (110): the member has to give up its tasks and join again.
+    #[error(
+        "The streams group member has a {} member epoch ({requested}) than the one known by the group \
+         coordinator ({current}). The member must abandon all its partitions and rejoin.",
+        if requested > current { "greater" } else { "smaller" }
+    )]
+    FencedStreamsMember { requested: i32, current: i32 },
+    /// GROUP_ID_NOT_FOUND (69): the group has another type.
+    #[error("Group {group_id} is not a streams group.")]
+    NotAStreamsGroup { group_id: GroupId },
 }

@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-/// The state of a group. `Assigning` and `Reconciling` apply only to consumer groups, the two
-/// rebalance states only to classic groups.
+/// The state of a group. `Assigning` and `Reconciling` apply to consumer groups and streams
+/// groups, the two rebalance states only to classic groups.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum GroupState {
     /// The group has no members. It may have offsets.
@@ -16,6 +16,8 @@ pub enum GroupState {
     Assigning,
     /// Consumer: members are moving to the target assignment.
     Reconciling,
+    /// Streams: topics are missing or have the wrong number of partitions.
+    NotReady,
     /// All members have their assignment.
     Stable,
     /// The group does not exist.
@@ -23,12 +25,13 @@ pub enum GroupState {
 }
 
 impl GroupState {
-    pub const ALL: [Self; 7] = [
+    pub const ALL: [Self; 8] = [
         Self::Empty,
         Self::PreparingRebalance,
         Self::CompletingRebalance,
         Self::Assigning,
         Self::Reconciling,
+        Self::NotReady,
         Self::Stable,
         Self::Dead,
     ];
@@ -41,6 +44,7 @@ impl GroupState {
             Self::CompletingRebalance => "CompletingRebalance",
             Self::Assigning => "Assigning",
             Self::Reconciling => "Reconciling",
+            Self::NotReady => "NotReady",
             Self::Stable => "Stable",
             Self::Dead => "Dead",
         }
@@ -68,10 +72,12 @@ pub enum GroupType {
     Consumer,
     /// ShareGroupHeartbeat (KIP-932): members share partitions.
     Share,
+    /// StreamsGroupHeartbeat (KIP-1071): the coordinator assigns the tasks of Kafka Streams.
+    Streams,
 }
 
 impl GroupType {
-    pub const ALL: [Self; 3] = [Self::Classic, Self::Consumer, Self::Share];
+    pub const ALL: [Self; 4] = [Self::Classic, Self::Consumer, Self::Share, Self::Streams];
 
     /// The name in Kafka's protocol.
     pub fn as_str(self) -> &'static str {
@@ -79,6 +85,7 @@ impl GroupType {
             Self::Classic => "classic",
             Self::Consumer => "consumer",
             Self::Share => "share",
+            Self::Streams => "streams",
         }
     }
 

@@ -32,6 +32,7 @@ pub mod jobs;
 pub mod records;
 pub mod schemas;
 pub mod share_records;
+pub mod streams_records;
 pub mod transactions;
 
 mod assignment;
@@ -52,6 +53,7 @@ mod regular_expression;
 mod routing;
 mod shared_total;
 mod sizes;
+mod streams_config;
 mod timers;
 mod topics;
 
@@ -60,6 +62,9 @@ pub use config::{CoordinatorConfig, GroupConfig, MigrationPolicy, UnknownMigrati
 pub use coordinator::Coordinator;
 pub use decision::{Decision, Transaction};
 pub use error::GroupError;
+/// For the comparison with Kafka's assignor in the system tests.
+#[doc(hidden)]
+pub use group::streams::assignor as streams_assignor;
 pub use group_state::{GroupState, GroupType};
 pub use ids::{GroupId, InstanceId, JobId, MemberId, ProducerId, Token, TransactionalId};
 pub use memory::refuses_groups;
@@ -67,4 +72,5 @@ pub use now::Now;
 pub use records::Record;
 pub use regular_expression::{InvalidRegularExpression, compile as compile_regular_expression};
 pub use routing::partition_of;
+pub use streams_config::{StreamsConfig, StreamsGroupConfig};
 pub use topics::{TopicInfo, Topics};

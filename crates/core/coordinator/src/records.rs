@@ -12,6 +12,7 @@ use crate::{
     GroupId, InstanceId, MemberId,
     api::{Protocol, TopicPartitions},
     share_records::ShareRecord,
+    streams_records::StreamsRecord,
 };
 
 /// A record with its key and value.
@@ -74,6 +75,8 @@ pub enum Record {
     },
     /// The records of share groups (10 to 15).
     Share(ShareRecord),
+    /// The records of streams groups (17 and 19 to 23).
+    Streams(StreamsRecord),
 }
 
 impl Record {
@@ -87,7 +90,8 @@ impl Record {
             | Self::ConsumerGroupTargetAssignmentMember { group_id, .. }
             | Self::ConsumerGroupCurrentMemberAssignment { group_id, .. }
             | Self::ConsumerGroupRegularExpression { group_id, .. }
-            | Self::Share(ShareRecord { group_id, .. }) => group_id,
+            | Self::Share(ShareRecord { group_id, .. })
+            | Self::Streams(StreamsRecord { group_id, .. }) => group_id,
         }
     }
 }
@@ -198,6 +202,30 @@ pub struct CurrentMemberAssignmentValue {
     pub assigned_partitions: Vec<TopicPartitions>,
     /// The partitions that the member still has to revoke.
     pub partitions_pending_revocation: Vec<TopicPartitions>,
+    /// The epochs of the partitions in both lists. Records of older versions have none.
+    pub assignment_epochs: AssignmentEpochs,
+}
+
+/// The member epoch in which a member received each of its partitions (KIP-1251).
+///
+/// The entries are a sorted list, because a map would need twice the memory.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct AssignmentEpochs(Box<[((TopicId, i32), i32)]>);
+
+impl AssignmentEpochs {
+    /// Returns the epoch of a partition.
+    pub fn get(&self, partition: (TopicId, i32)) -> Option<i32> {
+        let index = self.0.binary_search_by_key(&partition, |(partition, _)| *partition).ok()?;
+        self.0.get(index).map(|(_, epoch)| *epoch)
+    }
+}
+
+impl FromIterator<((TopicId, i32), i32)> for AssignmentEpochs {
+    fn from_iter<I: IntoIterator<Item = ((TopicId, i32), i32)>>(epochs: I) -> Self {
+        let mut epochs: Box<[_]> = epochs.into_iter().collect();
+        epochs.sort_unstable();
+        Self(epochs)
+    }
 }
 
 /// The value of a ConsumerGroupRegularExpression record.

@@ -4,9 +4,12 @@
 /// Returns the partition for an id as Kafka does: the hash of the Java string without its sign bit,
 /// modulo the number of partitions. `partitions` below 1 counts as 1.
 pub fn partition_of(id: &str, partitions: i32) -> i32 {
-    let hash =
-        id.encode_utf16().fold(0_i32, |hash, unit| hash.wrapping_mul(31).wrapping_add(i32::from(unit)));
-    (hash & i32::MAX) % partitions.max(1)
+    (java_hash(id) & i32::MAX) % partitions.max(1)
+}
+
+/// Java's `String.hashCode`.
+pub(crate) fn java_hash(text: &str) -> i32 {
+    text.encode_utf16().fold(0, |hash: i32, unit| hash.wrapping_mul(31).wrapping_add(i32::from(unit)))
 }
 
 #[cfg(test)]

@@ -10,7 +10,10 @@ use common::limits::GROUP_ID_BYTES_MAX;
 
 use crate::{
     CoordinatorConfig, GroupError,
-    api::{ConsumerGroupHeartbeat, JoinGroup, Protocol, ShareGroupHeartbeat},
+    api::{
+        ConfiguredTopology, ConsumerGroupHeartbeat, JoinGroup, Protocol, ShareGroupHeartbeat,
+        StreamsGroupHeartbeat, Topology,
+    },
     assignment::Assignment,
     records::GroupMetadataValue,
 };
@@ -53,6 +56,24 @@ pub(crate) fn of_consumer(request: &ConsumerGroupHeartbeat) -> usize {
 pub(crate) fn of_share_member(request: &ShareGroupHeartbeat) -> usize {
     let names = request.subscribed_topic_names.iter().flatten().map(|name| name.len() + FIELD_BYTES);
     of_names([&request.client_id, &request.client_host]) + names.sum::<usize>()
+}
+
+/// The record size for the streams group member that sends this heartbeat. Its five ids can stem
+/// from earlier heartbeats, so they count with their maximum length.
+pub(crate) fn of_streams_member(request: &StreamsGroupHeartbeat, id_bytes_max: usize) -> usize {
+    let tags = request.client_tags.iter().flatten().map(|(key, value)| key.len() + value.len() + FIELD_BYTES);
+    of_names([&request.client_id, &request.client_host]) + 5 * id_bytes_max + tags.sum::<usize>()
+}
+
+pub(crate) fn of_topology(topology: &Topology) -> usize {
+    RECORD_BYTES + topology.record_bytes()
+}
+
+/// The record size for a streams group member that has all tasks. An active task that becomes a
+/// standby has two entries and an epoch, and each subtopology can be in four lists.
+pub(crate) fn of_tasks(configured: &ConfiguredTopology) -> usize {
+    let lists = configured.subtopologies.keys().map(|id| 4 * (id.len() + 2 * FIELD_BYTES));
+    2 * RECORD_BYTES + lists.sum::<usize>() + 3 * size_of::<i32>() * configured.task_count()
 }
 
 /// The record size for a consumer group member that joins with the classic protocol. The record

@@ -20,8 +20,11 @@ pub(crate) enum Timer {
     /// The expiry of a member's session.
     Session(GroupId, MemberId),
     /// The deadline for a consumer group member to revoke partitions, join, or fetch its
-    /// assignment.
+    /// assignment. A streams group member has to revoke tasks by then.
     Step(GroupId, MemberId),
+    /// The earliest time of the next target assignment of a streams group. It fires after the
+    /// timers of members that have the same deadline.
+    Assignment(GroupId),
 }
 
 /// All timers of a coordinator, on the monotonic clock in ms.

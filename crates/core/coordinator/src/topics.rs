@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use common::{CowMap, TopicId, TopicName};
+use common::{CowMap, Fnv1a, TopicId, TopicName};
 
 /// A topic.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -94,6 +94,15 @@ impl Topics {
         let is_gone =
             |name: &&TopicName| later.owner_of_offsets(name.as_str()) != self.owner_of_offsets(name.as_str());
         names.filter(is_gone).collect()
+    }
+
+    /// A hash that changes when one of the named topics is created, deleted or changed.
+    pub(crate) fn hash<'a>(&self, names: impl IntoIterator<Item = &'a str>) -> i64 {
+        let existing = names.into_iter().filter_map(|name| Some((name, self.get(name)?)));
+        let hash = existing.fold(Fnv1a::default(), |hash, (name, info)| {
+            hash.bytes(name.as_bytes()).bytes(info.id.0.as_bytes()).bytes(&info.partitions.to_be_bytes())
+        });
+        hash.value().cast_signed()
     }
 
     /// All topics, sorted by name.

@@ -4,6 +4,7 @@ use http_api::groups::{GroupExplanation, GroupInfo, GroupListEntry, GroupMember,
 
 use crate::{
     ObservedGroups, Problem, ProblemKind,
+    streams::not_ready,
     text::{are, count, duration, printable, shell_word},
     workers::Workload,
 };
@@ -24,7 +25,7 @@ pub fn is_behind(group: &GroupListEntry) -> bool {
 
 /// Explains whether a group is keeping up and, if not, why.
 pub fn explain(group: &GroupInfo, now_ms: u64) -> GroupExplanation {
-    if let Some(Problem { text, next, .. }) = behind(group, now_ms) {
+    if let Some(Problem { text, next, .. }) = problem(group, now_ms) {
         return GroupExplanation { healthy: false, text, next };
     }
     let name = printable(&group.summary.group_id);
@@ -64,11 +65,12 @@ pub fn explain_blocked(group_id: &str, reason: &str) -> GroupExplanation {
     GroupExplanation { healthy: false, text, next: vec![show] }
 }
 
-/// Reports groups that are behind. These are only warnings, because a slow consumer does not affect
-/// the cluster.
+/// Reports groups that are behind or not ready. These are only warnings, because a slow consumer
+/// does not affect the cluster.
 pub(crate) fn problems(groups: &ObservedGroups, now_ms: u64) -> Vec<Problem> {
     let now_ms = groups.read_at_ms.unwrap_or(now_ms);
-    let mut problems: Vec<Problem> = groups.behind.iter().filter_map(|group| behind(group, now_ms)).collect();
+    let mut problems: Vec<Problem> =
+        groups.behind.iter().filter_map(|group| problem(group, now_ms)).collect();
     if groups.others > 0 {
         let others = count(groups.others, "more group");
         let (are, limit) = (are(groups.others), duration(LAG_MS_MAX.unsigned_abs()));
@@ -80,6 +82,10 @@ pub(crate) fn problems(groups: &ObservedGroups, now_ms: u64) -> Vec<Problem> {
         problems.push(Problem::new(ProblemKind::GroupsUnknown, "groups", text).with_commands([list()]));
     }
     problems.into_iter().map(Problem::into_warning).collect()
+}
+
+fn problem(group: &GroupInfo, now_ms: u64) -> Option<Problem> {
+    not_ready(group).or_else(|| behind(group, now_ms))
 }
 
 fn is_shared(group: &GroupInfo) -> bool {

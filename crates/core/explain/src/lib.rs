@@ -17,6 +17,7 @@ mod problem;
 pub mod queues;
 mod quorum;
 mod stops;
+pub mod streams;
 mod summaries;
 pub mod text;
 mod workers;

@@ -48,7 +48,7 @@ pub struct ObservedNode<'a> {
 /// The consumer groups that are [behind](crate::groups::is_behind).
 #[derive(Debug, Clone, Default)]
 pub struct ObservedGroups {
-    /// The groups that are furthest behind.
+    /// The groups that are furthest behind, followed by streams groups that are not ready.
     pub behind: Vec<GroupInfo>,
     /// When `behind` was read, in Unix milliseconds, if that was before the rest of the
     /// observation. Later commits are unknown, so durations end at this time.

@@ -65,6 +65,8 @@ pub enum ProblemKind {
     UnderReplicated,
     /// A consumer group is behind. Value and limit: the age of the first unread record in ms.
     GroupBehind,
+    /// A streams group assigns no tasks, because topics are missing or wrongly partitioned.
+    GroupNotReady,
     /// The consumer groups cannot be listed.
     GroupsUnknown,
 }

@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use super::*;
 
 mod advice;
+mod streams;
 mod workers;
 
 const NOW_MS: u64 = 1_800_000_000_000;

@@ -37,6 +37,8 @@ pub enum ValueKind {
     OneOf(&'static [&'static str]),
     /// A comma-separated list of these words. It may be empty (KIP-1161).
     ListOf(&'static [&'static str]),
+    /// A comma-separated list of names that are not empty. The list may be empty.
+    Names,
     /// Any text.
     Text,
     /// `*`, a comma-separated list of `partition:broker` pairs, or an empty string. Kafka's
@@ -81,6 +83,7 @@ impl ValueKind {
             Self::ListOf(words) => {
                 value.is_empty() || value.split(',').all(|word| words.contains(&word.trim()))
             }
+            Self::Names => value.is_empty() || value.split(',').all(|name| !name.trim().is_empty()),
             Self::Text => true,
             Self::Fixed { value: only, .. } => value == only,
             Self::AlwaysMet { max, .. } => value.parse::<i64>().is_ok_and(|v| (0..=max).contains(&v)),
@@ -92,7 +95,7 @@ impl ValueKind {
 
     /// Whether values are lists, which support Kafka's `APPEND` and `SUBTRACT` operations.
     pub fn is_list(self) -> bool {
-        matches!(self, Self::ListOf(_) | Self::ThrottledReplicas)
+        matches!(self, Self::ListOf(_) | Self::Names | Self::ThrottledReplicas)
     }
 }
 
@@ -118,6 +121,7 @@ impl fmt::Display for ValueKind {
             Self::OneOf(words) => write!(f, "one of {}", words.join(", ")),
             Self::ListOf([word]) => write!(f, "`{word}` or empty"),
             Self::ListOf(words) => write!(f, "a comma-separated list of {}, or empty", words.join(", ")),
+            Self::Names => f.write_str("a comma-separated list of names, or empty"),
             Self::Text => f.write_str("any text"),
             Self::ThrottledReplicas => f.write_str("`*` or a comma-separated list of partition:broker"),
             Self::TopicName => f.write_str("the name of a topic, or empty"),

@@ -231,6 +231,7 @@ mod tests {
             "level",
             "isr",
             "locks",
+            "recovery.lag",
             "count",
         ];
         for setting in counts {

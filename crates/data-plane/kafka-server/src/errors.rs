@@ -62,7 +62,7 @@ pub(super) fn from_transaction_error(error: &TransactionError) -> ErrorCode {
 pub(super) fn from_group_error(error: &GroupError) -> ErrorCode {
     match error {
         GroupError::InvalidGroupId => ErrorCode::INVALID_GROUP_ID,
-        GroupError::UnknownMemberId => ErrorCode::UNKNOWN_MEMBER_ID,
+        GroupError::UnknownMemberId | GroupError::UnknownStreamsMember { .. } => ErrorCode::UNKNOWN_MEMBER_ID,
         GroupError::IllegalGeneration { .. } => ErrorCode::ILLEGAL_GENERATION,
         GroupError::RebalanceInProgress => ErrorCode::REBALANCE_IN_PROGRESS,
         GroupError::InconsistentGroupProtocol => ErrorCode::INCONSISTENT_GROUP_PROTOCOL,
@@ -73,19 +73,24 @@ pub(super) fn from_group_error(error: &GroupError) -> ErrorCode {
             ErrorCode::GROUP_MAX_SIZE_REACHED
         }
         GroupError::OffsetMemoryExhausted { .. } => ErrorCode::INVALID_COMMIT_OFFSET_SIZE,
-        GroupError::GroupIdNotFound => ErrorCode::GROUP_ID_NOT_FOUND,
+        GroupError::GroupIdNotFound | GroupError::NotAStreamsGroup { .. } => ErrorCode::GROUP_ID_NOT_FOUND,
         GroupError::NonEmptyGroup => ErrorCode::NON_EMPTY_GROUP,
         GroupError::GroupSubscribedToTopic => ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC,
         GroupError::OffsetMetadataTooLarge { .. } => ErrorCode::OFFSET_METADATA_TOO_LARGE,
         GroupError::RecordTooLarge { .. } => ErrorCode::UNKNOWN_SERVER_ERROR,
         GroupError::UnstableOffsetCommit => ErrorCode::UNSTABLE_OFFSET_COMMIT,
-        GroupError::FencedMemberEpoch { .. } => ErrorCode::FENCED_MEMBER_EPOCH,
+        GroupError::FencedMemberEpoch { .. } | GroupError::FencedStreamsMember { .. } => {
+            ErrorCode::FENCED_MEMBER_EPOCH
+        }
         GroupError::StaleMemberEpoch { .. } => ErrorCode::STALE_MEMBER_EPOCH,
         GroupError::UnreleasedInstanceId => ErrorCode::UNRELEASED_INSTANCE_ID,
         GroupError::UnsupportedAssignor { .. } => ErrorCode::UNSUPPORTED_ASSIGNOR,
         GroupError::InvalidRegularExpression { .. } => ErrorCode::INVALID_REGULAR_EXPRESSION,
         GroupError::NeedsTopicSearch(_) => ErrorCode::COORDINATOR_LOAD_IN_PROGRESS,
-        GroupError::InvalidRequest { .. } => ErrorCode::INVALID_REQUEST,
+        GroupError::InvalidRequest { .. } | GroupError::InvalidStreamsRequest { .. } => {
+            ErrorCode::INVALID_REQUEST
+        }
+        GroupError::InvalidTopology(_) => ErrorCode::STREAMS_INVALID_TOPOLOGY,
         GroupError::UnsupportedVersion => ErrorCode::UNSUPPORTED_VERSION,
     }
 }

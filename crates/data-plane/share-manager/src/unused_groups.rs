@@ -92,6 +92,7 @@ mod tests {
             offsets: Vec::new(),
             shared: Vec::new(),
             unused_since_ms,
+            streams_state: None,
         };
         assert!(is_unused(&group(Some(99)), 100));
         assert!(!is_unused(&group(Some(100)), 100));

@@ -11,7 +11,7 @@ use crate::{
     features::Feature,
     groups, intruder, jobs, keys, operator,
     plan::Plan,
-    quorum, records, schemas,
+    quorum, records, schemas, streams,
     topic_client::TopicClient,
     topics,
     waiting::{dead_letters, delay_topic, schedule},
@@ -80,6 +80,9 @@ pub(crate) async fn run(plan: Plan, history: History, synced: SyncedRecords) {
     }
     if plan.has(Feature::Schemas) {
         clients.spawn_local(topic_client("schemas").run(schemas::run));
+    }
+    if plan.has(Feature::Streams) {
+        clients.spawn_local(topic_client("streams group").run(streams::run));
     }
     clients.join_all().await;
 }

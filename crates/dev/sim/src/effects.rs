@@ -33,9 +33,10 @@ pub(crate) enum Effect {
     SchemasRegistered,
     SchemasDeleted,
     RecordsValidated,
+    TasksRevoked,
 }
 
-const ALL: [Effect; 23] = [
+const ALL: [Effect; 24] = [
     Effect::SettingsChanged,
     Effect::RefusedByProtection,
     Effect::RecordsDeletedOnRequest,
@@ -59,6 +60,7 @@ const ALL: [Effect; 23] = [
     Effect::SchemasRegistered,
     Effect::SchemasDeleted,
     Effect::RecordsValidated,
+    Effect::TasksRevoked,
 ];
 
 /// The number of times that each effect occurred.

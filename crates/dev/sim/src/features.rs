@@ -28,6 +28,8 @@ pub(crate) enum Feature {
     Schedule,
     /// Schemas are registered and deleted, and a topic validates their ids.
     Schemas,
+    /// A streams group whose members change.
+    Streams,
 }
 
 impl Plan {
@@ -50,6 +52,7 @@ impl Plan {
             // Schedules follow a wrong clock, so there would be nothing to check.
             (Feature::Schedule, random.u8(0..5) == 0 && !self.has_wrong_clocks()),
             (Feature::Schemas, stream(self.seed, 12).u8(0..5) == 0),
+            (Feature::Streams, stream(self.seed, 13).u8(0..4) == 0),
         ];
         self.features.extend(choices.into_iter().filter_map(|(feature, is_on)| is_on.then_some(feature)));
         let removes_tombstones = has_cleanup || self.has(Feature::ShortTombstones);

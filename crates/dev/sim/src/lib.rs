@@ -45,6 +45,7 @@ mod servers;
 mod shrink;
 mod simulation;
 mod speed;
+mod streams;
 mod topic_client;
 mod topics;
 mod triggers;

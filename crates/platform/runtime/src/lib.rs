@@ -15,6 +15,7 @@
 //! | [`security`] | encrypt the connections of a server; watch its certificates |
 //! | [`services_json`] | read `services.json` from disk |
 //! | [`telemetry`] | write log lines as text or JSON |
+//! | [`log_levels`] | change the log levels of a running process |
 //! | [`WarningLimit`] | limit the rate of a warning that clients can cause |
 //! | [`recent_logs`] | keep the recent log lines for the REST API |
 //! | [`metrics`] | the Prometheus registry, with metrics of the process itself |
@@ -38,6 +39,7 @@ pub mod cpu;
 pub mod executor;
 pub mod listen;
 pub mod lock;
+pub mod log_levels;
 pub mod metrics;
 pub mod open_files;
 pub mod parent;

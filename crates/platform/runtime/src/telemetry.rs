@@ -22,7 +22,7 @@ use tracing_subscriber::{
     layer::SubscriberExt as _,
 };
 
-use crate::recent_logs::RecentLogsLayer;
+use crate::{log_levels::LogLevels, recent_logs::RecentLogsLayer};
 
 /// The format of log lines.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -109,25 +109,24 @@ const NOISY_LIBRARIES: [(&str, LevelFilter); 4] = [
 /// # Errors
 /// Returns [`TelemetryError`].
 pub fn init(options: &LogOptions) -> Result<(), TelemetryError> {
-    let filter = parse_filter(&options.filter)?;
-    let recent = RecentLogsLayer.with_filter(filter.clone());
+    let (levels, filter) = LogLevels::new(parse_filter(&options.filter)?);
     let layer = match options.format {
-        LogFormat::Text => tracing_subscriber::fmt::layer()
-            .with_writer(StderrLines)
-            .with_ansi(is_color_enabled())
-            .with_filter(filter)
-            .boxed(),
+        LogFormat::Text => {
+            tracing_subscriber::fmt::layer().with_writer(StderrLines).with_ansi(is_color_enabled()).boxed()
+        }
         LogFormat::Json => tracing_subscriber::fmt::layer()
             .json()
             .flatten_event(true)
             .with_current_span(false)
             .with_span_list(false)
             .with_writer(StderrLines)
-            .with_filter(filter)
             .boxed(),
     };
-    tracing::subscriber::set_global_default(Registry::default().with(layer).with(recent))
-        .map_err(|_| TelemetryError::AlreadyInitialized)?;
+    tracing::subscriber::set_global_default(
+        Registry::default().with(filter).with(layer).with(RecentLogsLayer),
+    )
+    .map_err(|_| TelemetryError::AlreadyInitialized)?;
+    levels.publish();
     std::panic::set_hook(Box::new(log_panic));
     Ok(())
 }
@@ -146,13 +145,17 @@ fn parse_filter(filter: &str) -> Result<Targets, TelemetryError> {
     for part in filter.split(',').filter(|part| !part.contains('=')) {
         LevelFilter::from_str(part.trim()).map_err(|_| invalid(format!("{part:?} is not a level")))?;
     }
-    let requested: Targets = filter.replace(' ', "").parse().map_err(|error| invalid(format!("{error}")))?;
+    filter.replace(' ', "").parse().map_err(|error| invalid(format!("{error}")))
+}
+
+/// Adds the levels of [`NOISY_LIBRARIES`] to a filter.
+pub(crate) fn quiet_libraries(requested: &Targets) -> Targets {
     let default = requested.default_level().unwrap_or(LevelFilter::OFF);
     let noisy = NOISY_LIBRARIES.iter().map(|(target, level_max)| (*target, default.min(*level_max)));
-    Ok(Targets::new()
+    Targets::new()
         .with_default(default)
         .with_targets(noisy)
-        .with_targets(requested.iter().map(|(target, level)| (target.to_owned(), level))))
+        .with_targets(requested.iter().map(|(target, level)| (target.to_owned(), level)))
 }
 
 fn log_panic(panic: &std::panic::PanicHookInfo<'_>) {
@@ -232,12 +235,12 @@ mod tests {
 
     #[test]
     fn noisy_libraries_only_log_warnings_unless_the_filter_names_them() {
-        let filter = parse_filter("debug").unwrap();
+        let filter = quiet_libraries(&parse_filter("debug").unwrap());
         assert!(filter.would_enable("broker", &Level::DEBUG));
         assert!(!filter.would_enable("openraft::core", &Level::INFO));
         assert!(!filter.would_enable("openraft::core", &Level::WARN));
         assert!(filter.would_enable("sqlx", &Level::WARN));
-        let filter = parse_filter("error,openraft=debug").unwrap();
+        let filter = quiet_libraries(&parse_filter("error,openraft=debug").unwrap());
         assert!(filter.would_enable("openraft::core", &Level::DEBUG));
         assert!(!filter.would_enable("sqlx", &Level::WARN));
     }

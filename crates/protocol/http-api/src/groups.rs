@@ -11,9 +11,9 @@ use utoipa::{IntoParams, ToSchema};
 pub struct GroupSummary {
     /// Group id.
     pub group_id: String,
-    /// Rebalance protocol of the group: `classic`, `consumer` or `share`.
+    /// Rebalance protocol of the group: `classic`, `consumer`, `share` or `streams`.
     pub group_type: String,
-    /// Kafka's name for the group state: `Stable`, `Empty`, `PreparingRebalance`, ...
+    /// Kafka's name for the group state: `Stable`, `Empty`, `PreparingRebalance`, `NotReady`, ...
     pub state: String,
     /// Protocol type, such as `consumer` or `connect`. Empty if the group never had members.
     pub protocol_type: String,
@@ -109,7 +109,7 @@ pub struct GroupInfo {
     pub state_text: String,
     /// The assignor or protocol of the current generation. Empty if the group has no generation.
     pub protocol: String,
-    /// Generation of a classic group, or epoch of a group with the consumer protocol.
+    /// Generation of a classic group, or epoch of a group of another type.
     pub generation: i32,
     /// The member that computes the assignments in a classic group.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -125,9 +125,45 @@ pub struct GroupInfo {
     /// groups without lag, and if a partition leader does not respond.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub workers: Option<GroupWorkers>,
+    /// The conditions that the coordinator reports to the members of a streams group.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub statuses: Vec<StreamsStatus>,
     /// Whether the group keeps up, and the reason if it does not.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub explanation: Option<GroupExplanation>,
+}
+
+/// A condition of a streams group, such as the reason for the state `NotReady`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct StreamsStatus {
+    /// The kind of condition.
+    pub code: StreamsStatusCode,
+    /// The coordinator's description. Absent if the user may not see all topics of the topology.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub detail: String,
+    /// With `MISSING_SOURCE_TOPICS`, those that the user may see.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub topics: Vec<String>,
+}
+
+/// The statuses of streams groups (KIP-1071).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "SCREAMING_SNAKE_CASE")]
+pub enum StreamsStatusCode {
+    /// Topics that the application reads do not exist.
+    MissingSourceTopics,
+    /// Joined topics differ in their partition counts, or an internal topic has the wrong count.
+    IncorrectlyPartitionedTopics,
+    /// Repartition or changelog topics do not exist yet.
+    MissingInternalTopics,
+    /// A member has asked all members to stop.
+    ShutdownApplication,
+    /// The first assignment waits for more members.
+    AssignmentDelayed,
+    /// Any other status.
+    #[serde(other)]
+    Other,
 }
 
 /// The recent work of the clients that poll a group over REST.
@@ -171,8 +207,37 @@ pub struct GroupMember {
     pub client_id: String,
     /// Address of the client.
     pub client_host: String,
-    /// Assigned partitions. Empty if the protocol type uses its own assignment format.
+    /// Assigned partitions. Empty if the protocol type uses its own assignment format. In a
+    /// streams group, the partitions that the active tasks read.
     pub assignment: Vec<AssignedTopic>,
+    /// The process and the tasks of a member of a streams group.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub streams: Option<StreamsMember>,
+}
+
+/// A member of a streams group, which is one thread of a Kafka Streams application.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct StreamsMember {
+    /// Id of the application's instance. Its threads share their local state.
+    pub process_id: String,
+    /// The instance's `application.server`, as `host:port`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub endpoint: Option<String>,
+    /// Tasks that process records.
+    pub active_tasks: Vec<AssignedTasks>,
+    /// Tasks that keep a copy of the state of an active task.
+    pub standby_tasks: Vec<AssignedTasks>,
+}
+
+/// Tasks of one subtopology. Kafka Streams names a task `SUBTOPOLOGY_PARTITION`, such as `0_3`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct AssignedTasks {
+    /// Id of the subtopology.
+    pub subtopology: String,
+    /// Partition ids, one for each task.
+    pub partitions: Vec<i32>,
 }
 
 /// Partitions of one topic.

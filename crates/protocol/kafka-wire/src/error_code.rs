@@ -1,6 +1,6 @@
 //! Kafka's error codes: number, name, and whether a client may retry the request.
 //!
-//! Source: `org.apache.kafka.common.protocol.Errors` in Kafka 4.3. A code is retriable if its
+//! Source: `org.apache.kafka.common.protocol.Errors` in Kafka 4.4. A code is retriable if its
 //! exception is a `RetriableException`.
 
 use std::fmt;
@@ -10,7 +10,7 @@ use std::fmt;
 pub struct ErrorCode(pub i16);
 
 impl ErrorCode {
-    /// Returns Kafka's name, or `None` for a code that does not exist in Kafka 4.3.
+    /// Returns Kafka's name, or `None` for a code that does not exist in Kafka 4.4.
     pub fn name(self) -> Option<&'static str> {
         self.row().map(|row| row.name)
     }
@@ -213,6 +213,9 @@ error_codes! {
     131 STREAMS_INVALID_TOPOLOGY_EPOCH final,
     132 STREAMS_TOPOLOGY_FENCED final,
     133 SHARE_SESSION_LIMIT_REACHED retry,
+    134 GROUP_DELETION_FAILED final,
+    135 STREAMS_TOPOLOGY_DESCRIPTION_UPDATE_FAILED final,
+    136 CONTROLLER_ID_NOT_REGISTERED final,
 }
 
 #[cfg(test)]
@@ -222,7 +225,7 @@ mod tests {
     #[test]
     fn the_table_is_sorted_and_complete() {
         let codes: Vec<i16> = ErrorCode::all().map(|code| code.0).collect();
-        assert_eq!(codes, (-1..=133).collect::<Vec<_>>());
+        assert_eq!(codes, (-1..=136).collect::<Vec<_>>());
     }
 
     #[test]

@@ -132,7 +132,7 @@ pub enum IncomingRequestError {
         length: usize,
     },
     /// The API is not supported.
-    #[error("API key {api_key} is not supported")]
+    #[error("{} is not supported", registry::describe_unsupported(*.api_key))]
     Key {
         /// The number of the API.
         api_key: i16,

@@ -36,7 +36,7 @@ static SUPPORTED_APIS: &[SupportedApi] = &[
     supported(ApiKey::DescribeGroups, 0..=6),
     supported(ApiKey::ListGroups, 0..=5),
     supported(ApiKey::SaslHandshake, 0..=1),
-    supported(ApiKey::ApiVersions, 0..=4),
+    supported(ApiKey::ApiVersions, 0..=5),
     supported(ApiKey::CreateTopics, 2..=7),
     supported(ApiKey::DeleteTopics, 1..=6),
     supported(ApiKey::DeleteRecords, 0..=2),
@@ -46,17 +46,17 @@ static SUPPORTED_APIS: &[SupportedApi] = &[
     supported(ApiKey::AddOffsetsToTxn, 0..=4),
     supported(ApiKey::EndTxn, 0..=5),
     supported(ApiKey::WriteTxnMarkers, 1..=2),
-    supported(ApiKey::TxnOffsetCommit, 0..=5),
+    supported(ApiKey::TxnOffsetCommit, 0..=6),
     supported(ApiKey::DescribeAcls, 1..=3),
     supported(ApiKey::CreateAcls, 1..=3),
     supported(ApiKey::DeleteAcls, 1..=3),
     supported(ApiKey::DescribeConfigs, 1..=4),
     supported(ApiKey::AlterConfigs, 0..=2),
     supported(ApiKey::AlterReplicaLogDirs, 1..=2),
-    supported(ApiKey::DescribeLogDirs, 1..=4),
+    supported(ApiKey::DescribeLogDirs, 1..=5),
     supported(ApiKey::SaslAuthenticate, 0..=2),
     supported(ApiKey::CreatePartitions, 0..=3),
-    supported(ApiKey::DeleteGroups, 0..=2),
+    supported(ApiKey::DeleteGroups, 0..=3),
     supported(ApiKey::ElectLeaders, 0..=2),
     supported(ApiKey::IncrementalAlterConfigs, 0..=1),
     supported(ApiKey::AlterPartitionReassignments, 0..=1),
@@ -86,10 +86,48 @@ static SUPPORTED_APIS: &[SupportedApi] = &[
     supported(ApiKey::WriteShareGroupState, 0..=1),
     supported(ApiKey::DeleteShareGroupState, 0..=0),
     supported(ApiKey::ReadShareGroupStateSummary, 0..=1),
+    supported(ApiKey::StreamsGroupHeartbeat, 0..=1),
+    supported(ApiKey::StreamsGroupDescribe, 0..=1),
     supported(ApiKey::DescribeShareGroupOffsets, 0..=1),
     supported(ApiKey::AlterShareGroupOffsets, 0..=0),
     supported(ApiKey::DeleteShareGroupOffsets, 0..=0),
+    supported(ApiKey::StreamsGroupTopologyDescriptionUpdate, 0..=0),
 ];
+
+/// Returns the name and the feature of an API that the broker does not support, for an error.
+pub(crate) fn describe_unsupported(api_key: i16) -> String {
+    let (tokens, metrics, quorum) = ("delegation tokens", "client metrics", "changes of the quorum");
+    let (zookeeper, kraft) = ("clusters with ZooKeeper", "connections to controllers");
+    let (name, feature) = match api_key {
+        4 => ("LeaderAndIsr", zookeeper),
+        5 => ("StopReplica", zookeeper),
+        6 => ("UpdateMetadata", zookeeper),
+        7 => ("ControlledShutdown", zookeeper),
+        38 => ("CreateDelegationToken", tokens),
+        39 => ("RenewDelegationToken", tokens),
+        40 => ("ExpireDelegationToken", tokens),
+        41 => ("DescribeDelegationToken", tokens),
+        52 => ("Vote", kraft),
+        53 => ("BeginQuorumEpoch", kraft),
+        54 => ("EndQuorumEpoch", kraft),
+        56 => ("AlterPartition", kraft),
+        58 => ("Envelope", kraft),
+        59 => ("FetchSnapshot", kraft),
+        62 => ("BrokerRegistration", kraft),
+        63 => ("BrokerHeartbeat", kraft),
+        67 => ("AllocateProducerIds", kraft),
+        70 => ("ControllerRegistration", kraft),
+        71 => ("GetTelemetrySubscriptions", metrics),
+        72 => ("PushTelemetry", metrics),
+        73 => ("AssignReplicasToDirs", kraft),
+        80 => ("AddRaftVoter", quorum),
+        81 => ("RemoveRaftVoter", quorum),
+        82 => ("UpdateRaftVoter", quorum),
+        94 => ("UnregisterController", quorum),
+        _ => return format!("API key {api_key}"),
+    };
+    format!("{name} (for {feature})")
+}
 
 const fn supported(key: ApiKey, versions: RangeInclusive<i16>) -> SupportedApi {
     SupportedApi { key, advertised: *versions.start()..=*versions.end(), accepted: versions }
@@ -118,7 +156,7 @@ pub fn advertised() -> Vec<ApiVersion> {
 
 /// Returns the table for `docs/use/kafka-compatibility.md`.
 pub fn markdown() -> String {
-    let mut table = "| key | API | versions | of Kafka 4.3 |\n|---|---|---|---|\n".to_owned();
+    let mut table = "| key | API | versions | of Kafka 4.4 |\n|---|---|---|---|\n".to_owned();
     for SupportedApi { key, advertised, accepted } in SUPPORTED_APIS {
         let mut versions = format_range(accepted);
         if advertised != accepted {
@@ -149,6 +187,15 @@ mod tests {
             assert!(known.contains(accepted.start()) && known.contains(accepted.end()), "{key:?}");
             assert!(advertised.contains(accepted.start()) && advertised.end() == accepted.end(), "{key:?}");
         }
+    }
+
+    #[test]
+    fn each_api_of_kafka_is_supported_or_refused_by_its_name() {
+        for key in 0..=94 {
+            assert_eq!(describe_unsupported(key).starts_with("API key"), find(key).is_some(), "{key}");
+        }
+        let error = crate::header::IncomingRequestError::Key { api_key: 38 };
+        assert_eq!(error.to_string(), "CreateDelegationToken (for delegation tokens) is not supported");
     }
 
     #[test]

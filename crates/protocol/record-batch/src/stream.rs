@@ -51,6 +51,8 @@ pub(super) struct Outline {
     pub(super) offset_delta: i32,
     pub(super) timestamp_ms: i64,
     pub(super) has_key: bool,
+    /// The size without the length prefix.
+    pub(super) size_bytes: usize,
 }
 
 /// The sizes of the consecutive parts of an encoded record.
@@ -196,6 +198,7 @@ impl<'a> RecordStream<'a> {
                 offset_delta: i32::try_from(record.offset - base).unwrap_or(i32::MAX),
                 timestamp_ms: record.timestamp_ms,
                 has_key: record.key.is_some(),
+                size_bytes: len,
             }));
         }
         let outline = self.outline(prefix, len);
@@ -238,7 +241,7 @@ impl<'a> RecordStream<'a> {
             });
         }
         let Head { offset_delta, timestamp_ms } = head;
-        Ok((Outline { offset_delta, timestamp_ms, has_key }, layout))
+        Ok((Outline { offset_delta, timestamp_ms, has_key, size_bytes: len }, layout))
     }
 
     /// Parses the first fields of the next record without consuming them. Also returns their size.

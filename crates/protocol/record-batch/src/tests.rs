@@ -276,6 +276,20 @@ fn batches_that_exceed_the_limit_after_decompression_are_not_corrupt() {
 }
 
 #[test]
+fn the_limit_for_one_record_applies_only_to_compressed_batches() {
+    for codec in CODECS {
+        // The other fields of the record take 8 or 9 bytes.
+        for (zeros, size) in [(1_000, 1_008), (100_000, 100_009)] {
+            let bytes = batch_of_zeros(codec, zeros);
+            let limited = |max| check(&bytes, &BatchRules { max_decompressed_record_bytes: max, ..rules() });
+            assert_eq!(limited(size), Ok(()), "{codec}");
+            let error = InvalidBatch::DecompressedRecordTooLarge { size, max: size - 1 };
+            assert_eq!(limited(size - 1).err(), (codec != Compression::None).then_some(error), "{codec}");
+        }
+    }
+}
+
+#[test]
 fn large_records_are_validated_in_a_small_window() {
     for codec in CODECS {
         let bytes = batch_of_zeros(codec, LIMIT / 2);

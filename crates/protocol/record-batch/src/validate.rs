@@ -1,6 +1,6 @@
 //! Validates client batches before a leader appends them, like Kafka's `LogValidator`.
 
-use crate::{Batch, BatchError, RecordStream, TimestampType};
+use crate::{Batch, BatchError, Compression, RecordStream, TimestampType};
 
 /// The maximum number of keyless records that an error lists. Validation stops at that count.
 const NULL_KEYS_MAX: usize = 100;
@@ -18,6 +18,8 @@ pub struct BatchRules {
     /// Maximum size of the decompressed records in bytes. Applies to compressed batches whose
     /// records are validated.
     pub max_decompressed_bytes: usize,
+    /// Maximum size of one record of such a batch in bytes (`max.decompressed.message.bytes`).
+    pub max_decompressed_record_bytes: usize,
     /// The source of the timestamps (`message.timestamp.type`).
     pub timestamp_type: TimestampType,
     /// Maximum age of a timestamp in ms (`message.timestamp.before.max.ms`).
@@ -45,6 +47,7 @@ impl Default for BatchRules {
         Self {
             max_bytes: 1_048_588,
             max_decompressed_bytes: 64 * 1024 * 1024,
+            max_decompressed_record_bytes: usize::MAX,
             timestamp_type: TimestampType::CreateTime,
             timestamp_before_max_ms: i64::MAX,
             timestamp_after_max_ms: 3_600_000,
@@ -75,6 +78,9 @@ pub enum InvalidBatch {
         /// The maximum number of bytes.
         max: usize,
     },
+    /// INVALID_RECORD (87), as in Kafka. Splitting the batch would not help.
+    #[error("a record is {size} bytes long after decompression; `max.decompressed.message.bytes` is {max}")]
+    DecompressedRecordTooLarge { size: usize, max: usize },
     /// INVALID_TIMESTAMP (32).
     #[error("timestamp {timestamp_ms} differs from the leader's time {now_ms} by more than {max_ms} ms")]
     Timestamp {
@@ -202,12 +208,17 @@ pub(super) fn check_records(
 ) -> Result<i64, InvalidBatch> {
     let checks_timestamps =
         rules.records > RecordCheck::Header && rules.timestamp_type == TimestampType::CreateTime;
+    let is_compressed = records.header().attributes.compression()? != Compression::None;
     let mut without_key = Vec::new();
     let (mut max_timestamp_ms, mut expected_delta) = (-1, 0);
     while let Some(record) = records.next_outline() {
         let record = record.map_err(InvalidBatch::of_records)?;
         if record.offset_delta != expected_delta {
             return Err(InvalidBatch::Malformed("the offsets of its records have gaps"));
+        }
+        let (size, max) = (record.size_bytes, rules.max_decompressed_record_bytes);
+        if is_compressed && size > max {
+            return Err(InvalidBatch::DecompressedRecordTooLarge { size, max });
         }
         if rules.records == RecordCheck::Keys && !record.has_key {
             without_key.push(usize::try_from(expected_delta).unwrap_or(usize::MAX));

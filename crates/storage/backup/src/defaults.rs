@@ -21,9 +21,10 @@ const MAX_MESSAGE_BYTES: &str = "max.message.bytes";
 
 /// The inherited topic settings that delete or reject records. Except for the policy, each one is a
 /// number, and a lower one is stricter.
-pub(crate) const RECORD_SETTINGS: [&str; 8] = [
+pub(crate) const RECORD_SETTINGS: [&str; 9] = [
     CLEANUP_POLICY,
     "delete.retention.ms",
+    "max.decompressed.message.bytes",
     MAX_MESSAGE_BYTES,
     "message.timestamp.after.max.ms",
     "message.timestamp.before.max.ms",

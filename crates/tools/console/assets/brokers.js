@@ -20,7 +20,7 @@ const TRENDS_MAX = 30;
 const statusOf = ({ status, isSilent }) => (isSilent ? 'no response' : status);
 
 /** The problems of one broker, or of all. @param {string} [id] */
-const problemsOf = id => (app.overview?.problems ?? []).filter((/** @type {any} */ it) => it.kind !== 'GROUP_BEHIND' && (id ? it.subject === `broker ${id}` : /^broker \d/.test(it.subject)));
+const problemsOf = id => (app.overview?.problems ?? []).filter((/** @type {any} */ it) => !it.kind.startsWith('GROUP_') && (id ? it.subject === `broker ${id}` : /^broker \d/.test(it.subject)));
 
 /** @returns {import('./state.js').Page} */
 export function brokersPage() {

@@ -18,7 +18,13 @@ const EVENTS_MAX = 20;
 const SILENT_MS = 30000;
 
 /** The name of a member without the random end of its id. @param {any} member */
-const nameOf = member => member.instanceId ?? member.clientId;
+const nameOf = member => member.instanceId ?? (member.streams ? threadOf(member) : member.clientId);
+
+/** The start of the random id of a Kafka Streams process. @param {any} member */
+const processOf = member => member.streams.processId.slice(0, 8);
+
+/** The client ids of Kafka Streams contain the process id, and differ only at their end. @param {any} member */
+const threadOf = member => member.clientId.replace(/^.*StreamThread-(\d+)-consumer$/, (/** @type {string} */ _, /** @type {string} */ thread) => `${processOf(member)}/${thread}`);
 
 /** Partitions with the same member are next to each other. @param {any} group */
 export function lanes({ offsets, members, groupType }) {
@@ -114,7 +120,8 @@ function checks(group, stuck) {
   }
   // REST workers do not join their group.
   if (group.workers?.count && !group.members.length) facts.push(['ok', 'Workers poll it over REST', `They have finished ${count(group.workers.finished, 'record')} in the last ${duration(group.workers.periodMs)}.`]);
-  else facts.push([group.state === 'Stable' ? 'ok' : 'warn', capital(group.stateText), `Generation ${group.generation}, protocol ${group.protocol || 'none'}.`]);
+  else facts.push([group.state === 'Stable' ? 'ok' : 'warn', capital(group.stateText), `${group.groupType === 'streams' ? 'Streams group, generation' : 'Generation'} ${group.generation}, protocol ${group.protocol || 'none'}.`]);
+  for (const { code, detail } of group.statuses ?? []) facts.push(['warn', capital(code.toLowerCase().replaceAll('_', ' ')), detail]);
   if (group.members.length && free.length && group.groupType !== 'share') facts.push(['warn', `No member reads ${count(free.length, 'partition')}`, some(free)]);
   if (unknown.length) facts.push(['warn', `The end of ${count(unknown.length, 'partition')} is unknown`, some(unknown)]);
   else if (place) facts.push(['ok', 'All its partitions are available', 'Their leaders respond.']);
@@ -138,6 +145,18 @@ const memberTable = (group, clients, stuck) => html`<section><table><thead><tr><
   group.members.slice(0, PARTITIONS_MAX).map((/** @type {any} */ member) => html`<tr title=${member.memberId}><td class="cut"><span class="say">${nameOf(member)}${member === stuck?.member ? mark('warn') : nothing}</span></td>
     <td class="dim">${hostOf(member)}</td><td class="cut dim wide">${connectionOf(group, member, clients)?.client.software ?? '–'}</td>
     <td class="cut dim">${member.assignment.map((/** @type {any} */ it) => `${it.topic}: ${ranges(it.partitions)}`).join('; ')}</td></tr>`)}</tbody></table></section>`;
+
+/** Names tasks as Kafka Streams does, with ranges of partitions. @param {any[]} tasks */
+const taskNames = tasks => tasks.flatMap(it => ranges(it.partitions).split(', ').map(range => `${it.subtopology}_${range}`)).join(', ') || '–';
+
+/** The members of a streams group. Those of one process are next to each other. @param {any} group @param {Stuck} stuck */
+function taskTable(group, stuck) {
+  const members = [...group.members].sort((a, b) => a.streams.processId.localeCompare(b.streams.processId) || a.clientId.localeCompare(b.clientId));
+  return html`<section><table><thead><tr><th>Members</th><th class="wide">Process</th><th class="wide">Host</th><th>Active tasks</th><th>Standby tasks</th></tr></thead><tbody>${
+    members.slice(0, PARTITIONS_MAX).map(member => html`<tr title=${member.memberId}><td class="cut"><span class="say">${nameOf(member)}${member === stuck?.member ? mark('warn') : nothing}</span></td>
+      <td class="dim wide" title=${member.streams.processId}>${processOf(member)}</td><td class="dim wide">${hostOf(member)}</td>
+      <td class="cut dim">${taskNames(member.streams.activeTasks)}</td><td class="cut dim">${taskNames(member.streams.standbyTasks)}</td></tr>`)}</tbody></table></section>`;
+}
 
 /** @param {any} group */
 function lagTable(group) {
@@ -182,7 +201,7 @@ export function groupPage(name) {
           <h1>${headline}</h1><p>${evidence}</p>${error || age > CURRENT_MS ? html`<p class="t-warn" role="status">Not up to date: these values are ${duration(Math.max(0, age))} old. ${capital(error?.message ?? 'the coordinator has not responded since')}.</p>` : nothing}</section>
         <div class="cols two"><div class="stack"><section><h2>${group.explanation?.healthy === false ? 'Why' : 'State'}</h2>
             <ul class="why">${checks(group, stuck).map(([state, text, note]) => html`<li>${mark(state)}<div>${text}<small>${note}</small></div></li>`)}</ul>
-            ${nextSteps(group, stuck, history.data && forecast(history.data))}</section>${group.members.length ? memberTable(group, clients, stuck) : nothing}</div>
+            ${nextSteps(group, stuck, history.data && forecast(history.data))}</section>${group.members[0]?.streams ? taskTable(group, stuck) : group.members.length ? memberTable(group, clients, stuck) : nothing}</div>
           <div class="stack">${lagTable(group)}${lag()}</div></div>
         ${events.data?.lines.length ? eventList() : nothing}`;
     },

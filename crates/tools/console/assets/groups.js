@@ -40,15 +40,15 @@ export function groupsPage() {
     title: 'Consumer groups', section: '/groups', url: '/api/v1/lists/groups', dmq: 'dmq group list', noun: 'group', sort: 'lag',
     columns: [
       { name: 'Name', sort: 'name' }, { name: 'Lag', sort: 'lag', number: true }, { name: 'Records', sort: '', number: true }, { name: 'Last 15 minutes', sort: '', isTrend: true },
-      { name: 'Members', sort: 'members', number: true, wide: true }, { name: 'State', sort: '', wide: true }, { name: 'Topics', sort: '', wide: true }, { name: 'Coordinator', sort: '', number: true, wide: true },
+      { name: 'Members', sort: 'members', number: true, wide: true }, { name: 'Type', sort: '', wide: true }, { name: 'State', sort: '', wide: true }, { name: 'Topics', sort: '', wide: true }, { name: 'Coordinator', sort: '', number: true, wide: true },
     ],
     headline: ({ groups }) => headline(groups),
     note: ({ groups: { outdated } }) => (outdated ? html`<span class="t-warn">The coordinator of ${count(outdated, 'group')} does not respond.</span>` : 'The lag is the age of the first unread record.'),
     loadDetails(rows) { first = rows; lag.refresh(); },
     key: group => group.groupId,
-    row: (/** @type {any} */ group) => html`<tr><td class="cut name"><span class="say">${group.isOutdated ? mark('off') : isBehind(group) ? mark('warn') : nothing}<a data-row href=${path`/groups/${group.groupId}`}>${group.groupId}</a></span></td>
+    row: (/** @type {any} */ group) => html`<tr><td class="cut name"><span class="say">${group.isOutdated ? mark('off') : isBehind(group) || group.state === 'NotReady' ? mark('warn') : nothing}<a data-row href=${path`/groups/${group.groupId}`}>${group.groupId}</a></span></td>
       ${lagCell(group)}<td class="num dim">${exact(group.lag)}</td><td class="trend wide">${spark(lag.of(group.groupId), isBehind(group))}</td>
-      <td class="num dim wide">${exact(group.members)}</td><td class="dim wide">${group.state}</td><td class="cut dim wide">${names((group.topics ?? []).map((/** @type {any} */ it) => it.topic))}</td>
+      <td class="num dim wide">${exact(group.members)}</td><td class="dim wide">${group.groupType}</td><td class="dim wide">${group.state}</td><td class="cut dim wide">${names((group.topics ?? []).map((/** @type {any} */ it) => it.topic))}</td>
       <td class="num dim wide"><a href=${`/brokers/${group.coordinatorId}`}>${group.coordinatorId}</a></td></tr>`,
     empty: () => html`<p class="dim">Consumers with the same group id share the partitions of a topic. The group appears here when its first consumer connects.</p>
       <pre class="command">dmq consume orders --group billing --follow</pre>`,

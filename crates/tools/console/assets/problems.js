@@ -9,11 +9,11 @@ import { mark } from './charts.js';
 /** The page with the details of a problem. @param {{kind: string, subject: string}} problem */
 function problemPath({ kind, subject }) {
   const broker = /^broker (\d+)$/.exec(subject)?.[1];
-  if (kind === 'GROUP_BEHIND' && !subject.includes('more group')) return path`/groups/${subject}`;
+  if (kind.startsWith('GROUP_') && !subject.includes('more group')) return path`/groups/${subject}`;
   if (broker) return `/brokers/${broker}`;
   if (kind === 'WRITES_REFUSED' && !subject.includes('more topic')) return path`/topics/${subject}`;
   if (['NO_CONTROLLER', 'SEPARATE_QUORUMS'].includes(kind) || kind.startsWith('METADATA_NODE_')) return '/quorum';
-  return kind === 'GROUP_BEHIND' || kind === 'GROUPS_UNKNOWN' ? '/groups' : '/topics';
+  return kind.startsWith('GROUP') ? '/groups' : '/topics';
 }
 
 /** A name at the beginning of a sentence keeps its case. @param {string} text */
@@ -21,7 +21,7 @@ const sentence = text => `${/^(broker|metadata node|the|there) /.test(text) ? ca
 
 /** Each problem with its next command. A command that solves several problems appears once. @param {any[]} problems */
 export const problemList = problems => (problems.length ? html`<ul class="problems">${repeat(problems, (problem, i) => `${problem.kind} ${problem.subject} ${i}`, (problem, i) => {
-  const [next] = problem.next, isGroup = problem.kind === 'GROUP_BEHIND';
+  const [next] = problem.next, isGroup = problem.kind.startsWith('GROUP_');
   return html`<li>${mark(problem.severity === 'ERROR' ? 'bad' : 'warn')}<div><p>${sentence(problem.text)} <a class="link" href=${problemPath(problem)}>${isGroup ? 'Why?' : 'Details'}</a></p>
     ${next && !isGroup && next !== problems[i - 1]?.next[0] ? html`<code class="next">${next}</code>` : nothing}</div></li>`;
 })}</ul>` : nothing);

@@ -11,8 +11,9 @@ use crate::{commands::shared::configs::complete_setting, exit::Failure};
 
 /// A test does not wait for further members of its group, and one broker gains nothing from 50
 /// partitions in each internal topic.
-const DEFAULTS: [(&str, &str); 4] = [
+const DEFAULTS: [(&str, &str); 5] = [
     ("group.initial.rebalance.delay.ms", "0"),
+    ("group.streams.initial.rebalance.delay.ms", "0"),
     ("offsets.topic.num.partitions", "1"),
     ("share.coordinator.state.topic.num.partitions", "1"),
     ("transaction.state.log.num.partitions", "1"),

@@ -25,7 +25,7 @@ use crate::{
     watch::WatchArgs,
 };
 
-/// Commands for consumer groups and share groups.
+/// Commands for consumer groups, share groups and streams groups.
 #[derive(Debug, Subcommand)]
 pub(crate) enum GroupCommand {
     /// List groups and their lag, highest lag first

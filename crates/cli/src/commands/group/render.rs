@@ -5,8 +5,10 @@ use std::{
     io::{self, Write},
 };
 
-use explain::text::shell_word;
-use http_api::groups::{GroupInfo, GroupListEntry, GroupMember, GroupOffset, ResetGroupResponse};
+use explain::{streams::is_not_ready, text::shell_word};
+use http_api::groups::{
+    AssignedTasks, GroupInfo, GroupListEntry, GroupMember, GroupOffset, ResetGroupResponse,
+};
 use serde::Serialize;
 
 use crate::output::{Render, Table, comma_separated, count, or_dash};
@@ -43,7 +45,12 @@ impl Render for GroupList {
                 summary.coordinator_id.to_string(),
             ]);
         }
-        table.write(out)
+        table.write(out)?;
+        if let Some(group) = self.0.iter().find(|group| is_not_ready(&group.summary)) {
+            let id = shell_word(&group.summary.group_id);
+            writeln!(out, "\nTo see why a group is not ready, run: dmq group describe {id}")?;
+        }
+        Ok(())
     }
 }
 
@@ -85,7 +92,10 @@ impl Render for GroupView {
                 writeln!(out, "    {command}")?;
             }
         }
-        if !group.members.is_empty() {
+        if group.members.iter().any(|member| member.streams.is_some()) {
+            writeln!(out)?;
+            tasks_table(&group.members).write(out)?;
+        } else if !group.members.is_empty() {
             writeln!(out)?;
             members_table(&group.members, group.leader.as_deref()).write(out)?;
         }
@@ -111,6 +121,29 @@ fn members_table(members: &[GroupMember], leader: Option<&str>) -> Table<4> {
         ]);
     }
     table
+}
+
+/// The members of a streams group. Those of one process are next to each other.
+fn tasks_table(members: &[GroupMember]) -> Table<5> {
+    let mut members: Vec<_> = members.iter().filter_map(|it| Some((it, it.streams.as_ref()?))).collect();
+    members.sort_by_key(|(_, streams)| &streams.process_id);
+    let mut table = Table::new(["MEMBER", "PROCESS", "HOST", "ACTIVE", "STANDBY"]);
+    for (member, streams) in members {
+        table.row([
+            member.member_id.clone(),
+            streams.process_id.clone(),
+            member.client_host.trim_start_matches('/').to_owned(),
+            task_names(&streams.active_tasks),
+            task_names(&streams.standby_tasks),
+        ]);
+    }
+    table
+}
+
+/// Names tasks as the logs of Kafka Streams do.
+fn task_names(tasks: &[AssignedTasks]) -> String {
+    let names = tasks.iter().flat_map(|it| it.partitions.iter().map(|id| format!("{}_{id}", it.subtopology)));
+    comma_separated(names)
 }
 
 fn offsets_table(offsets: &[GroupOffset]) -> Table<7> {
@@ -180,6 +213,41 @@ mod tests {
         view.render(&mut out).unwrap();
         let text = String::from_utf8(out).unwrap();
         assert!(text.contains("\ng1 is behind\n    dmq group config g1\n"), "{text}");
+    }
+
+    #[test]
+    fn the_members_of_a_streams_group_have_a_process_and_tasks() {
+        let member = |id: &str, process: &str, active, standby| {
+            json!({
+                "memberId": id, "clientId": "c", "clientHost": "/10.0.0.1", "assignment": [],
+                "streams": {"processId": process, "activeTasks": active, "standbyTasks": standby},
+            })
+        };
+        let tasks =
+            json!([{"subtopology": "0", "partitions": [0, 2]}, {"subtopology": "1", "partitions": [1]}]);
+        let group = json!({
+            "groupId": "app", "groupType": "streams", "state": "Stable", "protocolType": "streams",
+            "coordinatorId": 101, "stateText": "stable", "protocol": "sticky", "generation": 1,
+            "members": [member("a", "p2", tasks.clone(), json!([])), member("b", "p1", json!([]), tasks)],
+            "offsets": [], "lag": 0,
+        });
+        let mut out = Vec::new();
+        GroupView(serde_json::from_value(group).unwrap()).render(&mut out).unwrap();
+        let text = String::from_utf8(out).unwrap();
+        let rows: Vec<Vec<&str>> = text.lines().map(|line| line.split_whitespace().collect()).collect();
+        assert_eq!(rows[4], ["b", "p1", "10.0.0.1", "-", "0_0,0_2,1_1"]);
+        assert_eq!(rows[5], ["a", "p2", "10.0.0.1", "0_0,0_2,1_1", "-"]);
+    }
+
+    #[test]
+    fn a_list_says_how_to_explain_a_group_that_is_not_ready() {
+        let group = json!({
+            "groupId": "my app", "groupType": "streams", "state": "NotReady", "protocolType": "streams",
+            "coordinatorId": 101,
+        });
+        let mut out = Vec::new();
+        GroupList::new(vec![serde_json::from_value(group).unwrap()], "").render(&mut out).unwrap();
+        assert!(String::from_utf8(out).unwrap().ends_with("run: dmq group describe 'my app'\n"));
     }
 
     #[test]

@@ -235,6 +235,7 @@ impl Connection {
         let request = ApiVersionsRequest {
             client_software_name: "distributedmq".to_owned(),
             client_software_version: env!("CARGO_PKG_VERSION").to_owned(),
+            ..ApiVersionsRequest::default()
         };
         let (newest, oldest) = API_VERSIONS;
         let response = self.send(&request, newest, true, self.options.connection_setup_timeout).await?;

@@ -7,6 +7,7 @@
 //! | `member` | [`GroupMember`], the public handle: changes of the assignment, commits, leaving |
 //! | `view` | [`GroupView`]: the members and offsets of a group, for clients outside it |
 //! | `readers` | [`GroupReaders`]: the topics that the members of any kind of group can read |
+//! | `streams` | the descriptions of streams groups, for `view` and `readers` |
 //! | `member_task` | what both protocols share: the current assignment, requests, notifications |
 //! | `classic_protocol`, `consumer_protocol` | the two protocols |
 //! | `membership` | the member id and epoch, and how long they are valid |
@@ -39,6 +40,7 @@ mod offsets;
 mod options;
 mod readers;
 mod share_offsets;
+mod streams;
 mod subscription;
 mod view;
 

@@ -9,7 +9,7 @@ use kafka_wire::{
     },
 };
 
-use super::subscription::decode_assignment;
+use super::{streams, subscription::decode_assignment};
 use crate::{
     Cluster, ClusterError,
     coordinator_link::{CoordinatorKey, CoordinatorLink},
@@ -20,6 +20,8 @@ use crate::{
 pub enum GroupReaders {
     /// The subscribed and assigned topics of each member.
     Members(Vec<Vec<String>>),
+    /// A streams group with members. Any of them can get a task that reads any of the topics.
+    Topology { members: usize, topics: Vec<String> },
     /// The group may read any topic, for this reason.
     Unknown(String),
 }
@@ -56,6 +58,15 @@ impl Cluster {
                 of_consumer_group(response.groups.pop().unwrap_or_default())
             }
             "share" => GroupReaders::Members(self.share_subscriptions(group_id).await?),
+            "streams" => {
+                let request = streams::describe_request(group_id);
+                match link.call_with_retries(&action, &request, i16::MAX, streams::error_code).await {
+                    Err(ClusterError::Refused { code: ErrorCode::TOPIC_AUTHORIZATION_FAILED, .. }) => {
+                        GroupReaders::Unknown("the user may not describe all of its topics".to_owned())
+                    }
+                    response => streams::readers(response?.groups.pop().unwrap_or_default()),
+                }
+            }
             other => GroupReaders::Unknown(format!("it has the type `{other}` and the state {group_state}")),
         })
     }
@@ -144,7 +155,7 @@ mod tests {
     async fn only_empty_groups_of_known_types_need_no_description() {
         let cluster = Cluster::new([], ClusterOptions::default());
         for (kind, state, is_known) in
-            [("streams", "Empty", true), ("streams", "Stable", false), ("new", "Empty", false)]
+            [("streams", "Empty", true), ("new", "Stable", false), ("new", "Empty", false)]
         {
             let group = ListedGroup {
                 group_type: kind.to_owned(),

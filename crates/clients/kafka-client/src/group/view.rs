@@ -11,9 +11,12 @@ use kafka_wire::{
     },
 };
 
-use super::{GroupError, Partitions, membership::GroupIdentity, offsets, subscription::decode_assignment};
+use super::{
+    GroupError, Partitions, membership::GroupIdentity, offsets, streams, subscription::decode_assignment,
+};
 use crate::{
-    cluster::Cluster,
+    cluster::{Cluster, ClusterError},
+    connection::RequestError,
     coordinator_link::{CoordinatorKey, CoordinatorLink},
     offsets::TopicPartition,
 };
@@ -93,7 +96,7 @@ impl GroupView {
         offsets::commit(&self.link, &self.group_id, &GroupIdentity::NONE, None, offsets).await
     }
 
-    /// Describes a group of either protocol. A group that does not exist has the state `Dead`.
+    /// Describes a classic, consumer or streams group. Any other group has the state `Dead`.
     /// Retries temporary errors for up to `max.block.ms`.
     ///
     /// # Errors
@@ -116,7 +119,10 @@ impl GroupView {
             ErrorCode::NONE => {
                 Ok(response.groups.into_iter().next().map(from_consumer_group).unwrap_or_default())
             }
-            ErrorCode::GROUP_ID_NOT_FOUND => self.describe_classic().await,
+            ErrorCode::GROUP_ID_NOT_FOUND => match self.describe_classic().await? {
+                group if group.state == "Dead" => Ok(self.describe_streams().await?.unwrap_or(group)),
+                group => Ok(group),
+            },
             code => Err(self.rejection(code)),
         }
     }
@@ -133,6 +139,21 @@ impl GroupView {
             ErrorCode::NONE | ErrorCode::GROUP_ID_NOT_FOUND => {
                 Ok(response.groups.into_iter().next().map(from_classic_group).unwrap_or_default())
             }
+            code => Err(self.rejection(code)),
+        }
+    }
+
+    /// Returns `None` if the group is not a streams group, or if the broker has none.
+    async fn describe_streams(&self) -> Result<Option<GroupDescription>, GroupError> {
+        let request = streams::describe_request(&self.group_id);
+        let mut response = match self.link.call(&request, i16::MAX, Duration::ZERO, streams::error_code).await
+        {
+            Err(ClusterError::Call(RequestError::Version { .. })) => return Ok(None),
+            response => response?,
+        };
+        match streams::error_code(&response) {
+            ErrorCode::NONE => Ok(response.groups.pop().map(streams::description)),
+            ErrorCode::GROUP_ID_NOT_FOUND | ErrorCode::UNSUPPORTED_VERSION => Ok(None),
             code => Err(self.rejection(code)),
         }
     }

@@ -7,8 +7,9 @@ use super::{
     DeleteGroup, DeleteGroupReply, DescribeGroup, DescribeGroupReply, Heartbeat, HeartbeatReply, JoinGroup,
     JoinGroupReply, LeaveGroup, LeaveGroupReply, ListGroups, ListGroupsReply, OffsetCommit,
     OffsetCommitReply, OffsetDelete, OffsetDeleteReply, OffsetFetch, OffsetFetchReply, ShareGroupDescribe,
-    ShareGroupDescribeReply, ShareGroupHeartbeat, ShareGroupHeartbeatReply, SyncGroup, SyncGroupReply,
-    TxnOffsetCommit, TxnOffsetCommitReply,
+    ShareGroupDescribeReply, ShareGroupHeartbeat, ShareGroupHeartbeatReply, StreamsGroupDescribe,
+    StreamsGroupDescribeReply, StreamsGroupHeartbeat, StreamsGroupHeartbeatReply, StreamsTopicsCreated,
+    StreamsTopicsCreatedReply, SyncGroup, SyncGroupReply, TxnOffsetCommit, TxnOffsetCommitReply,
 };
 use crate::calls::calls;
 
@@ -31,5 +32,8 @@ calls! {
     ChangeShareStates => ChangeShareStatesReply,
     ConvertToShareGroup => ConvertToShareGroupReply,
     DeleteConvertedOffsets => DeleteConvertedOffsetsReply,
+    StreamsGroupHeartbeat => StreamsGroupHeartbeatReply,
+    StreamsGroupDescribe => StreamsGroupDescribeReply,
+    StreamsTopicsCreated => StreamsTopicsCreatedReply,
     CollectGroupStats => CollectGroupStatsReply,
 }

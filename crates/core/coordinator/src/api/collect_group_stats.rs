@@ -4,7 +4,7 @@ use std::ops::RangeInclusive;
 
 use common::{Offset, TopicName};
 
-use crate::{GroupId, share_records::SharedTopic};
+use crate::{GroupId, GroupState, share_records::SharedTopic};
 
 /// Collects statistics of all groups of one coordinator.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,6 +29,8 @@ pub struct GroupStats {
     /// The time at which a share group became idle (no members and no polls), in ms since 1970.
     /// `None` for active groups and for other group types.
     pub unused_since_ms: Option<i64>,
+    /// The state of a streams group. `None` for other group types.
+    pub streams_state: Option<GroupState>,
 }
 
 /// An offset of a partition.

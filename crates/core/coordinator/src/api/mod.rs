@@ -20,6 +20,8 @@ mod offset_fetch;
 mod share_group_describe;
 mod share_group_heartbeat;
 mod share_group_states;
+mod streams_group_describe;
+mod streams_group_heartbeat;
 mod sync_group;
 mod topic_search;
 mod txn_offset_commit;
@@ -52,6 +54,15 @@ pub use share_group_states::{
     ChangeShareStates, ChangeShareStatesReply, ConvertToShareGroup, ConvertToShareGroupReply,
     DeleteConvertedOffsets, DeleteConvertedOffsetsReply,
 };
+pub use streams_group_describe::{
+    StreamsGroupDescribe, StreamsGroupDescribeReply, StreamsGroupDescription, StreamsMemberDescription,
+};
+pub use streams_group_heartbeat::{
+    Endpoint, StatusCode, StreamsGroupHeartbeat, StreamsGroupHeartbeatReply, StreamsMemberUpdate,
+    StreamsStatus, StreamsTopicsCreated, StreamsTopicsCreatedReply, TaskIds, TaskLists, TaskOffset,
+};
 pub use sync_group::{SyncGroup, SyncGroupReply, SyncedAssignment};
 pub use topic_search::{TopicMatches, TopicSearch};
 pub use txn_offset_commit::{TxnOffsetCommit, TxnOffsetCommitReply};
+
+pub use crate::group::streams::{EndpointInformation, EndpointPartitions, topology::*};

@@ -23,7 +23,9 @@ impl Coordinator {
     ) -> ConsumerGroupDescribeReply {
         match self.groups.get(&request.group_id) {
             Some(Group::Consumer(group)) => Ok(group.describe_consumer_group()),
-            Some(Group::Classic(_) | Group::Share(_)) | None => Err(GroupError::GroupIdNotFound),
+            Some(Group::Classic(_) | Group::Share(_) | Group::Streams(_)) | None => {
+                Err(GroupError::GroupIdNotFound)
+            }
         }
     }
 
@@ -44,12 +46,13 @@ impl Coordinator {
             offsets: if request.with_offsets { self.offsets.list(group_id) } else { Vec::new() },
             shared: match group {
                 Group::Share(group) => group.shared_topics().to_vec(),
-                Group::Classic(_) | Group::Consumer(_) => Vec::new(),
+                Group::Classic(_) | Group::Consumer(_) | Group::Streams(_) => Vec::new(),
             },
             unused_since_ms: match group {
                 Group::Share(group) => group.unused_since_ms(),
-                Group::Classic(_) | Group::Consumer(_) => None,
+                Group::Classic(_) | Group::Consumer(_) | Group::Streams(_) => None,
             },
+            streams_state: if let Group::Streams(group) = group { Some(group.state()) } else { None },
         });
         groups.collect()
     }

@@ -6,7 +6,8 @@ use crate::{
     api::{ConsumerGroupHeartbeat, ConsumerGroupHeartbeatReply, TopicFilter, TopicSearch},
     context::Context,
     group::{
-        ClassicGroup, ConsumerGroup, Group, can_downgrade, can_upgrade, check_heartbeat, downgrade, upgrade,
+        ClassicGroup, ConsumerGroup, Group, can_downgrade, can_upgrade, check_heartbeat, downgrade,
+        streams_to_classic, upgrade,
     },
 };
 
@@ -29,7 +30,9 @@ impl Coordinator {
         }
         let reply = match self.group(decision, &group_id, now) {
             Some((Group::Consumer(group), mut ctx)) => group.heartbeat(&mut ctx, request),
-            Some((Group::Classic(_) | Group::Share(_), _)) | None => Err(GroupError::UnknownMemberId),
+            Some((Group::Classic(_) | Group::Share(_) | Group::Streams(_), _)) | None => {
+                Err(GroupError::UnknownMemberId)
+            }
         };
         self.complete_step(decision, &group_id, now);
         reply
@@ -47,7 +50,7 @@ impl Coordinator {
         }
         match self.groups.get(&request.group_id) {
             Some(Group::Consumer(group)) => group.needed_search(request, now),
-            Some(Group::Classic(_) | Group::Share(_)) | None => {
+            Some(Group::Classic(_) | Group::Share(_) | Group::Streams(_)) | None => {
                 Some((sent?.to_owned(), request.visible_topics.clone()))
             }
         }
@@ -68,8 +71,8 @@ impl Coordinator {
             }
             Some(Group::Classic(group)) => upgrade(&mut self.context(decision, now), group),
             Some(Group::Consumer(group)) => group,
-            Some(Group::Share(group)) => {
-                self.groups.insert(group_id.clone(), Group::Share(group));
+            Some(other @ (Group::Share(_) | Group::Streams(_))) => {
+                self.groups.insert(group_id.clone(), other);
                 return Err(GroupError::GroupIdNotFound);
             }
             None => ConsumerGroup::new(group_id.clone(), now.unix_ms, self.memory.charge(0)),
@@ -78,11 +81,13 @@ impl Coordinator {
         Ok(())
     }
 
-    /// Converts an empty consumer group to a classic group when a member joins with the classic
-    /// protocol.
+    /// Converts an empty consumer group or streams group to a classic group when a member joins
+    /// with the classic protocol.
     pub(super) fn downgrade_if_empty(&mut self, decision: &mut Decision, group_id: &GroupId, now: Now) {
-        if let Some(Group::Consumer(group)) = self.groups.get(group_id)
-            && group.is_empty()
+        if self
+            .groups
+            .get(group_id)
+            .is_some_and(|group| matches!(group, Group::Consumer(_) | Group::Streams(_)) && group.is_empty())
         {
             self.downgrade_group(decision, group_id, now);
         }
@@ -91,7 +96,11 @@ impl Coordinator {
     /// Finishes handling a group's request or timer. A consumer group changes only through records.
     /// Most heartbeats write none, so they skip the checks that iterate over all members.
     pub(super) fn complete_step(&mut self, decision: &mut Decision, group_id: &GroupId, now: Now) {
-        if let Some(Group::Consumer(group)) = self.groups.get_mut(group_id)
+        let mut group = self.groups.get_mut(group_id);
+        if let Some(Group::Streams(group)) = &mut group {
+            group.track_state(now.unix_ms);
+        }
+        if let Some(Group::Consumer(group)) = group
             && !decision.records.is_empty()
         {
             group.track_state(now.unix_ms);
@@ -105,6 +114,9 @@ impl Coordinator {
     fn downgrade_group(&mut self, decision: &mut Decision, group_id: &GroupId, now: Now) {
         let group = match self.groups.remove(group_id) {
             Some(Group::Consumer(group)) => downgrade(&mut self.context(decision, now), group),
+            Some(Group::Streams(mut group)) => {
+                streams_to_classic(&mut self.context(decision, now), &mut group)
+            }
             Some(Group::Classic(group)) => group,
             Some(other @ Group::Share(_)) => {
                 self.groups.insert(group_id.clone(), other);

@@ -40,6 +40,7 @@ impl Coordinator {
             | Record::ConsumerGroupCurrentMemberAssignment { .. }
             | Record::ConsumerGroupRegularExpression { .. }) => self.replay_consumer_group(record),
             Record::Share(record) => self.replay_share_group(record),
+            Record::Streams(record) => self.replay_streams_group(record),
         }
     }
 
@@ -60,7 +61,7 @@ impl Coordinator {
     }
 
     /// Removes a group that was deleted. Its offsets may still belong to clients outside the group.
-    fn replay_deletion(&mut self, group_id: &GroupId) {
+    pub(super) fn replay_deletion(&mut self, group_id: &GroupId) {
         if self.groups.remove(group_id).is_some() && self.offsets.has_group(group_id) {
             self.ensure_group(group_id, -1);
         }
@@ -111,6 +112,7 @@ impl Coordinator {
                 Some((Group::Classic(group), mut ctx)) => group.activate(&mut ctx),
                 Some((Group::Consumer(group), mut ctx)) => group.activate(&mut ctx),
                 Some((Group::Share(group), mut ctx)) => group.activate(&mut ctx),
+                Some((Group::Streams(group), mut ctx)) => group.activate(&mut ctx),
                 None => {}
             }
         }
@@ -124,12 +126,12 @@ impl Coordinator {
     pub fn set_topics(&mut self, topics: Arc<Topics>, now: Now) -> Decision {
         let mut decision = Decision::default();
         let before = std::mem::replace(&mut self.topics, topics);
+        self.topics_version += 1;
         self.offsets.retain_committed(&mut decision, &self.topics);
         for group_id in self.offsets.delete_topics(&mut decision, &before, &self.topics) {
             self.remove_if_unused(&group_id);
         }
-        let has_consumers =
-            self.groups.values().any(|group| matches!(group, Group::Consumer(_) | Group::Share(_)));
+        let has_consumers = self.groups.values().any(|group| !matches!(group, Group::Classic(_)));
         if has_consumers && !self.timers.is_set(&Timer::Topics) {
             self.timers.set(Timer::Topics, now.monotonic_ms.saturating_add(TOPIC_CHANGES_DELAY_MS));
         }
@@ -146,7 +148,7 @@ impl Coordinator {
 
     /// Computes new target assignments for the consumer groups whose topics have changed.
     pub(super) fn process_topic_changes(&mut self, decision: &mut Decision, now: Now) {
-        let is_assigned = |group: &Group| matches!(group, Group::Consumer(_) | Group::Share(_));
+        let is_assigned = |group: &Group| !matches!(group, Group::Classic(_));
         let groups = self.groups.iter().filter(|(_, group)| is_assigned(group));
         let groups: Vec<GroupId> = groups.map(|(group_id, _)| group_id.clone()).collect();
         for group_id in groups {
@@ -156,6 +158,10 @@ impl Coordinator {
                     group.track_state(now.unix_ms);
                 }
                 Some((Group::Share(group), mut ctx)) => group.topics_changed(&mut ctx),
+                Some((Group::Streams(group), mut ctx)) => {
+                    group.topics_changed(&mut ctx);
+                    group.track_state(now.unix_ms);
+                }
                 Some((Group::Classic(_), _)) | None => {}
             }
         }

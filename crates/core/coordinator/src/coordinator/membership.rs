@@ -24,7 +24,7 @@ impl Coordinator {
                 let reply = group.join(&mut ctx, &request);
                 decision.replies.push((token, Reply::JoinGroup(reply)));
             }
-            Some((Group::Share(_), _)) => {
+            Some((Group::Share(_) | Group::Streams(_), _)) => {
                 let error = GroupError::InconsistentGroupProtocol;
                 let rejection = JoinRejection { error, member_id: request.member_id };
                 decision.replies.push((token, Reply::JoinGroup(Err(rejection))));
@@ -59,7 +59,7 @@ impl Coordinator {
                 let reply = group.sync(&mut ctx, &request);
                 decision.replies.push((token, Reply::SyncGroup(reply)));
             }
-            Some((Group::Share(_), _)) | None => {
+            Some((Group::Share(_) | Group::Streams(_), _)) | None => {
                 let error = no_such_group(&request.group_id);
                 decision.replies.push((token, Reply::SyncGroup(Err(error))));
             }
@@ -75,7 +75,7 @@ impl Coordinator {
         match self.group(decision, &request.group_id, now) {
             Some((Group::Classic(group), mut ctx)) => group.heartbeat(&mut ctx, request),
             Some((Group::Consumer(group), mut ctx)) => group.classic_heartbeat(&mut ctx, request),
-            Some((Group::Share(_), _)) | None => Err(no_such_group(&request.group_id)),
+            Some((Group::Share(_) | Group::Streams(_), _)) | None => Err(no_such_group(&request.group_id)),
         }
     }
 
@@ -89,7 +89,7 @@ impl Coordinator {
         let reply = match self.group(decision, &group_id, now) {
             Some((Group::Classic(group), mut ctx)) => Ok(group.leave(&mut ctx, request)),
             Some((Group::Consumer(group), mut ctx)) => Ok(group.leave(&mut ctx, request)),
-            Some((Group::Share(_), _)) | None => Err(no_such_group(&group_id)),
+            Some((Group::Share(_) | Group::Streams(_), _)) | None => Err(no_such_group(&group_id)),
         };
         self.complete_step(decision, &group_id, now);
         reply

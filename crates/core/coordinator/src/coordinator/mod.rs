@@ -8,6 +8,7 @@ mod memory;
 mod offsets;
 mod share;
 mod state;
+mod streams;
 mod tick;
 
 pub use state::Coordinator;

@@ -27,6 +27,7 @@ impl Coordinator {
             generation_id_or_member_epoch: request.generation_id_or_member_epoch,
             supports_member_epochs: request.supports_member_epochs,
             is_transactional: false,
+            topics: &request.topics,
         };
         self.check_commit(&group_id, committer, now)?;
         if let Some((Group::Classic(group), mut ctx)) = self.group(decision, &group_id, now) {
@@ -53,6 +54,7 @@ impl Coordinator {
             generation_id_or_member_epoch: request.generation_id_or_member_epoch,
             supports_member_epochs: true,
             is_transactional: true,
+            topics: &request.topics,
         };
         self.check_commit(&group_id, committer, now)?;
         let (offsets, mut ctx) = self.offsets(decision, now);

@@ -31,7 +31,9 @@ impl Coordinator {
         }
         let reply = match self.group(decision, group_id, now) {
             Some((Group::Share(group), mut ctx)) => group.heartbeat(&mut ctx, request),
-            Some((Group::Classic(_) | Group::Consumer(_), _)) => Err(GroupError::GroupIdNotFound),
+            Some((Group::Classic(_) | Group::Consumer(_) | Group::Streams(_), _)) => {
+                Err(GroupError::GroupIdNotFound)
+            }
             // This error makes the member rejoin. GROUP_ID_NOT_FOUND would be fatal to Java
             // consumers.
             None => Err(GroupError::UnknownMemberId),
@@ -57,7 +59,9 @@ impl Coordinator {
         }
         match self.group(decision, &group_id, now) {
             Some((Group::Share(group), mut ctx)) => group.change_states(&mut ctx, added, &removed),
-            Some((Group::Classic(_) | Group::Consumer(_), _)) | None => Err(GroupError::GroupIdNotFound),
+            Some((Group::Classic(_) | Group::Consumer(_) | Group::Streams(_), _)) | None => {
+                Err(GroupError::GroupIdNotFound)
+            }
         }
     }
 
@@ -108,7 +112,9 @@ impl Coordinator {
     pub(super) fn describe_share_group(&self, request: &ShareGroupDescribe) -> ShareGroupDescribeReply {
         match self.groups.get(&request.group_id) {
             Some(Group::Share(group)) => Ok(group.describe_share_group()),
-            Some(Group::Classic(_) | Group::Consumer(_)) | None => Err(GroupError::GroupIdNotFound),
+            Some(Group::Classic(_) | Group::Consumer(_) | Group::Streams(_)) | None => {
+                Err(GroupError::GroupIdNotFound)
+            }
         }
     }
 

@@ -18,6 +18,8 @@ use crate::{
 pub struct Coordinator {
     pub(super) config: CoordinatorConfig,
     pub(super) topics: Arc<Topics>,
+    /// The number of times that `topics` has changed.
+    pub(super) topics_version: u64,
     /// All groups that have members, offsets or a record.
     pub(super) groups: BTreeMap<GroupId, Group>,
     pub(super) offsets: Offsets,
@@ -35,6 +37,7 @@ impl Coordinator {
         Self {
             config,
             topics: Arc::default(),
+            topics_version: 0,
             groups: BTreeMap::new(),
             offsets: Offsets::new(&memory.pool),
             memory,
@@ -120,6 +123,15 @@ impl Coordinator {
             Request::ShareGroupDescribe(request) => {
                 Some(Reply::ShareGroupDescribe(self.describe_share_group(&request)))
             }
+            Request::StreamsGroupHeartbeat(request) => {
+                Some(Reply::StreamsGroupHeartbeat(self.streams_group_heartbeat(out, &request, now)))
+            }
+            Request::StreamsGroupDescribe(request) => {
+                Some(Reply::StreamsGroupDescribe(self.describe_streams_group(&request)))
+            }
+            Request::StreamsTopicsCreated(request) => {
+                Some(Reply::StreamsTopicsCreated(self.finish_streams_topics(&request, now)))
+            }
         };
         out.replies.extend(reply.map(|reply| (token, reply)));
         decision
@@ -146,6 +158,7 @@ impl Coordinator {
             now,
             config: &self.config,
             topics: &self.topics,
+            topics_version: self.topics_version,
             memory: &self.memory,
             timers: &mut self.timers,
             decision,
@@ -179,6 +192,7 @@ impl Coordinator {
             }
             Some((Group::Consumer(group), mut ctx)) => group.write_tombstones(&mut ctx),
             Some((Group::Share(group), mut ctx)) => group.write_tombstones(&mut ctx),
+            Some((Group::Streams(group), mut ctx)) => group.write_tombstones(&mut ctx),
             None => {}
         }
         self.groups.remove(group_id);

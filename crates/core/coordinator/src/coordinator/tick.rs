@@ -46,6 +46,7 @@ impl Coordinator {
             Timer::DisplacedOffsets => return self.retain_displaced_offsets(decision),
             Timer::Join(group_id)
             | Timer::Sync(group_id)
+            | Timer::Assignment(group_id)
             | Timer::Session(group_id, _)
             | Timer::Step(group_id, _) => group_id.clone(),
         };
@@ -63,6 +64,15 @@ impl Coordinator {
             }
             (Some((Group::Consumer(group), mut ctx)), Timer::Step(_, member_id)) => {
                 group.step_timed_out(&mut ctx, member_id);
+            }
+            (
+                Some((Group::Streams(group), mut ctx)),
+                Timer::Session(_, member_id) | Timer::Step(_, member_id),
+            ) => {
+                group.timed_out(&mut ctx, member_id);
+            }
+            (Some((Group::Streams(group), mut ctx)), Timer::Assignment(_)) => {
+                group.assignment_timer_fired(&mut ctx);
             }
             _ => {}
         }

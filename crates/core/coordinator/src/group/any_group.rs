@@ -2,10 +2,10 @@
 
 use common::pool::{Charge, Owner};
 
-use super::{ClassicGroup, ConsumerGroup, ShareGroup};
+use super::{ClassicGroup, ConsumerGroup, ShareGroup, StreamsGroup};
 use crate::{
     GroupError, InstanceId, MemberId, Now, Topics,
-    api::{GroupDescription, ListedGroup},
+    api::{GroupDescription, ListedGroup, OffsetCommitTopic},
     offsets::RetentionStart,
     share_records::SharedTopic,
 };
@@ -19,6 +19,8 @@ pub(crate) enum Group {
     Consumer(ConsumerGroup),
     /// Members use ShareGroupHeartbeat and share partitions.
     Share(ShareGroup),
+    /// Members use StreamsGroupHeartbeat and run tasks.
+    Streams(Box<StreamsGroup>),
 }
 
 /// The client that commits offsets, as described by the request.
@@ -30,6 +32,37 @@ pub(crate) struct Committer<'a> {
     /// Whether the request version carries a member epoch, which consumer group members must send.
     pub(crate) supports_member_epochs: bool,
     pub(crate) is_transactional: bool,
+    pub(crate) topics: &'a [OffsetCommitTopic],
+}
+
+impl Committer<'_> {
+    /// Whether the commit is accepted from any client. That is so while the group is empty, and for
+    /// transactional commits of old clients, which do not identify a member.
+    pub(crate) fn needs_no_member(&self, is_group_empty: bool) -> bool {
+        let is_anonymous = self.member_id.is_empty() && self.instance_id.is_none();
+        self.generation_id_or_member_epoch < 0 && (is_group_empty || is_anonymous && self.is_transactional)
+    }
+
+    /// Checks the epoch of a member's commit (KIP-1251).
+    ///
+    /// A heartbeat can raise the member epoch while a commit is on its way. An older epoch is
+    /// therefore valid if the member has owned each partition since that epoch. `assigned_in`
+    /// returns the epoch in which the member received a partition that it still owns.
+    pub(crate) fn check_assignment_epochs(
+        &self,
+        member_epoch: i32,
+        assigned_in: impl Fn(&OffsetCommitTopic, i32) -> Option<i32>,
+    ) -> Result<(), GroupError> {
+        let requested = self.generation_id_or_member_epoch;
+        let was_owned = |topic: &OffsetCommitTopic| {
+            let mut epochs = topic.partitions.iter().map(|it| assigned_in(topic, it.partition));
+            epochs.all(|epoch| epoch.is_some_and(|epoch| epoch <= requested))
+        };
+        if requested == member_epoch || requested < member_epoch && self.topics.iter().all(was_owned) {
+            return Ok(());
+        }
+        Err(GroupError::StaleMemberEpoch { requested, current: member_epoch })
+    }
 }
 
 macro_rules! delegate {
@@ -38,6 +71,7 @@ macro_rules! delegate {
             Group::Classic($group) => $result,
             Group::Consumer($group) => $result,
             Group::Share($group) => $result,
+            Group::Streams($group) => $result,
         }
     };
 }
@@ -62,12 +96,13 @@ impl Group {
         delegate!(self, group => &mut group.memory)
     }
 
-    /// The owner of one of the members, or of a share group's list of partitions.
+    /// The owner of one of the members, of a list of share partitions, or of a topology.
     pub(crate) fn owner_of_a_part(&self) -> Option<&Owner> {
         match self {
             Self::Classic(group) => group.members.values().next().map(|member| member.memory.owner()),
             Self::Consumer(group) => group.members.values().next().map(|member| &member.metadata.owner),
             Self::Share(group) => group.owner_of_a_part(),
+            Self::Streams(group) => group.owner_of_a_part(),
         }
     }
 
@@ -82,6 +117,7 @@ impl Group {
         match self {
             Self::Classic(group) => group.is_abandoned(),
             Self::Consumer(group) => group.is_empty(),
+            Self::Streams(group) => group.is_empty(),
             // The group is the only record of which share partitions have state. The state of a
             // deleted topic is deleted with the topic.
             Self::Share(group) => {
@@ -95,6 +131,7 @@ impl Group {
         match self {
             Self::Classic(group) => group.check_commit(committer),
             Self::Consumer(group) => group.check_commit(committer),
+            Self::Streams(group) => group.check_commit(committer),
             Self::Share(group) => group.check_offsets(),
         }
     }
@@ -109,6 +146,7 @@ impl Group {
         match self {
             Self::Classic(_) => Ok(()),
             Self::Consumer(group) => group.check_fetch(member_id, member_epoch),
+            Self::Streams(group) => group.check_fetch(member_id, member_epoch),
             Self::Share(group) => group.check_offsets(),
         }
     }
@@ -117,7 +155,7 @@ impl Group {
     pub(crate) fn check_offset_delete(&self) -> Result<(), GroupError> {
         match self {
             Self::Classic(group) => group.check_offset_delete(),
-            Self::Consumer(_) => Ok(()),
+            Self::Consumer(_) | Self::Streams(_) => Ok(()),
             Self::Share(group) => group.check_offsets(),
         }
     }
@@ -130,6 +168,7 @@ impl Group {
         match self {
             Self::Classic(group) => group.retention_start(topic),
             Self::Consumer(group) => group.retention_start(topic),
+            Self::Streams(group) => group.retention_start(topic),
             Self::Share(_) => RetentionStart::Commit,
         }
     }
@@ -139,6 +178,7 @@ impl Group {
             Self::Classic(group) => group.describe(now),
             Self::Consumer(group) => group.describe(topics, now),
             Self::Share(group) => group.describe(now),
+            Self::Streams(group) => group.describe(now),
         }
     }
 

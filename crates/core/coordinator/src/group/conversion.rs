@@ -11,7 +11,7 @@ use std::{collections::BTreeSet, mem};
 use kafka_wire::consumer_protocol::{Subscription, has_user_data};
 
 use super::{
-    ClassicGroup, ConsumerGroup,
+    ClassicGroup, ConsumerGroup, StreamsGroup,
     classic::{Member, Phase, distinct, reject_join},
     consumer::CurrentAssignment,
 };
@@ -45,8 +45,9 @@ pub(crate) fn can_upgrade(group: &ClassicGroup, config: &CoordinatorConfig) -> b
             })
 }
 
-/// Converts a classic group to a consumer group. Members with waiting requests have to join again.
-pub(crate) fn upgrade(ctx: &mut Context<'_>, mut classic: ClassicGroup) -> ConsumerGroup {
+/// Ends a classic group that another type replaces. Members with waiting requests have to join
+/// again.
+pub(crate) fn dissolve(ctx: &mut Context<'_>, classic: &mut ClassicGroup) {
     ctx.timers.cancel(Timer::Join(classic.id.clone()));
     ctx.timers.cancel(Timer::Sync(classic.id.clone()));
     for member_id in classic.pending_members.keys().chain(classic.members.keys()) {
@@ -61,6 +62,23 @@ pub(crate) fn upgrade(ctx: &mut Context<'_>, mut classic: ClassicGroup) -> Consu
     if classic.is_stored {
         ctx.decision.records.push(Record::GroupMetadata { group_id: classic.id.clone(), value: None });
     }
+}
+
+/// Converts an empty streams group to a classic group.
+pub(crate) fn streams_to_classic(ctx: &mut Context<'_>, group: &mut StreamsGroup) -> ClassicGroup {
+    group.write_tombstones(ctx);
+    let memory = ctx.memory.pool.charge(group.memory.owner(), 0);
+    let mut classic = ClassicGroup::new(group.id.clone(), ctx.now.unix_ms, memory);
+    // With a protocol type, the retention of the offsets counts from now, not from their commit.
+    classic.protocol_type = Some("consumer".to_owned());
+    classic.update_memory();
+    classic.store(ctx);
+    classic
+}
+
+/// Converts a classic group to a consumer group.
+pub(crate) fn upgrade(ctx: &mut Context<'_>, mut classic: ClassicGroup) -> ConsumerGroup {
+    dissolve(ctx, &mut classic);
     let mut group = ConsumerGroup::new(classic.id, ctx.now.unix_ms, ctx.memory.charge(0));
     let mut taken = BTreeSet::new();
     // Skip new members. They do not know their id yet and will join under another one.

@@ -20,7 +20,7 @@ pub(crate) const GROUP_BYTES: usize = 1_024;
 /// The first nodes of a classic group's maps. They remain after the last member has left.
 pub(crate) const MEMBER_MAPS_BYTES: usize = 3_584;
 
-/// A consumer group or a share group without members and offsets, with the first nodes of its maps.
+/// A consumer, share or streams group without members and offsets, with the first map nodes.
 pub(crate) const CONSUMER_GROUP_BYTES: usize = 8_192;
 
 /// A member without its data.
@@ -45,7 +45,7 @@ const OFFSET_METADATA_BYTES_MIN: usize = 64;
 /// A string, a topic or a protocol in a collection, without its text.
 const ENTRY_BYTES: usize = 64;
 
-/// A partition in an assignment, and its owner.
+/// A partition in an assignment, with its owner and its epoch.
 const PARTITION_BYTES: usize = 64;
 
 /// A transactional id with its timer and its place in the order of eviction, without any text.
@@ -124,7 +124,8 @@ pub(crate) fn of_transactional_id(id: &str, owner: &Owner, partitions: usize) ->
     TRANSACTIONAL_ID_BYTES + id.len() + name_bytes + partitions_bytes
 }
 
-fn of_member(data_bytes: usize) -> usize {
+/// A member with data of this size.
+pub(crate) fn of_member(data_bytes: usize) -> usize {
     MEMBER_BYTES + data_bytes.max(MEMBER_DATA_BYTES_MIN)
 }
 

@@ -15,7 +15,7 @@ mod group_memory;
 
 pub(crate) use estimates::{
     CONSUMER_GROUP_BYTES, GROUP_BYTES, MEMBER_MAPS_BYTES, OFFSET_TOPIC_BYTES, of_assignment,
-    of_classic_member, of_consumer_metadata, of_member_id, of_names, of_offset, of_pending_member,
+    of_classic_member, of_consumer_metadata, of_member, of_member_id, of_names, of_offset, of_pending_member,
     of_share_member, of_shared_topic, of_transactional_id,
 };
 pub(crate) use group_memory::GroupMemory;

@@ -17,6 +17,18 @@ pub(crate) enum RetentionStart {
     EmptySince(i64),
 }
 
+impl RetentionStart {
+    /// The start for a group that the coordinator assigns. The time at which it became empty is not
+    /// stored, so the period restarts after each failover.
+    pub(crate) fn of(empty_since_unix_ms: Option<i64>, is_subscribed: bool) -> Self {
+        match empty_since_unix_ms {
+            Some(unix_ms) => Self::EmptySince(unix_ms),
+            None if is_subscribed => Self::Never,
+            None => Self::Commit,
+        }
+    }
+}
+
 impl Offsets {
     pub(crate) fn count(&self, group_id: &GroupId) -> usize {
         let topics = self.groups.get(group_id).into_iter().flatten();

@@ -16,5 +16,6 @@ mod random;
 mod random_consumer;
 mod rebalance_time;
 mod repeated_commits;
+mod streams;
 mod support;
 mod transcripts;

@@ -3,7 +3,8 @@
 //!
 //! After each step, no partition may have two owners in the group. When all clients behave, each
 //! partition must have one owner, and the numbers of partitions of two members may differ by at
-//! most one.
+//! most one. A commit with an older epoch must succeed if the member has kept the partition since
+//! that epoch, and must fail if another member has owned it in between (KIP-1251).
 //!
 //! The long form is `PROPTEST_CASES=20000 cargo test -p coordinator --release --test
 //! scenarios random_consumer`.
@@ -154,6 +155,10 @@ struct World {
     other: Option<TopicId>,
     /// The last committed offset.
     committed: i64,
+    /// The member epoch since which a member has had a partition in its assignment.
+    kept_since: BTreeMap<(MemberId, Partition), i32>,
+    /// The last epoch of a member in which another member had a partition.
+    foreign_until: BTreeMap<(MemberId, Partition), i32>,
 }
 
 /// The number of partitions of topic `u`.
@@ -174,6 +179,8 @@ impl World {
             partitions: 4,
             other: None,
             committed: 0,
+            kept_since: BTreeMap::new(),
+            foreign_until: BTreeMap::new(),
         };
         world.set_topics();
         world
@@ -415,7 +422,10 @@ impl World {
                 self.restart(client, self.clients[client].protocol);
             }
             Step::LeaveByHeartbeat(client) => self.leave_by_heartbeat(client),
-            Step::Commit(client) => self.commit(client),
+            Step::Commit(client) => {
+                self.check_older_epochs(client);
+                self.commit(client);
+            }
             Step::Restart(client, protocol) => self.restart(client, protocol),
             Step::Wait(ms) => {
                 let replies = self.harness.wait(ms);
@@ -440,6 +450,7 @@ impl World {
         self.harness.check_log();
         self.check_owners();
         self.check_offset();
+        self.observe_epochs();
     }
 
     fn restart(&mut self, client: usize, protocol: ClientProtocol) {
@@ -462,29 +473,60 @@ impl World {
         self.restart(client, ClientProtocol::Consumer);
     }
 
-    /// Commits an offset. Only members can commit, and only in their current epoch.
+    /// Derives the history of the partitions from the descriptions of the group.
+    fn observe_epochs(&mut self) {
+        let group = self.harness.ask(ConsumerGroupDescribe { group_id: "g".into() });
+        let members = group.map(|group| group.members).unwrap_or_default();
+        let before = std::mem::take(&mut self.kept_since);
+        self.foreign_until.retain(|(id, _), _| members.iter().any(|member| member.member_id == *id));
+        for owner in &members {
+            for partition in from_wire(&owner.assignment) {
+                let key = (owner.member_id.clone(), partition);
+                let since = before.get(&key).copied().unwrap_or(owner.member_epoch);
+                self.kept_since.insert(key, since);
+                for other in members.iter().filter(|other| other.member_id != owner.member_id) {
+                    self.foreign_until.insert((other.member_id.clone(), partition), other.member_epoch);
+                }
+            }
+        }
+    }
+
+    /// Whether a commit with an older epoch could overwrite the offset of another member.
+    fn is_fenced(&self, member_id: &MemberId, partition: Partition, epoch: i32) -> bool {
+        let key = (member_id.clone(), partition);
+        self.foreign_until.get(&key).is_some_and(|foreign| epoch < *foreign)
+    }
+
+    /// Tries to commit each partition of `t` in the last epochs of a member, and in the next one.
+    fn check_older_epochs(&mut self, client: usize) {
+        let Ok(group) = self.harness.ask(ConsumerGroupDescribe { group_id: "g".into() }) else { return };
+        let member_id = self.clients[client].member_id.clone();
+        let Some(member) = group.members.iter().find(|member| member.member_id == member_id) else { return };
+        let current = member.member_epoch;
+        for epoch in (current - 4).max(1)..=current + 1 {
+            for number in 0..self.partitions {
+                // The metadata is too long, so the group checks the commit, but nothing is stored.
+                let commit = commit_request(&member_id, epoch, number, 0, "x".repeat(5_000));
+                let is_accepted = self.harness.ask(commit).is_ok();
+                let since = self.kept_since.get(&(member_id.clone(), (T, number)));
+                if epoch == current || epoch < current && since.is_some_and(|since| *since <= epoch) {
+                    assert!(is_accepted, "t-{number} is refused in epoch {epoch}: {member:?}");
+                } else if epoch > current || self.is_fenced(&member_id, (T, number), epoch) {
+                    assert!(!is_accepted, "t-{number} is accepted in epoch {epoch}: {member:?}");
+                }
+            }
+        }
+    }
+
+    /// Commits an offset. Only members can commit, and in an older epoch only for their own
+    /// partitions.
     fn commit(&mut self, client: usize) {
         let state = &self.clients[client];
         if state.joins || state.member_id.is_empty() {
             return;
         }
         let (member_id, epoch) = (state.member_id.clone(), state.epoch);
-        let partition = OffsetCommitPartition {
-            partition: 0,
-            offset: Offset(self.committed + 1),
-            leader_epoch: -1,
-            metadata: String::new(),
-        };
-        let name = TopicName::new("t").unwrap();
-        let reply = self.harness.ask(OffsetCommit {
-            group_id: "g".into(),
-            member_id: member_id.clone(),
-            group_instance_id: None,
-            generation_id_or_member_epoch: epoch,
-            supports_member_epochs: true,
-            retention_time_ms: None,
-            topics: vec![OffsetCommitTopic { name, topic_id: Some(T), partitions: vec![partition] }],
-        });
+        let reply = self.harness.ask(commit_request(&member_id, epoch, 0, self.committed + 1, String::new()));
         if reply.is_err() {
             return;
         }
@@ -492,7 +534,8 @@ impl World {
         let actual_epoch = match self.harness.ask(ConsumerGroupDescribe { group_id: "g".into() }) {
             Ok(group) => {
                 let actual = group.members.into_iter().find(|member| member.member_id == member_id);
-                actual.map(|member| member.member_epoch)
+                let may_be_older = !self.is_fenced(&member_id, (T, 0), epoch);
+                actual.map(|it| if may_be_older { it.member_epoch.min(epoch) } else { it.member_epoch })
             }
             Err(_) => {
                 let group = self.harness.ask(DescribeGroup { group_id: "g".into() }).unwrap();
@@ -564,6 +607,26 @@ impl World {
             let counts = || self.clients.iter().map(|client| client.owned.len());
             assert!(counts().max().unwrap() <= counts().min().unwrap() + 1, "{:#?}", self.clients);
         }
+    }
+}
+
+fn commit_request(
+    member_id: &MemberId,
+    epoch: i32,
+    partition: i32,
+    offset: i64,
+    metadata: String,
+) -> OffsetCommit {
+    let partitions =
+        vec![OffsetCommitPartition { partition, offset: Offset(offset), leader_epoch: -1, metadata }];
+    OffsetCommit {
+        group_id: "g".into(),
+        member_id: member_id.clone(),
+        group_instance_id: None,
+        generation_id_or_member_epoch: epoch,
+        supports_member_epochs: true,
+        retention_time_ms: None,
+        topics: vec![OffsetCommitTopic { name: TopicName::new("t").unwrap(), topic_id: Some(T), partitions }],
     }
 }
 

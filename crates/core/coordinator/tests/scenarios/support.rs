@@ -12,7 +12,7 @@ use coordinator::{
     Request, Token, TopicInfo, Topics, Transaction,
     api::{
         ConsumerGroupDescribe, ConsumerGroupHeartbeat, DescribeGroup, GroupDescription, ListGroups,
-        OffsetFetch, TopicPartitions,
+        OffsetFetch, StreamsGroupDescribe, TopicPartitions,
     },
 };
 use uuid::Uuid;
@@ -170,7 +170,12 @@ impl Harness {
         assert_eq!(self.memory.used(), self.coordinator.measure_memory(), "memory in use");
         let now = self.now();
         let mut loaded = self.loaded(Pool::default());
-        loaded.activate(Arc::clone(&self.topics), now);
+        let activated = loaded.activate(Arc::clone(&self.topics), now);
+        // A loaded streams group processes the topics at once, and can then be ahead of this one.
+        let is_ahead = |group_id: &GroupId| {
+            let is_own = |record: &Record| matches!(record, Record::Streams(it) if it.group_id == *group_id);
+            self.now_ms < self.topics_processed_ms && activated.records.iter().any(is_own)
+        };
         if self.now_ms >= self.topics_processed_ms {
             // The loaded coordinator also processes the topics, and finds them unchanged.
             loaded.tick(Now { monotonic_ms: now.monotonic_ms + TOPIC_CHANGES_DELAY_MS, ..now });
@@ -182,7 +187,8 @@ impl Harness {
             // A rebalance that is in progress is not in the log.
             let is_between =
                 matches!(live.group.state, GroupState::PreparingRebalance | GroupState::CompletingRebalance)
-                    || live.group.generation_id == 0;
+                    || live.group.generation_id == 0
+                    || is_ahead(&group_id);
             match again {
                 Some(again) if is_between => assert_eq!(again.offsets, live.offsets, "offsets of {group_id}"),
                 Some(again) => assert_eq!(again, &live, "group {group_id}"),
@@ -196,6 +202,7 @@ impl Harness {
 struct LoggedState {
     group: GroupDescription,
     consumer_group: coordinator::api::ConsumerGroupDescribeReply,
+    streams_group: coordinator::api::StreamsGroupDescribeReply,
     offsets: coordinator::api::OffsetFetchReply,
     stable: coordinator::api::OffsetFetchReply,
 }
@@ -210,6 +217,15 @@ fn logged_state(coordinator: &mut Coordinator, now: Now) -> Vec<(GroupId, Logged
         group.waiting_for.clear();
         let describe = ConsumerGroupDescribe { group_id: group_id.clone() };
         let consumer_group = ask(coordinator, describe, now);
+        let mut streams_group = ask(coordinator, StreamsGroupDescribe { group_id: group_id.clone() }, now);
+        if let Ok(group) = &mut streams_group {
+            for member in &mut group.members {
+                (member.task_offsets, member.task_end_offsets) = Default::default();
+            }
+            if group.members.is_empty() {
+                group.configured = Arc::default();
+            }
+        }
         let fetch = |require_stable| OffsetFetch {
             group_id: group_id.clone(),
             member_id: None,
@@ -225,7 +241,7 @@ fn logged_state(coordinator: &mut Coordinator, now: Now) -> Vec<(GroupId, Logged
             }
             reply
         });
-        (group_id.clone(), LoggedState { group, consumer_group, offsets, stable })
+        (group_id.clone(), LoggedState { group, consumer_group, streams_group, offsets, stable })
     });
     states.collect()
 }

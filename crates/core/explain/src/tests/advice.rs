@@ -6,12 +6,13 @@ use std::collections::HashSet;
 use http_api::{Check, queues::QueueInfo};
 
 use super::{
+    streams::unready_groups,
     workers::{share_group, slow_queue},
     *,
 };
 
 /// The beginnings of all commands that lose no records, offsets, jobs or votes.
-const HARMLESS: [&str; 20] = [
+const HARMLESS: [&str; 21] = [
     "curl -s ",
     "dmq broker --id ",
     "dmq broker describe ",
@@ -30,6 +31,7 @@ const HARMLESS: [&str; 20] = [
     "dmq raft status",
     "dmq tier check ",
     "dmq topic alter orders -c min.insync.replicas=2",
+    "dmq topic create ",
     "dmq topic list",
     "timedatectl",
 ];
@@ -153,6 +155,7 @@ fn advice_about_groups_and_queues_is_never_destructive() {
             groups::explain(&group, NOW_MS)
         })
     });
+    let groups = groups.chain(unready_groups().map(|group| groups::explain(&group, NOW_MS)));
     let queues = [(0, 0, 0), (1, 0, 0), (1, 5, 0), (1, 0, 5)]
         .map(|(busy, done, failed)| slow_queue(busy, done, failed));
     let paused = QueueInfo { paused: true, ..slow_queue(0, 0, 0) };

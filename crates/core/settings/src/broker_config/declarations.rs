@@ -16,6 +16,14 @@ const fn long(min: i64) -> ValueKind {
     ValueKind::Long { min, max: i64::MAX }
 }
 
+const ASSIGNMENT_INTERVAL: ValueKind =
+    ValueKind::AlwaysMet { max: i32::MAX as i64, why: "assignments are computed at once" };
+
+const WARMUP_REPLICAS: ValueKind =
+    ValueKind::AlwaysMet { max: i32::MAX as i64, why: "no warm-up tasks are assigned" };
+
+const STREAMS_ASSIGNORS: ValueKind = ValueKind::OneOf(&["sticky"]);
+
 const LONG_MAX: &str = "9223372036854775807";
 
 /// Declares settings that only brokers have: update mode, name, key, type, allowed values, default,
@@ -151,6 +159,60 @@ settings! {
         "Time that a member of a share group has to acknowledge a record.";
     PerBroker "group.share.session.timeout.ms" GROUP_SHARE_SESSION_TIMEOUT_MS: i32 = int(1), "45000",
         "Remove a member of a share group after this time without a heartbeat.";
+    PerBroker "group.streams.acceptable.recovery.lag" GROUP_STREAMS_ACCEPTABLE_RECOVERY_LAG: i64 =
+        long(0), "10000",
+        "Number of changelog records by which a task may lag and still count as restored. It is sent to the \
+         members of streams groups, and does not affect assignments.";
+    PerBroker "group.streams.assignment.interval.ms" GROUP_STREAMS_ASSIGNMENT_INTERVAL_MS: i32 =
+        ASSIGNMENT_INTERVAL, "1000",
+        "Time for which a streams group may postpone a new assignment. Assignments are computed at once.";
+    PerBroker "group.streams.assignors" GROUP_STREAMS_ASSIGNORS: &'static str = STREAMS_ASSIGNORS, "sticky",
+        "The assignor of streams groups.";
+    PerBroker "group.streams.heartbeat.interval.ms" GROUP_STREAMS_HEARTBEAT_INTERVAL_MS: i32 = int(1), "5000",
+        "Heartbeat interval of the members of large streams groups.";
+    PerBroker "group.streams.initial.rebalance.delay.ms" GROUP_STREAMS_INITIAL_REBALANCE_DELAY_MS: i32 =
+        int(0), "3000",
+        "Time that an empty streams group waits for more members before it assigns tasks.";
+    ClusterWide "group.streams.max.assignment.interval.ms" GROUP_STREAMS_MAX_ASSIGNMENT_INTERVAL_MS: i32 =
+        int(0), "15000",
+        "Maximum `streams.assignment.interval.ms` that a group may set.";
+    ClusterWide "group.streams.max.heartbeat.interval.ms" GROUP_STREAMS_MAX_HEARTBEAT_INTERVAL_MS: i32 =
+        int(1), "15000",
+        "Maximum `streams.heartbeat.interval.ms` that a group may set.";
+    ClusterWide "group.streams.max.session.timeout.ms" GROUP_STREAMS_MAX_SESSION_TIMEOUT_MS: i32 =
+        int(1), "60000",
+        "Maximum `streams.session.timeout.ms` that a group may set.";
+    PerBroker "group.streams.max.size" GROUP_STREAMS_MAX_SIZE: usize = int(1), "2147483647",
+        "Maximum number of members of a streams group. Each stream thread is a member.";
+    ClusterWide "group.streams.max.standby.replicas" GROUP_STREAMS_MAX_STANDBY_REPLICAS: i32 = int(0), "2",
+        "Maximum `streams.num.standby.replicas` that a group may set.";
+    ClusterWide "group.streams.max.warmup.replicas" GROUP_STREAMS_MAX_WARMUP_REPLICAS: i32 = int(0), "20",
+        "Maximum `streams.num.warmup.replicas` that a group may set.";
+    ClusterWide "group.streams.min.assignment.interval.ms" GROUP_STREAMS_MIN_ASSIGNMENT_INTERVAL_MS: i32 =
+        int(0), "0",
+        "Minimum `streams.assignment.interval.ms` that a group may set.";
+    ClusterWide "group.streams.min.heartbeat.interval.ms" GROUP_STREAMS_MIN_HEARTBEAT_INTERVAL_MS: i32 =
+        int(1), "5000",
+        "Minimum `streams.heartbeat.interval.ms` that a group may set.";
+    ClusterWide "group.streams.min.session.timeout.ms" GROUP_STREAMS_MIN_SESSION_TIMEOUT_MS: i32 =
+        int(1), "45000",
+        "Minimum `streams.session.timeout.ms` that a group may set.";
+    ClusterWide "group.streams.min.task.offset.interval.ms" GROUP_STREAMS_MIN_TASK_OFFSET_INTERVAL_MS: i32 =
+        int(1), "15000",
+        "Minimum `streams.task.offset.interval.ms` that a group may set.";
+    PerBroker "group.streams.num.standby.replicas" GROUP_STREAMS_NUM_STANDBY_REPLICAS: i32 = int(0), "0",
+        "Number of standby tasks for each task of a streams group that has a changelog.";
+    PerBroker "group.streams.num.warmup.replicas" GROUP_STREAMS_NUM_WARMUP_REPLICAS: i32 = WARMUP_REPLICAS, "2",
+        "Maximum number of warm-up tasks of a streams group. None are assigned.";
+    PerBroker "group.streams.rack.aware.assignment.tags" GROUP_STREAMS_RACK_AWARE_ASSIGNMENT_TAGS: String =
+        ValueKind::Names, "",
+        "Client tags that each member of a streams group should have. A member without them gets a warning. \
+         Tags do not affect assignments.";
+    PerBroker "group.streams.session.timeout.ms" GROUP_STREAMS_SESSION_TIMEOUT_MS: i32 = int(1), "45000",
+        "Remove a member of a streams group after this time without a heartbeat.";
+    PerBroker "group.streams.task.offset.interval.ms" GROUP_STREAMS_TASK_OFFSET_INTERVAL_MS: i32 =
+        int(1), "60000",
+        "Interval at which the members of streams groups report the offsets of their local state.";
     PerBroker "group.min.session.timeout.ms" GROUP_MIN_SESSION_TIMEOUT_MS: i32 = int(1), "6000",
         "Minimum session timeout of a member of a classic group.";
     PerBroker "leader.replication.throttled.rate" LEADER_REPLICATION_THROTTLED_RATE: RateLimit =
@@ -297,6 +359,7 @@ pub(super) const TOPIC_DEFAULTS: &[(&str, &str, UpdateMode)] = &[
     ("log.roll.ms", "segment.ms", PerBroker),
     ("log.segment.bytes", "segment.bytes", PerBroker),
     ("log.segment.delete.delay.ms", "file.delete.delay.ms", PerBroker),
+    ("max.decompressed.message.bytes", "max.decompressed.message.bytes", PerBroker),
     ("message.max.bytes", "max.message.bytes", PerBroker),
     ("min.insync.replicas", "min.insync.replicas", ClusterWide),
     ("unclean.leader.election.enable", "unclean.leader.election.enable", ClusterWide),

@@ -7,16 +7,12 @@ use crate::{OffsetReset, Setting, SettingKey, ValueKind, broker_config};
 pub struct GroupSetting {
     /// Its name, allowed values, default and description.
     pub setting: Setting,
-    /// The broker settings that apply to it. `None` if it has a fixed default.
-    pub bounds: Option<GroupBounds>,
-}
-
-/// The broker settings that provide a group setting's default and bounds.
-#[derive(Debug, Clone, Copy)]
-pub struct GroupBounds {
-    pub default: SettingKey<i32>,
-    pub min: SettingKey<i32>,
-    pub max: SettingKey<i32>,
+    /// The broker setting that provides its default. `None` if it has a fixed default.
+    pub default: Option<Setting>,
+    /// The broker setting that is its lower bound.
+    pub min: Option<SettingKey<i32>>,
+    /// The broker setting that is its upper bound.
+    pub max: Option<SettingKey<i32>>,
 }
 
 /// `consumer.heartbeat.interval.ms`.
@@ -119,22 +115,62 @@ pub const SHARE_SESSION_TIMEOUT_MS: SettingKey<i32> = SettingKey::new(Setting {
     doc: "Remove a member of this share group after this time without a heartbeat.",
 });
 
-/// Declares a numeric setting whose default and bounds come from broker settings.
-macro_rules! bounded {
-    ($key:ident, $default:ident, $min:ident, $max:ident) => {
+/// Declares settings with the allowed values and the default of a broker setting.
+macro_rules! like_broker_settings {
+    ($($name:literal $key:ident: $type:ty = $default:ident, $doc:literal;)*) => {$(
+        #[doc = concat!("`", $name, "`.")]
+        pub const $key: SettingKey<$type> =
+            SettingKey::new(Setting { name: $name, doc: $doc, ..broker_config::$default.setting });
+    )*};
+}
+
+like_broker_settings! {
+    "streams.acceptable.recovery.lag" STREAMS_ACCEPTABLE_RECOVERY_LAG: i64 =
+        GROUP_STREAMS_ACCEPTABLE_RECOVERY_LAG,
+        "Number of changelog records by which a task of this streams group may lag and count as restored.";
+    "streams.assignment.interval.ms" STREAMS_ASSIGNMENT_INTERVAL_MS: i32 = GROUP_STREAMS_ASSIGNMENT_INTERVAL_MS,
+        "Time for which this streams group may postpone a new assignment. Assignments are computed at once.";
+    "streams.assignor.name" STREAMS_ASSIGNOR_NAME: &'static str = GROUP_STREAMS_ASSIGNORS,
+        "The assignor of this streams group.";
+    "streams.heartbeat.interval.ms" STREAMS_HEARTBEAT_INTERVAL_MS: i32 = GROUP_STREAMS_HEARTBEAT_INTERVAL_MS,
+        "Heartbeat interval of the members of this streams group.";
+    "streams.initial.rebalance.delay.ms" STREAMS_INITIAL_REBALANCE_DELAY_MS: i32 =
+        GROUP_STREAMS_INITIAL_REBALANCE_DELAY_MS,
+        "Time that this streams group waits for more members after the first one has joined.";
+    "streams.num.standby.replicas" STREAMS_NUM_STANDBY_REPLICAS: i32 = GROUP_STREAMS_NUM_STANDBY_REPLICAS,
+        "Number of standby tasks for each task of this streams group that has a changelog.";
+    "streams.num.warmup.replicas" STREAMS_NUM_WARMUP_REPLICAS: i32 = GROUP_STREAMS_NUM_WARMUP_REPLICAS,
+        "Maximum number of warm-up tasks of this streams group. None are assigned.";
+    "streams.rack.aware.assignment.tags" STREAMS_RACK_AWARE_ASSIGNMENT_TAGS: String =
+        GROUP_STREAMS_RACK_AWARE_ASSIGNMENT_TAGS,
+        "Client tags that each member of this streams group should have. They do not affect assignments.";
+    "streams.session.timeout.ms" STREAMS_SESSION_TIMEOUT_MS: i32 = GROUP_STREAMS_SESSION_TIMEOUT_MS,
+        "Remove a member of this streams group after this time without a heartbeat.";
+    "streams.task.offset.interval.ms" STREAMS_TASK_OFFSET_INTERVAL_MS: i32 =
+        GROUP_STREAMS_TASK_OFFSET_INTERVAL_MS,
+        "Interval at which the members of this streams group report the offsets of their local state.";
+}
+
+/// Declares a setting whose default comes from a broker setting.
+macro_rules! inherited {
+    ($key:ident, $default:ident $(, $bound:ident: $value:ident)*) => {
         GroupSetting {
-            setting: $key.setting,
-            bounds: Some(GroupBounds {
-                default: broker_config::$default,
-                min: broker_config::$min,
-                max: broker_config::$max,
-            }),
+            default: Some(broker_config::$default.setting),
+            $($bound: Some(broker_config::$value),)*
+            ..unbounded($key.setting)
         }
     };
 }
 
+/// Declares a numeric setting whose default and bounds come from broker settings.
+macro_rules! bounded {
+    ($key:ident, $default:ident, $min:ident, $max:ident) => {
+        inherited!($key, $default, min: $min, max: $max)
+    };
+}
+
 const fn unbounded(setting: Setting) -> GroupSetting {
-    GroupSetting { setting, bounds: None }
+    GroupSetting { setting, default: None, min: None, max: None }
 }
 
 /// Every group setting, sorted by name.
@@ -186,10 +222,46 @@ pub const SETTINGS: &[GroupSetting] = &[
         GROUP_SHARE_MIN_SESSION_TIMEOUT_MS,
         GROUP_SHARE_MAX_SESSION_TIMEOUT_MS
     ),
+    inherited!(STREAMS_ACCEPTABLE_RECOVERY_LAG, GROUP_STREAMS_ACCEPTABLE_RECOVERY_LAG),
+    bounded!(
+        STREAMS_ASSIGNMENT_INTERVAL_MS,
+        GROUP_STREAMS_ASSIGNMENT_INTERVAL_MS,
+        GROUP_STREAMS_MIN_ASSIGNMENT_INTERVAL_MS,
+        GROUP_STREAMS_MAX_ASSIGNMENT_INTERVAL_MS
+    ),
+    inherited!(STREAMS_ASSIGNOR_NAME, GROUP_STREAMS_ASSIGNORS),
+    bounded!(
+        STREAMS_HEARTBEAT_INTERVAL_MS,
+        GROUP_STREAMS_HEARTBEAT_INTERVAL_MS,
+        GROUP_STREAMS_MIN_HEARTBEAT_INTERVAL_MS,
+        GROUP_STREAMS_MAX_HEARTBEAT_INTERVAL_MS
+    ),
+    inherited!(STREAMS_INITIAL_REBALANCE_DELAY_MS, GROUP_STREAMS_INITIAL_REBALANCE_DELAY_MS),
+    inherited!(
+        STREAMS_NUM_STANDBY_REPLICAS,
+        GROUP_STREAMS_NUM_STANDBY_REPLICAS,
+        max: GROUP_STREAMS_MAX_STANDBY_REPLICAS
+    ),
+    inherited!(
+        STREAMS_NUM_WARMUP_REPLICAS,
+        GROUP_STREAMS_NUM_WARMUP_REPLICAS,
+        max: GROUP_STREAMS_MAX_WARMUP_REPLICAS
+    ),
+    inherited!(STREAMS_RACK_AWARE_ASSIGNMENT_TAGS, GROUP_STREAMS_RACK_AWARE_ASSIGNMENT_TAGS),
+    bounded!(
+        STREAMS_SESSION_TIMEOUT_MS,
+        GROUP_STREAMS_SESSION_TIMEOUT_MS,
+        GROUP_STREAMS_MIN_SESSION_TIMEOUT_MS,
+        GROUP_STREAMS_MAX_SESSION_TIMEOUT_MS
+    ),
+    inherited!(
+        STREAMS_TASK_OFFSET_INTERVAL_MS,
+        GROUP_STREAMS_TASK_OFFSET_INTERVAL_MS,
+        min: GROUP_STREAMS_MIN_TASK_OFFSET_INTERVAL_MS
+    ),
 ];
 
 /// Whether a broker setting limits a group setting.
 pub fn is_bound(broker_setting: &str) -> bool {
-    let mut bounds = SETTINGS.iter().filter_map(|it| it.bounds);
-    bounds.any(|it| broker_setting == it.min.name() || broker_setting == it.max.name())
+    SETTINGS.iter().flat_map(|it| [it.min, it.max]).flatten().any(|bound| broker_setting == bound.name())
 }

@@ -4,7 +4,7 @@ use common::limits::GROUP_ID_BYTES_MAX;
 
 use super::*;
 use crate::{
-    Configs, SettingKey,
+    Configs,
     broker_config::{self, UpdateMode},
 };
 
@@ -22,13 +22,14 @@ fn defaults_and_limits_are_broker_settings() {
     for it in SETTINGS {
         let default = configs(&[(it.setting.name, it.setting.default)]);
         assert_eq!(validate(&default, &Configs::new()), Ok(()));
-        let Some(GroupBounds { default, min, max }) = it.bounds else { continue };
-        let broker_setting = |key: SettingKey<i32>| broker_config::setting(key.name()).unwrap();
-        assert_eq!(broker_setting(default).setting.default, it.setting.default);
-        let is_cluster_wide =
-            |key: &SettingKey<i32>| broker_setting(*key).update_mode == UpdateMode::ClusterWide;
-        assert!([min, max].iter().all(is_cluster_wide));
-        assert!(is_bound(min.name()) && is_bound(max.name()) && !is_bound(default.name()));
+        if let Some(default) = it.default {
+            assert_eq!(broker_config::setting(default.name).unwrap().setting.default, it.setting.default);
+            assert!(!is_bound(default.name));
+        }
+        for bound in [it.min, it.max].into_iter().flatten() {
+            assert_eq!(broker_config::setting(bound.name()).unwrap().update_mode, UpdateMode::ClusterWide);
+            assert!(is_bound(bound.name()));
+        }
     }
     assert_eq!(validate_bounds(&Configs::new()), Ok(()));
 }
@@ -91,10 +92,36 @@ fn consumer_groups_and_share_groups_have_separate_sessions() {
 }
 
 #[test]
+fn settings_of_streams_groups_are_bounded() {
+    let cases = [
+        ("streams.session.timeout.ms", &["45000", "60000"][..], &["44999", "60001"][..]),
+        ("streams.heartbeat.interval.ms", &["5000", "15000"], &["4999", "15001"]),
+        ("streams.num.standby.replicas", &["0", "2"], &["-1", "3"]),
+        ("streams.num.warmup.replicas", &["0", "20"], &["-1", "21"]),
+        ("streams.initial.rebalance.delay.ms", &["0", "600000"], &["-1"]),
+        ("streams.assignment.interval.ms", &["0", "15000"], &["-1", "15001"]),
+        ("streams.task.offset.interval.ms", &["15000", "600000"], &["14999"]),
+        ("streams.acceptable.recovery.lag", &["0", "9223372036854775807"], &["-1"]),
+        ("streams.rack.aware.assignment.tags", &["", "zone, cluster"], &["zone,,cluster"]),
+        ("streams.assignor.name", &["sticky"], &["", "range"]),
+    ];
+    for (name, valid, invalid) in cases {
+        for value in valid {
+            assert_eq!(validate(&configs(&[(name, value)]), &Configs::new()), Ok(()));
+        }
+        for value in invalid {
+            assert!(rejection(&[(name, value)], &[]).starts_with(&format!("`{name}` is ")));
+        }
+    }
+    let slow = [("group.streams.heartbeat.interval.ms", "60000")];
+    assert!(rejection(&[("streams.session.timeout.ms", "50000")], &slow).contains("must be above"));
+}
+
+#[test]
 fn unknown_settings_and_malformed_values_are_rejected() {
     assert_eq!(
-        rejection(&[("streams.session.timeout.ms", "1")], &[]),
-        "unknown group setting `streams.session.timeout.ms`"
+        rejection(&[("streams.session.timeout", "1")], &[]),
+        "unknown group setting `streams.session.timeout`"
     );
     assert_eq!(
         rejection(&[("share.auto.offset.reset", "none")], &[]),

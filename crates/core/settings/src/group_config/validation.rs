@@ -3,16 +3,19 @@
 //! `cluster_configs` are the broker settings that the controllers store for all brokers. Per-broker
 //! values and startup values are not visible here.
 
+use std::cmp::Ordering;
+
 use common::{limits::GROUP_ID_BYTES_MAX, topic_name::TOPIC_NAME_LENGTH_MAX};
 use thiserror::Error;
 
 use super::declarations::{
-    CONSUMER_HEARTBEAT_INTERVAL_MS, CONSUMER_SESSION_TIMEOUT_MS, DEAD_LETTER_OWNER, GroupBounds,
-    GroupSetting, SETTINGS, SHARE_HEARTBEAT_INTERVAL_MS, SHARE_SESSION_TIMEOUT_MS,
+    CONSUMER_HEARTBEAT_INTERVAL_MS, CONSUMER_SESSION_TIMEOUT_MS, DEAD_LETTER_OWNER, GroupSetting, SETTINGS,
+    SHARE_HEARTBEAT_INTERVAL_MS, SHARE_SESSION_TIMEOUT_MS, STREAMS_ASSIGNOR_NAME,
+    STREAMS_HEARTBEAT_INTERVAL_MS, STREAMS_SESSION_TIMEOUT_MS,
 };
 use crate::{Configs, SettingKey, ValueKind, setting::shorten};
 
-/// The maximum length of a value, except for topic names. Valid values are short, but leading zeros
+/// The maximum length of a value, except for names. Valid values are short, but leading zeros
 /// and whitespace could pad them, and settings are stored for thousands of groups.
 const VALUE_BYTES_MAX: usize = 32;
 
@@ -101,18 +104,25 @@ pub fn without_owner(stored: &Configs) -> Configs {
 pub fn validate(configs: &Configs, cluster_configs: &Configs) -> Result<(), InvalidGroupConfig> {
     for (name, value) in configs.iter().filter(|(name, _)| *name != DEAD_LETTER_OWNER) {
         let known = setting(name)?;
-        let bytes_max =
-            if known.setting.kind == ValueKind::TopicName { TOPIC_NAME_LENGTH_MAX } else { VALUE_BYTES_MAX };
+        let has_names = matches!(known.setting.kind, ValueKind::TopicName | ValueKind::Names);
+        let bytes_max = if has_names { TOPIC_NAME_LENGTH_MAX } else { VALUE_BYTES_MAX };
         if value.len() > bytes_max || !known.setting.kind.accepts(value) {
-            let (name, value, expected) = (name.clone(), shorten(value), known.setting.kind.to_string());
+            let (name, value) = (name.clone(), shorten(value));
+            let expected = match known.setting.kind {
+                // Kafka's tests compare the last words.
+                kind if name == STREAMS_ASSIGNOR_NAME.name() => {
+                    format!("{kind}, because '{value}' is not a registered task assignor")
+                }
+                kind @ ValueKind::Names => format!("{kind}, with at most {bytes_max} bytes"),
+                kind => kind.to_string(),
+            };
             return Err(InvalidGroupConfig::Value { name, value, expected });
         }
-        if let Some(bounds) = &known.bounds {
-            check_bounds(known.setting.name, parse(known, value), bounds, cluster_configs)?;
-        }
+        check_bounds(known, value, cluster_configs)?;
     }
     check_session(CONSUMER_SESSION_TIMEOUT_MS, CONSUMER_HEARTBEAT_INTERVAL_MS, configs, cluster_configs)?;
-    check_session(SHARE_SESSION_TIMEOUT_MS, SHARE_HEARTBEAT_INTERVAL_MS, configs, cluster_configs)
+    check_session(SHARE_SESSION_TIMEOUT_MS, SHARE_HEARTBEAT_INTERVAL_MS, configs, cluster_configs)?;
+    check_session(STREAMS_SESSION_TIMEOUT_MS, STREAMS_HEARTBEAT_INTERVAL_MS, configs, cluster_configs)
 }
 
 /// Checks that the session timeout exceeds the heartbeat interval, if the group sets either.
@@ -135,10 +145,11 @@ fn check_session(
 
 /// Checks that the limits for groups leave at least one valid value.
 pub fn validate_bounds(cluster_configs: &Configs) -> Result<(), InvalidGroupConfig> {
-    let contradiction = |it: GroupBounds| {
-        let value = broker_value(it.max, cluster_configs);
-        let (bound, bound_value) = (it.min.name(), broker_value(it.min, cluster_configs));
-        let (name, relation) = (it.max.name(), "least");
+    let contradiction = |it: &GroupSetting| {
+        let (min, max) = it.min.zip(it.max)?;
+        let value = broker_value(max, cluster_configs);
+        let (bound, bound_value) = (min.name(), broker_value(min, cluster_configs));
+        let (name, relation) = (max.name(), "least");
         (value < bound_value).then_some(InvalidGroupConfig::OutOfBounds {
             name,
             value,
@@ -147,26 +158,30 @@ pub fn validate_bounds(cluster_configs: &Configs) -> Result<(), InvalidGroupConf
             bound_value,
         })
     };
-    SETTINGS.iter().filter_map(|it| it.bounds).find_map(contradiction).map_or(Ok(()), Err)
-}
-
-fn parse(setting: &GroupSetting, text: &str) -> i64 {
-    SettingKey::<i32>::new(setting.setting).read(Some(text)).into()
+    SETTINGS.iter().find_map(contradiction).map_or(Ok(()), Err)
 }
 
 fn check_bounds(
-    name: &'static str,
-    value: i64,
-    bounds: &GroupBounds,
+    known: &GroupSetting,
+    text: &str,
     cluster_configs: &Configs,
 ) -> Result<(), InvalidGroupConfig> {
-    let (min, max) = (broker_value(bounds.min, cluster_configs), broker_value(bounds.max, cluster_configs));
-    let (relation, bound, bound_value) = match value {
-        _ if value < min => ("least", bounds.min.name(), min),
-        _ if value > max => ("most", bounds.max.name(), max),
-        _ => return Ok(()),
-    };
-    Err(InvalidGroupConfig::OutOfBounds { name, value, relation, bound, bound_value })
+    let bounds = [("least", known.min, Ordering::Less), ("most", known.max, Ordering::Greater)];
+    for (relation, bound, violation) in bounds {
+        let Some(bound) = bound else { continue };
+        let value = SettingKey::<i64>::new(known.setting).read(Some(text));
+        let (name, bound_value) = (known.setting.name, broker_value(bound, cluster_configs));
+        if value.cmp(&bound_value) == violation {
+            return Err(InvalidGroupConfig::OutOfBounds {
+                name,
+                value,
+                relation,
+                bound: bound.name(),
+                bound_value,
+            });
+        }
+    }
+    Ok(())
 }
 
 /// Returns the setting that determines the value for a group, and the value.
@@ -176,8 +191,8 @@ fn effective_value(
     cluster_configs: &Configs,
 ) -> (&'static str, i64) {
     let known = SETTINGS.iter().find(|it| it.setting.name == key.name());
-    match (configs.get(key.name()), known.and_then(|it| it.bounds)) {
-        (None, Some(bounds)) => (bounds.default.name(), broker_value(bounds.default, cluster_configs)),
+    match (configs.get(key.name()), known.and_then(|it| it.default)) {
+        (None, Some(default)) => (default.name, broker_value(SettingKey::new(default), cluster_configs)),
         (own, _) => (key.name(), key.read(own.map(String::as_str)).into()),
     }
 }

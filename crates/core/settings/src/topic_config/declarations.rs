@@ -111,6 +111,9 @@ settings! {
          -2 uses `retention.ms`.";
     "max.compaction.lag.ms" MAX_COMPACTION_LAG_MS: i64 = long(1), LONG_MAX,
         "Maximum time that a record can remain ineligible for compaction, in ms.";
+    "max.decompressed.message.bytes" MAX_DECOMPRESSED_MESSAGE_BYTES: u32 = int(1, 2_147_483_639), "2147483639",
+        "Maximum size of one record of a compressed batch after decompression, in bytes. Below the default, \
+         the leader decompresses each batch to check it.";
     "max.message.bytes" MAX_MESSAGE_BYTES: u32 = int(0, i32::MAX), "1048588",
         "Maximum size of a record batch, in bytes. Batches above 100 MiB are always refused.";
     "message.timestamp.after.max.ms" MESSAGE_TIMESTAMP_AFTER_MAX_MS: i64 = long(0), "3600000",

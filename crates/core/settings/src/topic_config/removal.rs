@@ -89,6 +89,7 @@ mod tests {
             "errors.",
             "flush.",
             "index.",
+            "max.decompressed.message.bytes",
             "max.message.bytes",
             "message.",
             "min.insync.replicas",

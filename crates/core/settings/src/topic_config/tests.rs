@@ -19,6 +19,31 @@ fn settings_are_sorted_and_their_defaults_are_valid() {
     }
 }
 
+/// Tools that copy a topic often set all values that Kafka describes.
+#[test]
+fn every_default_of_a_kafka_4_4_topic_is_accepted() {
+    let defaults = "
+        cleanup.policy=delete compression.gzip.level=-1 compression.lz4.level=9
+        compression.type=producer compression.zstd.level=3 delete.retention.ms=86400000
+        errors.deadletterqueue.group.enable=false file.delete.delay.ms=60000
+        flush.messages=9223372036854775807 flush.ms=9223372036854775807
+        follower.replication.throttled.replicas= index.interval.bytes=4096
+        leader.replication.throttled.replicas= local.retention.bytes=-2 local.retention.ms=-2
+        max.compaction.lag.ms=9223372036854775807 max.decompressed.message.bytes=2147483639
+        max.message.bytes=1048588 message.timestamp.after.max.ms=3600000
+        message.timestamp.before.max.ms=9223372036854775807 message.timestamp.type=CreateTime
+        min.cleanable.dirty.ratio=0.5 min.compaction.lag.ms=0 min.insync.replicas=1
+        preallocate=false remote.copy.lag.bytes=-1 remote.copy.lag.ms=0
+        remote.log.copy.disable=false remote.log.delete.on.disable=false
+        remote.storage.enable=false retention.bytes=-1 retention.ms=604800000
+        segment.bytes=1073741824 segment.index.bytes=10485760 segment.jitter.ms=0
+        segment.ms=604800000 unclean.leader.election.enable=false";
+    let defaults: Vec<_> = defaults.split_whitespace().map(|it| it.split_once('=').unwrap()).collect();
+    assert_eq!(defaults.len(), 37);
+    assert_eq!(validate(&configs(&defaults)), Ok(()));
+    assert_eq!(TopicConfig::new(&configs(&defaults)).max_decompressed_message_bytes, None);
+}
+
 #[test]
 fn values_outside_the_bounds_are_rejected() {
     let cases = [
@@ -195,7 +220,7 @@ fn every_setting_has_an_effect_or_is_fixed() {
         ValueKind::ThrottledReplicas => "0:1".to_owned(),
         ValueKind::TopicName => "orders".to_owned(),
         ValueKind::OffsetReset => "earliest".to_owned(),
-        ValueKind::Text => "text".to_owned(),
+        ValueKind::Names | ValueKind::Text => "text".to_owned(),
     };
     for entry in SETTINGS.iter().filter(|entry| !entry.is_fixed()) {
         let mut set = configs(&[(entry.name, &other(entry))]);

@@ -47,6 +47,8 @@ pub struct TopicConfig {
     pub local_retention_ms: Option<i64>,
     /// `max.compaction.lag.ms`.
     pub max_compaction_lag_ms: i64,
+    /// `max.decompressed.message.bytes`. `None` for the default, which no record reaches.
+    pub max_decompressed_message_bytes: Option<u32>,
     /// `max.message.bytes`, at most [`BATCH_BYTES_MAX`].
     pub max_message_bytes: u32,
     /// `message.timestamp.after.max.ms`.
@@ -224,6 +226,8 @@ impl TopicConfig {
             local_retention_bytes: local_bytes.into_iter().chain(retention_bytes).min(),
             local_retention_ms: local_ms.into_iter().chain(retention_ms).min(),
             max_compaction_lag_ms: reader.get(MAX_COMPACTION_LAG_MS),
+            max_decompressed_message_bytes: Some(reader.get(MAX_DECOMPRESSED_MESSAGE_BYTES))
+                .filter(|bytes| *bytes < MAX_DECOMPRESSED_MESSAGE_BYTES.read(None)),
             max_message_bytes: reader.get(MAX_MESSAGE_BYTES).min(BATCH_BYTES_MAX),
             message_timestamp_after_max_ms: reader.get(MESSAGE_TIMESTAMP_AFTER_MAX_MS),
             message_timestamp_before_max_ms: reader.get(MESSAGE_TIMESTAMP_BEFORE_MAX_MS),

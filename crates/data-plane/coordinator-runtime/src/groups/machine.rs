@@ -5,7 +5,9 @@ use std::{convert::Infallible, sync::Arc};
 use common::{LeaderEpoch, pool::Requester};
 use coordinator::{
     Coordinator, CoordinatorConfig, Decision, Now, ProducerId, Record, Reply, Request, Token, Topics,
-    Transaction, api::OffsetCommitTopic,
+    Transaction,
+    api::OffsetCommitTopic,
+    streams_records::{StreamsGroupChange, StreamsRecord},
 };
 
 use super::codec;
@@ -118,6 +120,16 @@ impl StateMachine for GroupMachine {
             {
                 1
             }
+            Request::StreamsGroupHeartbeat(it)
+                if it.member_epoch > 0
+                    && it.process_id.is_none()
+                    && it.rack_id.is_none()
+                    && it.client_tags.is_none()
+                    && it.active_tasks.is_none()
+                    && it.task_offsets.is_none() =>
+            {
+                1
+            }
             Request::OffsetCommit(commit) => of_commit(&commit.topics),
             Request::TxnOffsetCommit(commit) => of_commit(&commit.topics),
             Request::ListGroups(_) => u16::MAX,
@@ -140,7 +152,8 @@ impl StateMachine for GroupMachine {
             | Request::ListGroups(_)
             | Request::CollectGroupStats(_)
             | Request::ConsumerGroupDescribe(_)
-            | Request::ShareGroupDescribe(_) => true,
+            | Request::ShareGroupDescribe(_)
+            | Request::StreamsGroupDescribe(_) => true,
             Request::JoinGroup(_)
             | Request::SyncGroup(_)
             | Request::LeaveGroup(_)
@@ -150,6 +163,8 @@ impl StateMachine for GroupMachine {
             | Request::DeleteGroup(_)
             | Request::ConsumerGroupHeartbeat(_)
             | Request::ShareGroupHeartbeat(_)
+            | Request::StreamsGroupHeartbeat(_)
+            | Request::StreamsTopicsCreated(_)
             | Request::ChangeShareStates(_)
             | Request::ConvertToShareGroup(_)
             | Request::DeleteConvertedOffsets(_) => false,
@@ -172,6 +187,9 @@ fn log_generation(record: &Record) {
             (group_id, value.generation, Some(value.members.len()))
         }
         Record::ConsumerGroupMetadata { group_id, value: Some(value) } => (group_id, value.epoch, None),
+        Record::Streams(StreamsRecord { group_id, change: StreamsGroupChange::Group(Some(value)) }) => {
+            (group_id, value.epoch, None)
+        }
         _ => return,
     };
     let group = group_id.as_str();

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use common::topic_name::CONSUMER_OFFSETS_TOPIC;
-use coordinator::{GroupConfig, GroupId};
+use coordinator::{GroupConfig, GroupId, StreamsConfig, StreamsGroupConfig};
 use runtime::clock;
 use settings::{Configs, SettingKey, broker_config, group_config};
 
@@ -38,6 +38,7 @@ pub(super) fn coordinator_settings(
             .get(broker_config::GROUP_CONSUMER_MIGRATION_POLICY)
             .parse()
             .unwrap_or_default(),
+        streams: streams_settings(config),
         group_configs: Arc::new(group_configs(image)),
         offset_metadata_max_bytes: config
             .get(broker_config::OFFSET_METADATA_MAX_BYTES)
@@ -51,8 +52,33 @@ pub(super) fn coordinator_settings(
     }
 }
 
+fn streams_settings(config: &LiveConfig) -> StreamsConfig {
+    StreamsConfig {
+        session_timeout_ms: config.get(broker_config::GROUP_STREAMS_SESSION_TIMEOUT_MS),
+        heartbeat_interval_ms: config.get(broker_config::GROUP_STREAMS_HEARTBEAT_INTERVAL_MS),
+        max_size: config.get(broker_config::GROUP_STREAMS_MAX_SIZE),
+        num_standby_replicas: count(config.get(broker_config::GROUP_STREAMS_NUM_STANDBY_REPLICAS)),
+        initial_rebalance_delay_ms: config.get(broker_config::GROUP_STREAMS_INITIAL_REBALANCE_DELAY_MS),
+        task_offset_interval_ms: config.get(broker_config::GROUP_STREAMS_TASK_OFFSET_INTERVAL_MS),
+        acceptable_recovery_lag: config.get(broker_config::GROUP_STREAMS_ACCEPTABLE_RECOVERY_LAG),
+        rack_aware_assignment_tags: names(
+            &config.get(broker_config::GROUP_STREAMS_RACK_AWARE_ASSIGNMENT_TAGS),
+        ),
+    }
+}
+
+fn count(number: i32) -> usize {
+    usize::try_from(number).unwrap_or(0)
+}
+
+fn names(list: &str) -> Vec<String> {
+    list.split(',').map(str::trim).filter(|name| !name.is_empty()).map(str::to_owned).collect()
+}
+
 /// Returns the per-group setting overrides.
 fn group_configs(image: &SharedImage) -> BTreeMap<GroupId, GroupConfig> {
+    let lag = group_config::STREAMS_ACCEPTABLE_RECOVERY_LAG;
+    let tags = group_config::STREAMS_RACK_AWARE_ASSIGNMENT_TAGS;
     let own = |configs: &Configs| {
         let number = |key: SettingKey<i32>| configs.get(key.name()).map(|value| key.read(Some(value)));
         GroupConfig {
@@ -60,6 +86,15 @@ fn group_configs(image: &SharedImage) -> BTreeMap<GroupId, GroupConfig> {
             consumer_heartbeat_interval_ms: number(group_config::CONSUMER_HEARTBEAT_INTERVAL_MS),
             share_session_timeout_ms: number(group_config::SHARE_SESSION_TIMEOUT_MS),
             share_heartbeat_interval_ms: number(group_config::SHARE_HEARTBEAT_INTERVAL_MS),
+            streams: StreamsGroupConfig {
+                session_timeout_ms: number(group_config::STREAMS_SESSION_TIMEOUT_MS),
+                heartbeat_interval_ms: number(group_config::STREAMS_HEARTBEAT_INTERVAL_MS),
+                num_standby_replicas: number(group_config::STREAMS_NUM_STANDBY_REPLICAS).map(count),
+                initial_rebalance_delay_ms: number(group_config::STREAMS_INITIAL_REBALANCE_DELAY_MS),
+                task_offset_interval_ms: number(group_config::STREAMS_TASK_OFFSET_INTERVAL_MS),
+                acceptable_recovery_lag: configs.get(lag.name()).map(|value| lag.read(Some(value))),
+                rack_aware_assignment_tags: configs.get(tags.name()).map(|list| names(list)),
+            },
         }
     };
     image.read(|state| state.group_configs().iter().map(|(id, configs)| (id.into(), own(configs))).collect())

@@ -4,6 +4,9 @@
 //! The response always has header version 0. A request with an unsupported version gets a version 0
 //! response that contains UNSUPPORTED_VERSION and the supported versions of this API (KIP-511). A
 //! newer client then retries with a version that both sides support.
+//!
+//! Since version 5, a client can name the cluster and the broker that it expects. If the address
+//! now belongs to another one, the client is asked to bootstrap again (KIP-1242).
 
 use std::sync::Arc;
 
@@ -26,12 +29,11 @@ use super::shared::{
 const SOFTWARE_SINCE: i16 = 3;
 
 pub(super) async fn handle(context: Arc<RequestContext>, request: ApiVersionsRequest) -> ApiVersionsResponse {
-    let names = [&request.client_software_name, &request.client_software_version];
-    if context.version() >= SOFTWARE_SINCE && !names.into_iter().all(|name| is_software_name(name)) {
-        return ApiVersionsResponse {
-            error_code: ErrorCode::INVALID_REQUEST,
-            ..ApiVersionsResponse::default()
-        };
+    let settings = &context.server.settings;
+    if let Err(error_code) =
+        check(&request, context.version(), (&settings.cluster_id.0, settings.broker_id.0))
+    {
+        return ApiVersionsResponse { error_code, ..ApiVersionsResponse::default() };
     }
     let (feature_level, version) =
         context.server.image.read(|state| (state.feature_level(), state.version()));
@@ -57,6 +59,21 @@ pub(super) async fn handle(context: Arc<RequestContext>, request: ApiVersionsReq
     response.finalized_features.push(feature);
     response.finalized_features_epoch = i64::try_from(version.0).unwrap_or(i64::MAX);
     response
+}
+
+/// Checks a request to the broker with this cluster id and broker id. As in Kafka, a request must
+/// name both ids or neither.
+fn check(request: &ApiVersionsRequest, version: i16, own: (&str, i32)) -> Result<(), ErrorCode> {
+    let names = [&request.client_software_name, &request.client_software_version];
+    if version >= SOFTWARE_SINCE && !names.into_iter().all(|name| is_software_name(name)) {
+        return Err(ErrorCode::INVALID_REQUEST);
+    }
+    match (request.cluster_id.as_deref(), request.node_id) {
+        (None, -1) => Ok(()),
+        (None, _) | (_, -1) => Err(ErrorCode::INVALID_REQUEST),
+        (Some(cluster_id), node_id) if (cluster_id, node_id) == own => Ok(()),
+        _ => Err(ErrorCode::REBOOTSTRAP_REQUIRED),
+    }
 }
 
 /// Returns the response to an unsupported version. If it listed other APIs, franz-go would not ask
@@ -107,6 +124,23 @@ fn is_software_name(name: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_client_that_expects_another_broker_must_bootstrap_again() {
+        let error = |cluster_id: Option<&str>, node_id| {
+            let request = ApiVersionsRequest {
+                client_software_name: "test".to_owned(),
+                client_software_version: "1".to_owned(),
+                cluster_id: cluster_id.map(str::to_owned),
+                node_id,
+            };
+            check(&request, 5, ("ours", 101)).err()
+        };
+        assert_eq!([error(None, -1), error(Some("ours"), 101)], [None; 2]);
+        let other = [error(Some("ours"), 102), error(Some("theirs"), 101)];
+        assert_eq!(other, [Some(ErrorCode::REBOOTSTRAP_REQUIRED); 2]);
+        assert_eq!([error(None, 101), error(Some("ours"), -1)], [Some(ErrorCode::INVALID_REQUEST); 2]);
+    }
 
     #[test]
     fn software_names_are_checked_as_in_kafka() {

@@ -1,4 +1,4 @@
-//! DeleteGroups (42), versions 0 to 2: deletes empty groups and their offsets.
+//! DeleteGroups (42), versions 0 to 3: deletes empty groups and their offsets.
 //!
 //! A share group's states are deleted before the group itself, because the group holds the list of
 //! these states. After a failure, the request can therefore be retried.
@@ -22,38 +22,35 @@ pub(super) async fn handle(
     let mut results = Vec::with_capacity(request.groups_names.len());
     for group_id in request.groups_names {
         let audited = context.audit(format_args!("group {group_id}"));
-        if let Err(error_code) = delete_share_states(&context, &group_id).await {
-            audited.finish(error_code);
-            results.push(DeletableGroupResult { group_id, error_code });
-            continue;
-        }
-        let error_code = match context
-            .call_coordinator(&group_id, DeleteGroup { group_id: group_id.as_str().into() })
-            .await
-        {
-            Ok(Ok(())) => ErrorCode::NONE,
-            Ok(Err(error)) => errors::from_group_error(&error),
-            Err(error) => errors::from_coordinator_error(error),
-        };
+        let (error_code, message) = delete(&context, &group_id).await.err().unzip();
+        let error_code = error_code.unwrap_or(ErrorCode::NONE);
         audited.finish(error_code);
-        results.push(DeletableGroupResult { group_id, error_code });
+        results.push(DeletableGroupResult { group_id, error_code, error_message: message });
     }
     DeleteGroupsResponse { results, ..DeleteGroupsResponse::default() }
 }
 
+async fn delete(context: &RequestContext, group_id: &str) -> Result<(), (ErrorCode, String)> {
+    delete_share_states(context, group_id).await?;
+    match context.call_coordinator(group_id, DeleteGroup { group_id: group_id.into() }).await {
+        Ok(deleted) => deleted.map_err(|error| (errors::from_group_error(&error), error.to_string())),
+        Err(error) => {
+            let message = error.to_string();
+            Err((errors::from_coordinator_error(error), message))
+        }
+    }
+}
+
 /// Deletes the states of a share group. Does nothing for other groups.
-async fn delete_share_states(context: &RequestContext, group_id: &str) -> Result<(), ErrorCode> {
+async fn delete_share_states(context: &RequestContext, group_id: &str) -> Result<(), (ErrorCode, String)> {
     let group = match context.empty_share_group(group_id).await {
         Ok(group) => group,
         Err((ErrorCode::GROUP_ID_NOT_FOUND, _)) => return Ok(()),
-        Err((code, _)) => return Err(code),
+        Err((code, message)) => return Err((code, message.unwrap_or_else(|| code.to_string()))),
     };
     let deadline = context.arrived + OWNER_TIMEOUT;
-    context
-        .server
-        .shares
-        .check_no_pending_letters(group_id, &group.topics, deadline)
-        .await
-        .map_err(|(code, _)| code)?;
-    context.server.shares.delete_share_states(group_id, &group.topics, deadline).await
+    let shares = &context.server.shares;
+    shares.check_no_pending_letters(group_id, &group.topics, deadline).await?;
+    let deleted = shares.delete_share_states(group_id, &group.topics, deadline).await;
+    deleted.map_err(|code| (code, "the state of the group's partitions was not deleted; retry".to_owned()))
 }

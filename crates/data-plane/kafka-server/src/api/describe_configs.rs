@@ -7,7 +7,8 @@
 //! metadata for this broker and for all brokers, the start options, and the default. Unset rate
 //! limits are omitted. No setting is secret.
 //!
-//! A broker also returns some read-only properties, such as its id, with Kafka's names for them.
+//! A broker also returns some read-only properties, such as its id, with Kafka's names for them,
+//! and the levels of its loggers.
 
 use std::sync::Arc;
 
@@ -32,7 +33,7 @@ use settings::{
 
 use super::shared::{
     Refusal, RequestContext,
-    configs::{ConfigResource, ConfigValue, INT, LIST, STRING, ValueSource, type_code},
+    configs::{BROKER_LOGGER, ConfigResource, ConfigValue, INT, LIST, STRING, ValueSource, type_code},
 };
 use crate::{KafkaSettings, Server};
 
@@ -76,6 +77,11 @@ fn describe(
         Some(names) => names.iter().any(|requested| requested == name),
         None => true,
     };
+    if resource.resource_type == BROKER_LOGGER {
+        let mut loggers = context.describe_loggers(&resource.resource_name)?;
+        loggers.retain(|logger| is_requested(&logger.name));
+        return Ok(loggers);
+    }
     let server = &context.server;
     match server.resource(resource.resource_type, &resource.resource_name)? {
         ConfigResource::Topic(topic) => {

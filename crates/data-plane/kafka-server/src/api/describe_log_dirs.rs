@@ -1,4 +1,4 @@
-//! DescribeLogDirs (35), versions 1 to 4: returns the size of this broker's replicas on each disk.
+//! DescribeLogDirs (35), versions 1 to 5: returns the size of this broker's replicas on each disk.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -42,9 +42,11 @@ pub(super) async fn handle(
         let disk = DiskSpace::query(&dir.path).await.ok();
         disks.push(disk.filter(|_| context.version() >= DISK_SINCE && dir.error.is_none()));
     }
+    let broker_id = context.server.settings.broker_id;
+    let is_cordoned = context.server.image.read(|state| state.broker_configs().is_cordoned(broker_id));
     let results = dirs.iter().zip(&disks).map(|(dir, disk)| {
         let share = disk.map(|disk| disk.share_among(disks.iter().flatten().copied()));
-        describe(dir, share, topics_in(&context, dir, is_requested))
+        DescribeLogDirsResult { is_cordoned, ..describe(dir, share, topics_in(&context, dir, is_requested)) }
     });
     DescribeLogDirsResponse { results: results.collect(), ..DescribeLogDirsResponse::default() }
 }

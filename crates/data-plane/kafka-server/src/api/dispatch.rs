@@ -31,8 +31,8 @@ use super::{
     produce, read_share_group_state, read_share_group_state_summary, share_acknowledge, share_fetch,
     share_group_describe, share_group_heartbeat,
     shared::{Client, RequestContext, join_pieces},
-    sync_group, txn_offset_commit, unregister_broker, update_features, write_share_group_state,
-    write_txn_markers,
+    streams_group_describe, streams_group_heartbeat, streams_group_topology_description_update, sync_group,
+    txn_offset_commit, unregister_broker, update_features, write_share_group_state, write_txn_markers,
 };
 use crate::{
     Server,
@@ -214,12 +214,12 @@ fn decode(body: RequestBody<'_>) -> DecodedRequest {
         ApiKey::DescribeTopicPartitions => run_in_turn(body, describe_topic_partitions::handle),
         ApiKey::ConsumerGroupHeartbeat => run_in_turn(body, consumer_group_heartbeat::handle),
         ApiKey::ConsumerGroupDescribe => run_in_turn(body, consumer_group_describe::handle),
-        _ => decode_share_request(body),
+        _ => decode_share_or_streams_request(body),
     }
 }
 
-/// Decodes a request of a share group API.
-fn decode_share_request(body: RequestBody<'_>) -> DecodedRequest {
+/// Decodes a request of a share group or a streams group.
+fn decode_share_or_streams_request(body: RequestBody<'_>) -> DecodedRequest {
     let key = body.context.header.key;
     match key {
         ApiKey::ShareGroupHeartbeat => run_in_turn(body, share_group_heartbeat::handle),
@@ -234,6 +234,11 @@ fn decode_share_request(body: RequestBody<'_>) -> DecodedRequest {
         ApiKey::WriteShareGroupState => run_pipelined(body, write_share_group_state::start),
         ApiKey::DeleteShareGroupState => run_in_turn(body, delete_share_group_state::handle),
         ApiKey::ReadShareGroupStateSummary => run_in_turn(body, read_share_group_state_summary::handle),
+        ApiKey::StreamsGroupHeartbeat => run_in_turn(body, streams_group_heartbeat::handle),
+        ApiKey::StreamsGroupDescribe => run_in_turn(body, streams_group_describe::handle),
+        ApiKey::StreamsGroupTopologyDescriptionUpdate => {
+            run_in_turn(body, streams_group_topology_description_update::handle)
+        }
         key => DecodedRequest::Invalid(format!("{} has no handler", key.name())),
     }
 }

@@ -1,6 +1,6 @@
 //! IncrementalAlterConfigs (44), versions 0 and 1: changes individual settings of a topic, a group,
-//! a broker or all brokers. APPEND and SUBTRACT work on lists. APPEND ignores values that the list
-//! already contains.
+//! a broker or all brokers, and log levels. APPEND and SUBTRACT work on lists. APPEND ignores
+//! values that the list already contains.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -15,7 +15,7 @@ use settings::{Configs, Setting};
 
 use super::shared::{
     Refusal, RequestContext,
-    configs::missing_value,
+    configs::{BROKER_LOGGER, missing_value},
     error_fields,
     request_items::{duplicate_item, find_duplicates},
 };
@@ -49,6 +49,9 @@ async fn alter(
     resource: &AlterConfigsResource,
     validate_only: bool,
 ) -> Result<(), Refusal> {
+    if resource.resource_type == BROKER_LOGGER {
+        return context.alter_loggers(&resource.resource_name, &resource.configs, validate_only);
+    }
     let settings = resource.configs.iter().map(|config| config.name.as_str());
     let target =
         context.server.resource_to_alter(resource.resource_type, &resource.resource_name, settings)?;

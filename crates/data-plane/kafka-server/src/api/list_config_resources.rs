@@ -16,15 +16,11 @@ use kafka_wire::{
 
 use super::shared::{
     RequestContext,
-    configs::{BROKER, GROUP, TOPIC},
+    configs::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC},
 };
 
 /// The resource types that this broker supports.
-const EXISTING_TYPES: [i8; 3] = [TOPIC, BROKER, GROUP];
-
-/// `ConfigResource.Type` of broker loggers and client metrics. Kafka defines these types, but this
-/// broker has no such resources.
-const EMPTY_TYPES: [i8; 2] = [8, 16];
+const EXISTING_TYPES: [i8; 4] = [TOPIC, BROKER, BROKER_LOGGER, GROUP];
 
 /// First version that contains the requested types.
 const TYPES_SINCE: i16 = 1;
@@ -41,7 +37,7 @@ pub(super) async fn handle(
     if requested.is_empty() {
         requested = EXISTING_TYPES.into();
     }
-    if !requested.iter().all(|kind| EXISTING_TYPES.contains(kind) || EMPTY_TYPES.contains(kind)) {
+    if !requested.iter().all(|kind| EXISTING_TYPES.contains(kind) || *kind == CLIENT_METRICS) {
         response.error_code = ErrorCode::UNSUPPORTED_VERSION;
         return response;
     }
@@ -51,8 +47,8 @@ pub(super) async fn handle(
             let topics = state.topics().map(|topic| resource(TOPIC, topic.topic_name.as_str().to_owned()));
             response.config_resources.extend(topics);
         }
-        if requested.contains(&BROKER) {
-            let brokers = state.brokers().map(|broker| resource(BROKER, broker.broker_id.to_string()));
+        for kind in [BROKER, BROKER_LOGGER].into_iter().filter(|kind| requested.contains(kind)) {
+            let brokers = state.brokers().map(|broker| resource(kind, broker.broker_id.to_string()));
             response.config_resources.extend(brokers);
         }
         if requested.contains(&GROUP) {

@@ -66,6 +66,9 @@ mod share_fetch;
 mod share_group_describe;
 mod share_group_heartbeat;
 mod shared;
+mod streams_group_describe;
+mod streams_group_heartbeat;
+mod streams_group_topology_description_update;
 mod sync_group;
 mod txn_offset_commit;
 mod unregister_broker;
@@ -75,6 +78,6 @@ mod write_txn_markers;
 
 pub(super) use dispatch::start;
 pub(super) use shared::{
-    Client, RequestContext, configs::BROKER as BROKER_RESOURCE, join_pieces,
+    Client, Refusal, RequestContext, configs::BROKER as BROKER_RESOURCE, join_pieces,
     operations::NOT_REQUESTED as OPERATIONS_NOT_REQUESTED, topics::is_listed,
 };

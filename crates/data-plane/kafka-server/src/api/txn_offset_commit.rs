@@ -1,14 +1,15 @@
-//! TxnOffsetCommit (28), versions 0 to 5: stores a group's offsets, which become visible when a
+//! TxnOffsetCommit (28), versions 0 to 6: stores a group's offsets, which become visible when a
 //! transaction commits.
 //!
 //! The group's partition of `__consumer_offsets` must belong to the transaction. Clients add it
 //! with AddOffsetsToTxn before they send versions 0 to 4, and the transaction coordinator confirms
-//! this. Since version 5, the coordinator adds the partition (KIP-890).
+//! this. Since version 5, the coordinator adds the partition (KIP-890). Version 6 identifies topics
+//! by id (KIP-1319).
 
 use std::sync::Arc;
 
 use commit_log::{ProducerError, TransactionVersion};
-use common::{Offset, topic_name::CONSUMER_OFFSETS_TOPIC};
+use common::{Offset, TopicId, topic_name::CONSUMER_OFFSETS_TOPIC};
 use coordinator::{
     GroupError, ProducerId, Transaction,
     api::{CommittedTopic, OffsetCommitPartition, OffsetCommitTopic, TxnOffsetCommit},
@@ -36,6 +37,21 @@ const ADDS_OFFSETS_SINCE: i16 = 5;
 /// First version whose clients retry after COORDINATOR_LOAD_IN_PROGRESS.
 const LOADING_SINCE: i16 = 2;
 
+/// First version that identifies topics by id, and whose clients know STALE_MEMBER_EPOCH and
+/// GROUP_ID_NOT_FOUND.
+const TOPIC_IDS_SINCE: i16 = 6;
+
+impl RequestContext {
+    /// Returns the topic's name or id, depending on the version of TxnOffsetCommit.
+    pub(crate) fn committed_topic<'a>(&self, topic: &'a TxnOffsetCommitRequestTopic) -> TopicRef<'a> {
+        if self.version() >= TOPIC_IDS_SINCE {
+            TopicRef::Id(topic.topic_id)
+        } else {
+            TopicRef::Name(&topic.name)
+        }
+    }
+}
+
 pub(super) async fn handle(
     context: Arc<RequestContext>,
     request: TxnOffsetCommitRequest,
@@ -58,7 +74,7 @@ pub(super) async fn handle(
         },
         member_id: request.member_id.into(),
         group_instance_id: request.group_instance_id.map(Into::into),
-        generation_id_or_member_epoch: request.generation_id,
+        generation_id_or_member_epoch: request.generation_id_or_member_epoch,
         topics,
     };
     let deadline = Instant::now() + context.server.groups.commit_timeout();
@@ -70,7 +86,9 @@ pub(super) async fn handle(
     for partition in pending.filter(|partition| partition.error_code.is_none()) {
         let code = match (&committed, results.next()) {
             (Err(code), _) => *code,
-            (Ok(_), Some(result)) => result.result.as_ref().map_or_else(group_error, |()| ErrorCode::NONE),
+            (Ok(_), Some(result)) => {
+                result.result.as_ref().err().map_or(ErrorCode::NONE, |it| group_error(context.version(), it))
+            }
             (Ok(_), None) => ErrorCode::UNKNOWN_SERVER_ERROR,
         };
         partition.error_code = context.code_for_version(code);
@@ -84,13 +102,18 @@ fn prepare(
     context: &RequestContext,
     topic: TxnOffsetCommitRequestTopic,
 ) -> (TxnOffsetCommitResponseTopic, Option<OffsetCommitTopic>) {
-    let found = context.server.image.read(|state| state.topic(&topic.name).cloned());
+    let named = context.committed_topic(&topic);
+    let found = context.server.image.read(|state| match named {
+        TopicRef::Name(name) => state.topic(name).cloned(),
+        TopicRef::Id(id) => state.topic_by_id(TopicId(id)).cloned(),
+    });
+    let unknown = if found.is_some() { ErrorCode::UNKNOWN_TOPIC_OR_PARTITION } else { named.unknown_error() };
     let count = found.as_ref().map_or(0, |found| found.partitions.len());
     let (mut responses, mut partitions) = (Vec::new(), Vec::new());
     for partition in topic.partitions {
         let partition_index = partition.partition_index;
         let exists = usize::try_from(partition_index).is_ok_and(|index| index < count);
-        let error_code = if exists { ErrorCode::NONE } else { ErrorCode::UNKNOWN_TOPIC_OR_PARTITION };
+        let error_code = if exists { ErrorCode::NONE } else { unknown };
         responses.push(TxnOffsetCommitResponsePartition { partition_index, error_code });
         if exists {
             partitions.push(OffsetCommitPartition {
@@ -106,7 +129,10 @@ fn prepare(
         topic_id: Some(found.topic_id),
         partitions,
     });
-    (TxnOffsetCommitResponseTopic { name: topic.name, partitions: responses }, commit)
+    (
+        TxnOffsetCommitResponseTopic { name: topic.name, topic_id: topic.topic_id, partitions: responses },
+        commit,
+    )
 }
 
 /// Commits offsets after the transaction has been verified for the group's partition.
@@ -145,7 +171,7 @@ async fn commit_offsets(
             Err(error) => Err(error),
         };
         match committed {
-            Ok(committed) => return committed.map_err(|error| group_error(&error)),
+            Ok(committed) => return committed.map_err(|error| group_error(context.version(), &error)),
             // Another request or a marker has replaced the guard.
             Err(CoordinatorError::Producer(ProducerError::Unverified { .. })) => {}
             Err(CoordinatorError::Producer(ProducerError::TransactionEnding { .. })) => {
@@ -175,9 +201,11 @@ fn check_error(version: i16, code: ErrorCode) -> ErrorCode {
 }
 
 /// Returns the error code for a group coordinator error. Clients treat unexpected codes as fatal.
-fn group_error(error: &GroupError) -> ErrorCode {
+fn group_error(version: i16, error: &GroupError) -> ErrorCode {
     match error {
-        GroupError::GroupIdNotFound | GroupError::StaleMemberEpoch { .. } => ErrorCode::ILLEGAL_GENERATION,
+        GroupError::GroupIdNotFound | GroupError::StaleMemberEpoch { .. } if version < TOPIC_IDS_SINCE => {
+            ErrorCode::ILLEGAL_GENERATION
+        }
         GroupError::OffsetMemoryExhausted { .. } => ErrorCode::TRANSACTION_ABORTABLE,
         error => errors::from_group_error(error),
     }
@@ -201,7 +229,14 @@ mod tests {
     #[test]
     fn a_producer_can_continue_after_its_offsets_are_refused() {
         let exhausted = GroupError::OffsetMemoryExhausted { max: 1 };
-        assert_eq!(group_error(&exhausted), ErrorCode::TRANSACTION_ABORTABLE);
-        assert_eq!(group_error(&GroupError::GroupIdNotFound), ErrorCode::ILLEGAL_GENERATION);
+        assert_eq!(group_error(5, &exhausted), ErrorCode::TRANSACTION_ABORTABLE);
+    }
+
+    #[test]
+    fn only_version_6_has_the_errors_of_consumer_groups() {
+        let errors = [GroupError::GroupIdNotFound, GroupError::StaleMemberEpoch { requested: 1, current: 2 }];
+        let codes = |version| errors.each_ref().map(|error| group_error(version, error));
+        assert_eq!(codes(5), [ErrorCode::ILLEGAL_GENERATION; 2]);
+        assert_eq!(codes(6), [ErrorCode::GROUP_ID_NOT_FOUND, ErrorCode::STALE_MEMBER_EPOCH]);
     }
 }

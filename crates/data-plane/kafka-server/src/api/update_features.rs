@@ -1,6 +1,6 @@
 //! UpdateFeatures (57), versions 0 to 2: raises the feature level. The level can never be lowered,
-//! because the metadata may already contain changes that need it. `group.version` and
-//! `transaction.version` have only one level and cannot be changed.
+//! because the metadata may already contain changes that need it. Kafka's features, such as
+//! `group.version`, have only one level and cannot be changed.
 
 use std::sync::Arc;
 
@@ -18,11 +18,14 @@ use metadata_core::command::{FEATURE_LEVEL_INITIAL, FEATURE_LEVEL_MAX};
 use super::shared::{
     METADATA_WAIT, Refusal, RequestContext, error_fields,
     features::{FEATURE, FIXED_FEATURES},
+    request_items::find_duplicates,
 };
 use crate::errors;
 
 /// `FeatureUpdate.UpgradeType` of an upgrade.
 const UPGRADE: i8 = 1;
+
+const METADATA_VERSION: &str = "metadata.version";
 
 /// First version that returns one result for all features.
 const SINGLE_RESULT_SINCE: i16 = 2;
@@ -47,17 +50,8 @@ pub(super) async fn handle(
 
 async fn update(context: &RequestContext, request: &UpdateFeaturesRequest) -> Result<(), Refusal> {
     let server = &context.server;
-    let invalid = |message: String| Err(Refusal::new(ErrorCode::INVALID_REQUEST, message));
-    let [update] = request.feature_updates.as_slice() else {
-        let count = request.feature_updates.len();
-        return invalid(format!("the request contains {count} feature updates; send exactly one"));
-    };
     let current = server.image.read(metadata_core::State::feature_level);
-    let requested = (update.feature.as_str(), update.max_version_level);
-    if update.upgrade_type == UPGRADE && FIXED_FEATURES.contains(&requested) {
-        return Ok(());
-    }
-    let level = requested_level(update, current)?;
+    let Some(level) = check_updates(&request.feature_updates, current)? else { return Ok(()) };
     if request.validate_only {
         return Ok(());
     }
@@ -68,13 +62,39 @@ async fn update(context: &RequestContext, request: &UpdateFeaturesRequest) -> Re
     Ok(())
 }
 
+/// Checks all updates. Returns the requested feature level, if there is one.
+fn check_updates(updates: &[FeatureUpdateKey], current: u16) -> Result<Option<u16>, Refusal> {
+    let invalid = |message: String| Err(Refusal::new(ErrorCode::INVALID_REQUEST, message));
+    if updates.is_empty() {
+        return invalid("the request contains no feature updates".to_owned());
+    }
+    if let Some(feature) = find_duplicates(updates.iter().map(|update| update.feature.as_str())).first() {
+        return invalid(format!("the request contains `{feature:.100}` more than once"));
+    }
+    // `--release-version` sends all of Kafka's features. This one explains best why that fails.
+    if updates.iter().any(|update| update.feature == METADATA_VERSION) {
+        let message = format!(
+            "`{METADATA_VERSION}` and Kafka's release versions are not supported; raise `{FEATURE}` instead"
+        );
+        return Err(Refusal::new(ErrorCode::INVALID_UPDATE_VERSION, message));
+    }
+    let mut level = None;
+    for update in updates {
+        let requested = (update.feature.as_str(), update.max_version_level);
+        if update.upgrade_type != UPGRADE || !FIXED_FEATURES.contains(&requested) {
+            level = Some(requested_level(update, current)?);
+        }
+    }
+    Ok(level)
+}
+
 /// Returns the requested level if it is valid.
 fn requested_level(update: &FeatureUpdateKey, current: u16) -> Result<u16, Refusal> {
     let FeatureUpdateKey { feature, max_version_level, upgrade_type, allow_downgrade } = update;
     let refused = |message: String| Err(Refusal::new(ErrorCode::INVALID_UPDATE_VERSION, message));
     if feature != FEATURE {
         return refused(format!(
-            "`{feature}` cannot be set to {max_version_level}; only `{FEATURE}` can be raised"
+            "`{feature:.100}` cannot be set to {max_version_level}; only `{FEATURE}` can be raised"
         ));
     }
     if *upgrade_type != UPGRADE || *allow_downgrade {
@@ -95,6 +115,26 @@ fn requested_level(update: &FeatureUpdateKey, current: u16) -> Result<u16, Refus
 mod tests {
     use super::*;
     use crate::api::shared::features::level_number;
+
+    #[test]
+    fn several_updates_are_checked_together() {
+        let check = |updates: &[(&str, i16)]| {
+            let update = |&(feature, max_version_level): &(&str, i16)| FeatureUpdateKey {
+                feature: feature.to_owned(),
+                max_version_level,
+                upgrade_type: UPGRADE,
+                ..FeatureUpdateKey::default()
+            };
+            check_updates(&updates.iter().map(update).collect::<Vec<_>>(), 1).map_err(|it| it.message)
+        };
+        let (share, own) = (("share.version", 2), (FEATURE, level_number(FEATURE_LEVEL_MAX)));
+        assert_eq!(check(&[share, ("streams.version", 1)]), Ok(None));
+        assert_eq!(check(&[own, share]), Ok(Some(FEATURE_LEVEL_MAX)));
+        assert!(check(&[own, ("share.version", 3)]).unwrap_err().starts_with("`share.version` cannot"));
+        assert!(check(&[own, own]).unwrap_err().contains("more than once"));
+        let release = check(&[("kraft.version", 1), (METADATA_VERSION, 33), share]);
+        assert!(release.unwrap_err().contains("release versions are not supported"));
+    }
 
     #[test]
     fn level_can_be_raised_up_to_the_highest_supported_one() {

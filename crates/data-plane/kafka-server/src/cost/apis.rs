@@ -47,8 +47,9 @@ bounded!(
     AlterUserScramCredentialsRequest, ConsumerGroupHeartbeatRequest, CreateAclsRequest, DeleteAclsRequest,
     FindCoordinatorRequest, IncrementalAlterConfigsRequest, JoinGroupRequest, LeaveGroupRequest,
     OffsetCommitRequest, OffsetDeleteRequest, OffsetForLeaderEpochRequest, ProduceRequest,
-    ShareAcknowledgeRequest, ShareFetchRequest, ShareGroupHeartbeatRequest, SyncGroupRequest,
-    TxnOffsetCommitRequest, UpdateFeaturesRequest, WriteShareGroupStateRequest => {}
+    ShareAcknowledgeRequest, ShareFetchRequest, ShareGroupHeartbeatRequest, StreamsGroupHeartbeatRequest,
+    StreamsGroupTopologyDescriptionUpdateRequest, SyncGroupRequest, TxnOffsetCommitRequest,
+    UpdateFeaturesRequest, WriteShareGroupStateRequest => {}
 );
 
 // The same, but the handler prepares a call for each item.
@@ -98,6 +99,7 @@ macro_rules! description {
 description!(DescribeGroupsRequest, 512, UNKNOWN_STATE_BYTES, |it| distinct(&mut it.groups));
 description!(ConsumerGroupDescribeRequest, 512, UNKNOWN_STATE_BYTES, |it| distinct(&mut it.group_ids));
 description!(ShareGroupDescribeRequest, 512, UNKNOWN_STATE_BYTES, |it| distinct(&mut it.group_ids));
+description!(StreamsGroupDescribeRequest, 512, UNKNOWN_STATE_BYTES, |it| distinct(&mut it.group_ids));
 description!(DescribeTransactionsRequest, CALL_BYTES / 2, UNKNOWN_STATE_BYTES, |it| {
     distinct(&mut it.transactional_ids);
 });

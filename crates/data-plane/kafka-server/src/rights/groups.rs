@@ -117,7 +117,11 @@ impl Guarded for DeleteGroupsRequest {
         let (allowed, denied): (Vec<_>, Vec<_>) =
             self.groups_names.into_iter().partition(|id| guard.group(Operation::Delete, id));
         self.groups_names = allowed;
-        let refused = |group_id| DeletableGroupResult { group_id, error_code: DENIED };
+        let refused = |group_id| DeletableGroupResult {
+            group_id,
+            error_code: DENIED,
+            error_message: Some("missing Delete permission on the group".to_owned()),
+        };
         let refused: Vec<_> = denied.into_iter().map(refused).collect();
         Verdict::Allowed(self, Box::new(|response, _| response.results.extend(refused)))
     }

@@ -7,6 +7,7 @@
 //!   exists.
 //! - Fetch and OffsetCommit call [`RequestContext::check_topics`] themselves, and Produce calls
 //!   [`check_write_permission`], because they process their partitions one by one.
+//! - StreamsGroupHeartbeat calls [`check_topology`], because only the coordinator knows the topics.
 //! - The permissions and error codes are those of Kafka.
 
 mod acls;
@@ -18,6 +19,7 @@ mod named_topic;
 mod produce;
 mod share_groups;
 mod share_states;
+mod streams_groups;
 mod topics;
 mod transactions;
 
@@ -28,7 +30,7 @@ use kafka_wire::Request;
 use metadata_core::State;
 use uuid::Uuid;
 
-pub(crate) use self::{named_topic::NamedTopic, produce::check_write_permission};
+pub(crate) use self::{named_topic::NamedTopic, produce::check_write_permission, streams_groups::check_topology};
 use crate::api::RequestContext;
 
 /// A request whose permissions are checked.
@@ -158,6 +160,11 @@ mod tests {
             ApiKey::TxnOffsetCommit => "Write on the transactional id, Read on the group and the topics",
             ApiKey::EndTxn => "Write on the transactional id",
             ApiKey::ShareGroupHeartbeat => "Read on the group, Describe on the topics",
+            ApiKey::StreamsGroupHeartbeat => {
+                "Read on the group, Describe on all topics of the topology; to create internal topics, also Create"
+            }
+            ApiKey::StreamsGroupDescribe => "Describe on the group and all topics of its topology",
+            ApiKey::StreamsGroupTopologyDescriptionUpdate => "Read on the group",
             ApiKey::ShareGroupDescribe => "Describe on the group and its topics",
             ApiKey::DescribeShareGroupOffsets => "Describe on the groups and the topics",
             ApiKey::DeleteShareGroupOffsets => "Delete on the group, Read on the topics",

@@ -141,7 +141,7 @@ impl Guarded for CreateTopicsRequest {
             Box::new(|response, guard| {
                 for topic in response.topics.iter_mut().filter(|topic| topic.error_code.is_none()) {
                     // As in Kafka, the client can create the topic, but cannot see its settings.
-                    if !guard.topic(Operation::DescribeConfigs, &topic.name) {
+                    if !guard.permissions().sees_configs(&topic.name) {
                         topic.topic_config_error_code = DENIED;
                         (topic.num_partitions, topic.replication_factor, topic.configs) = (-1, -1, None);
                     }

@@ -1,6 +1,6 @@
 //! APIs for transactions.
 
-use access::{Operation, ResourceType, binding::CLUSTER_NAME};
+use access::{Operation, ResourceType, binding::CLUSTER_NAME, operations::Read};
 use kafka_wire::{
     ErrorCode,
     messages::{
@@ -97,6 +97,7 @@ impl Guarded for TxnOffsetCommitRequest {
     fn guard(mut self, guard: &Guard<'_>) -> Verdict<Self> {
         let refuse = |topic: TxnOffsetCommitRequestTopic, error_code| TxnOffsetCommitResponseTopic {
             name: topic.name,
+            topic_id: topic.topic_id,
             partitions: topic
                 .partitions
                 .into_iter()
@@ -112,10 +113,14 @@ impl Guarded for TxnOffsetCommitRequest {
                 ..TxnOffsetCommitResponse::default()
             });
         }
-        let (allowed, denied): (Vec<_>, Vec<_>) =
-            self.topics.into_iter().partition(|topic| guard.topic(Operation::Read, &topic.name));
-        self.topics = allowed;
-        let refused: Vec<_> = denied.into_iter().map(|topic| refuse(topic, TOPIC_DENIED)).collect();
+        let mut refused = Vec::new();
+        for topic in std::mem::take(&mut self.topics) {
+            let named = guard.context.committed_topic(&topic);
+            match guard.context.check_topic::<Read>(named).err() {
+                None => self.topics.push(topic),
+                Some(error_code) => refused.push(refuse(topic, error_code)),
+            }
+        }
         Verdict::Allowed(self, Box::new(|response, _| response.topics.extend(refused)))
     }
 }

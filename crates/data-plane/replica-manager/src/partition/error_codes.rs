@@ -39,7 +39,9 @@ fn from_refused_batch(refused: &RejectedBatch) -> ErrorCode {
             InvalidBatch::TooLarge { .. } | InvalidBatch::DecompressedTooLarge { .. } => {
                 ErrorCode::MESSAGE_TOO_LARGE
             }
-            InvalidBatch::Malformed(_) | InvalidBatch::NullKeys(_) => ErrorCode::INVALID_RECORD,
+            InvalidBatch::Malformed(_)
+            | InvalidBatch::NullKeys(_)
+            | InvalidBatch::DecompressedRecordTooLarge { .. } => ErrorCode::INVALID_RECORD,
             InvalidBatch::Timestamp { .. } => ErrorCode::INVALID_TIMESTAMP,
         },
         RejectedBatch::Producer(refused) => from_producer_error(*refused),

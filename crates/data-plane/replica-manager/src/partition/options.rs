@@ -27,10 +27,13 @@ pub(super) fn log_options(config: &TopicConfig, tail_bytes: usize) -> LogOptions
         max_bytes,
         // A compaction must be able to read the batch, even after a delete horizon has enlarged it.
         max_decompressed_bytes: decompressed_bytes.min(buffer_bytes_max() / 2),
+        max_decompressed_record_bytes: config
+            .max_decompressed_message_bytes
+            .map_or(usize::MAX, |bytes| usize::try_from(bytes).unwrap_or(usize::MAX)),
         timestamp_type,
         timestamp_before_max_ms: config.message_timestamp_before_max_ms,
         timestamp_after_max_ms: config.message_timestamp_after_max_ms,
-        records: if config.cleanup_policy.compact { RecordCheck::Keys } else { RecordCheck::Header },
+        records: record_check(config),
     };
     let flush = match config.flush_policy {
         topic_config::FlushPolicy::Ack => FlushPolicy::Ack,
@@ -47,6 +50,17 @@ pub(super) fn log_options(config: &TopicConfig, tail_bytes: usize) -> LogOptions
         tail_bytes,
         rules,
         ..LogOptions::default()
+    }
+}
+
+/// Returns the parts of a client's batch that the topic's settings make the leader validate.
+pub(super) fn record_check(config: &TopicConfig) -> RecordCheck {
+    if config.cleanup_policy.compact {
+        RecordCheck::Keys
+    } else if config.max_decompressed_message_bytes.is_some() {
+        RecordCheck::Records
+    } else {
+        RecordCheck::Header
     }
 }
 

@@ -16,7 +16,7 @@ use coordinator::{
 };
 use http_api::{
     Problem,
-    groups::{AssignedTopic, GroupInfo, GroupMember, GroupOffset, GroupSummary},
+    groups::{AssignedTopic, GroupInfo, GroupMember, GroupOffset, GroupSummary, StreamsStatus},
     paths,
 };
 use http_server::{PathParams, ProblemResponse, QueryParams};
@@ -26,7 +26,7 @@ use serde::Deserialize;
 use tokio::time::Instant;
 use utoipa::IntoParams;
 
-use super::{blocked, lag, requests, shared_offsets, state_text, workers};
+use super::{blocked, lag, requests, shared_offsets, state_text, streams, workers};
 use crate::{context::Context, forward::CoordinatorRequest};
 
 /// Maximum number of partitions for which the time lag is exact. Very large groups report a lower
@@ -49,8 +49,8 @@ pub(crate) struct DescribeQuery {
 /// Describe a group
 ///
 /// `stateText` describes what the group is doing and which members it waits for. `lag` is measured
-/// in records and `lagMs` in milliseconds. `explanation` gives the reason for high lag. Topics that
-/// the user may not see are omitted.
+/// in records and `lagMs` in milliseconds. `explanation` gives the reason for high lag, or for a
+/// streams group that is not ready. Topics that the user may not see are omitted.
 #[utoipa::path(
     get,
     path = paths::GROUP,
@@ -76,8 +76,13 @@ pub(crate) async fn describe(
         offsets.retain(|topic| permissions.sees(ResourceType::Topic, topic.name.as_str()));
         let deadline = Instant::now() + PROGRESS_TIMEOUT;
         let progress = load_progress(&context, &permissions, &group_id, &group, offsets, deadline);
-        let (members, offsets) = progress.await?;
-        Ok(Json(info(&context, &group_id, group, members, offsets).await).into_response())
+        let (mut members, offsets) = progress.await?;
+        let statuses = if group.group_type == GroupType::Streams {
+            streams::load_details(&context, &permissions, &group_id, &mut members).await?
+        } else {
+            Vec::new()
+        };
+        Ok(Json(info(&context, &group_id, group, members, offsets, statuses).await).into_response())
     };
     Ok(coordinator_request.run(local).await?)
 }
@@ -130,6 +135,7 @@ async fn info(
     group: GroupDescription,
     members: Vec<GroupMember>,
     mut offsets: Vec<GroupOffset>,
+    statuses: Vec<StreamsStatus>,
 ) -> GroupInfo {
     let state_text = state_text::describe(&group);
     lag::fill_in(context, &mut offsets, TIME_LAG_PARTITIONS_MAX).await;
@@ -158,6 +164,7 @@ async fn info(
         lag: offsets.iter().filter_map(|offset| offset.lag).sum(),
         offsets,
         workers,
+        statuses,
         explanation: None,
     };
     info.explanation = Some(match blocked {
@@ -182,6 +189,7 @@ pub(super) fn to_members(members: Vec<MemberDescription>, permissions: &Permissi
             client_id: member.client_id,
             client_host: member.client_host,
             assignment: assignment.collect(),
+            streams: None,
         }
     });
     members.collect()

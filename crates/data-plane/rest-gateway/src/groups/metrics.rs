@@ -11,7 +11,7 @@ use std::{
     time::Duration,
 };
 
-use coordinator::GroupId;
+use coordinator::{GroupId, GroupState};
 use coordinator_runtime::GroupSurvey;
 use prometheus_client::{
     collector::Collector,
@@ -40,6 +40,15 @@ const SHARED_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long to wait for the coordinators.
 const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// The states of streams groups, with the labels of Kafka's metric.
+const STREAMS_STATES: [(GroupState, &str); 5] = [
+    (GroupState::Empty, "empty"),
+    (GroupState::NotReady, "not_ready"),
+    (GroupState::Assigning, "assigning"),
+    (GroupState::Reconciling, "reconciling"),
+    (GroupState::Stable, "stable"),
+];
+
 /// Group metrics as of the last scrape. Clones share their values.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct GroupMetrics {
@@ -55,6 +64,8 @@ pub(crate) struct GroupMetrics {
 struct GroupSnapshot {
     /// Number of groups. `None` if a coordinator on this broker did not respond.
     groups: Option<usize>,
+    /// Number of streams groups in each of [`STREAMS_STATES`]. `None` if `groups` is.
+    streams_groups: Option<[usize; STREAMS_STATES.len()]>,
     members: (Vec<(GroupId, usize)>, usize),
     topics: (Vec<LagSeries>, usize),
     partitions: (Vec<LagSeries>, usize),
@@ -117,11 +128,13 @@ impl GroupMetrics {
         }
         let GroupSurvey { groups, is_complete } = context.groups.survey(true, COORDINATOR_TIMEOUT).await;
         let count = is_complete.then_some(groups.len());
+        let in_state = |(state, _)| groups.iter().filter(|group| group.streams_state == Some(state)).count();
+        let streams_groups = is_complete.then(|| STREAMS_STATES.map(in_state));
         let mut groups: Vec<_> = groups.into_iter().map(GroupProgress::from).collect();
         progress::load_shared(context, &mut groups, SHARED_TIMEOUT).await;
         let table = LagTable::measure(context, &groups, TIME_LAG_READS_MAX).await;
         let summarize = move || GroupSnapshot::new(count, &groups, |position| table.lag_of(position));
-        let snapshot = blocking::run(summarize).await;
+        let snapshot = GroupSnapshot { streams_groups, ..blocking::run(summarize).await };
         *self.snapshot.lock().unwrap_or_else(PoisonError::into_inner) = snapshot;
         self.refreshes.fetch_add(1, Ordering::Relaxed);
     }
@@ -250,6 +263,13 @@ impl Collector for GroupMetrics {
         if let Some(count) = snapshot.groups {
             let groups = encoder.encode_descriptor("dmq_consumer_groups", help, None, MetricType::Gauge)?;
             ConstGauge::new(count as u64).encode(groups)?;
+        }
+        if let Some(counts) = snapshot.streams_groups {
+            let name = "kafka_server_group_coordinator_metrics_streams_group_count";
+            let help = "Streams groups that this broker coordinates, by state";
+            let series = STREAMS_STATES.into_iter().zip(counts);
+            let series = series.map(|((_, state), count)| ([("state", state)], count as u64));
+            encode_family(&mut encoder, name, help, series)?;
         }
         let members = snapshot.members.0.iter();
         let members = members.map(|(group, members)| ([("consumergroup", group.as_str())], *members as u64));

@@ -3,7 +3,8 @@
 //! | request | file |
 //! |---|---|
 //! | `GET /api/v1/groups` | [`list`], with [`total_lag`] |
-//! | `GET /api/v1/groups/{group}` | [`describe`], with [`state_text`], [`lag`] and [`workers`] |
+//! | `GET /api/v1/groups/{group}` | [`describe`], with [`state_text`], [`lag`], [`workers`] |
+//! | the same for a streams group | [`streams`] |
 //! | `POST /api/v1/groups/{group}/offsets` | [`reset`] |
 //! | `DELETE /api/v1/groups/{group}` | [`delete`] |
 //! | `POST /api/v1/groups/{group}/poll` | [`poll`]; waiting polls queue in [`wait_queue`] |
@@ -44,6 +45,7 @@ mod sender;
 mod shared_offsets;
 mod start;
 mod state_text;
+mod streams;
 mod total_lag;
 mod wait_queue;
 mod workers;

@@ -71,6 +71,7 @@ const ATTEMPT_PAUSE: Duration = Duration::from_millis(20);
     request_body = PollRequest,
     responses(
         (status = 200, body = PollResponse, description = "The records, or none after `maxWaitMs`"),
+        (status = 400, description = "The request is invalid, or the group is a streams group", body = Problem, content_type = "application/problem+json"),
         (status = 404, description = "The topic does not exist", body = Problem, content_type = "application/problem+json"),
         (status = 409, description = "The group is a consumer group with members", body = Problem, content_type = "application/problem+json"),
         (status = 416, description = "The group's offset does not exist; reset the group", body = Problem, content_type = "application/problem+json"),

@@ -156,6 +156,7 @@ pub(super) fn to_members(
                 .into_iter()
                 .map(|(topic, partitions)| AssignedTopic { topic, partitions })
                 .collect(),
+            streams: None,
         }
     });
     members.collect()

@@ -96,6 +96,9 @@ async fn start_at_coordinator(
     });
     let partitions: Vec<TopicPartition> = partitions.collect();
     let committed = match load_group(context, group_id).await {
+        Ok((group, _)) if group.group_type == GroupType::Streams => {
+            return Err(super::streams::cannot_join(group_id));
+        }
         Ok((group, _)) if group.group_type != GroupType::Share && group.state != GroupState::Empty => {
             return Err(requests::not_empty(group_id));
         }

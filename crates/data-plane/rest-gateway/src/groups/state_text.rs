@@ -1,6 +1,6 @@
 //! Describes the state of a group in a sentence.
 
-use coordinator::{GroupState, api::GroupDescription};
+use coordinator::{GroupState, GroupType, api::GroupDescription};
 use explain::text::{duration, names};
 
 /// Describes what the group is doing, for how long, and which members it waits for.
@@ -15,7 +15,11 @@ pub(super) fn describe(group: &GroupDescription) -> String {
             format!("rebalancing for {age}{waiting} to send or fetch assignments")
         }
         GroupState::Assigning => format!("computing a new assignment for {age}"),
+        GroupState::Reconciling if group.group_type == GroupType::Streams => {
+            format!("moving tasks for {age}{waiting} to revoke tasks")
+        }
         GroupState::Reconciling => format!("moving partitions for {age}{waiting} to revoke partitions"),
+        GroupState::NotReady => format!("not ready for {age}"),
         GroupState::Dead => "the group does not exist".to_owned(),
     }
 }
@@ -30,8 +34,6 @@ fn waiting_for(group: &GroupDescription) -> String {
 
 #[cfg(test)]
 mod tests {
-    use coordinator::GroupType;
-
     use super::*;
 
     fn group(state: GroupState, state_age_ms: i64, waiting_for: &[&str]) -> GroupDescription {

@@ -7,11 +7,14 @@ use kafka_wire::{
     schema::{BodyCodec, Schema},
 };
 
-use super::{fingerprint::Fingerprint, share_groups};
+use super::{fingerprint::Fingerprint, share_groups, streams_groups};
 use crate::{Limits, Target, nothing_to_repair};
 
-/// Messages of all APIs and versions, encoded by another implementation.
-const GOLDENS: &str = include_str!("../../../../protocol/kafka-wire/tests/golden/messages.txt");
+/// Messages of all APIs and versions, encoded by other implementations.
+const GOLDENS: &str = concat!(
+    include_str!("../../../../protocol/kafka-wire/tests/golden/messages.txt"),
+    include_str!("../../../../protocol/kafka-wire/tests/golden/newer-messages.txt"),
+);
 
 const FRAME_BYTES_MAX: usize = 16 << 10;
 
@@ -137,7 +140,7 @@ fn bodies() -> Vec<Vec<u8>> {
     let goldens = goldens().map(|(index, _, version, is_request, body)| {
         [&[index, version, u8::from(!is_request)][..], &body].concat()
     });
-    goldens.chain(share_groups::bodies()).collect()
+    goldens.chain(share_groups::bodies()).chain(streams_groups::bodies()).collect()
 }
 
 /// One request for each version of each API, and an input with several requests.

@@ -14,6 +14,7 @@ mod protobuf;
 mod recovery;
 mod replication;
 mod share_groups;
+mod streams_groups;
 
 use crate::Target;
 

@@ -63,7 +63,7 @@ pub(super) fn bodies() -> Vec<Vec<u8>> {
 }
 
 /// Encodes a target input: the API index, the version, the request/response selector and the body.
-fn body<R: Request>(version: u8, request: &R) -> Vec<u8> {
+pub(super) fn body<R: Request>(version: u8, request: &R) -> Vec<u8> {
     let (api, _) = (0..).zip(SCHEMAS).find(|(_, schema)| schema.key == R::KEY).expect("the API has a schema");
     let written = request.write_body(vec![api, version, 0], version.into());
     written.expect("the message can be encoded in its version").0

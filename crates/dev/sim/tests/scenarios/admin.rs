@@ -42,6 +42,8 @@ use crate::support::{
 
 const TOPIC: i8 = 2;
 const BROKER: i8 = 4;
+const BROKER_LOGGER: i8 = 8;
+const CLIENT_METRICS: i8 = 16;
 const GROUP: i8 = 32;
 
 /// The values of `AlterConfigOp.OpType`.
@@ -280,6 +282,47 @@ fn invalid_settings_are_refused_with_name_value_and_reason() {
 }
 
 #[test]
+fn client_metrics_are_refused_by_their_name() {
+    scenario(async |cluster| {
+        let cluster = TestCluster::new(cluster, &[]).await;
+        let (code, message) = cluster.alter_configs(CLIENT_METRICS, "all", &[("metrics", SET, "*")]).await;
+        assert_eq!(code, ErrorCode::INVALID_REQUEST);
+        assert_eq!(message, "client metrics (KIP-714) are not supported");
+    });
+}
+
+#[test]
+fn the_directories_of_a_cordoned_broker_are_cordoned() {
+    scenario(async |cluster| {
+        let cluster = TestCluster::new(cluster, &[]).await;
+        for (operation, is_cordoned) in [(SET, true), (DELETE, false)] {
+            let altered =
+                cluster.alter_configs(BROKER, "101", &[("cordoned.log.dirs", operation, "*")]).await;
+            assert_eq!(altered, (ErrorCode::NONE, String::new()));
+            let described = cluster.call(&DescribeLogDirsRequest::default()).await;
+            assert_eq!(described.results[0].is_cordoned, is_cordoned);
+        }
+    });
+}
+
+#[test]
+fn a_broker_checks_the_cluster_and_the_node_that_a_client_expects() {
+    scenario(async |cluster| {
+        let cluster = TestCluster::new(cluster, &[]).await;
+        let cluster_id = cluster.call(&MetadataRequest::default()).await.cluster_id;
+        for (node_id, expected) in [(101, ErrorCode::NONE), (102, ErrorCode::REBOOTSTRAP_REQUIRED)] {
+            let request = ApiVersionsRequest {
+                client_software_name: "test".into(),
+                client_software_version: "1".into(),
+                cluster_id: cluster_id.clone(),
+                node_id,
+            };
+            assert_eq!(cluster.call(&request).await.error_code, expected);
+        }
+    });
+}
+
+#[test]
 fn group_settings_override_broker_settings_within_limits() {
     scenario(async |cluster| {
         let cluster = TestCluster::new(cluster, &["group.consumer.session.timeout.ms=46000"]).await;
@@ -290,7 +333,8 @@ fn group_settings_override_broker_settings_within_limits() {
         let names: Vec<_> =
             cluster.describe_configs(GROUP, "billing").await.into_iter().map(|it| it.name).collect();
         assert_eq!(names[..2], ["consumer.heartbeat.interval.ms", session]);
-        assert!(names[2..].iter().all(|name| name.starts_with("errors.") || name.starts_with("share.")));
+        let prefixes = ["errors.", "share.", "streams."];
+        assert!(names[2..].iter().all(|name| prefixes.iter().any(|prefix| name.starts_with(prefix))));
 
         let success = (ErrorCode::NONE, String::new());
         assert_eq!(cluster.alter_configs(GROUP, "billing", &[(session, SET, "50000")]).await, success);
@@ -307,10 +351,10 @@ fn group_settings_override_broker_settings_within_limits() {
             "`consumer.session.timeout.ms` is 60001; it must be at most 60000, which is \
              `group.consumer.max.session.timeout.ms`"
         );
-        let (code, message) = alter("billing", &[("streams.session.timeout.ms", SET, "50000")]).await;
+        let (code, message) = alter("billing", &[("streams.session.timeout", SET, "50000")]).await;
         assert_eq!(
             (code, message.as_str()),
-            (ErrorCode::INVALID_CONFIG, "unknown group setting `streams.session.timeout.ms`")
+            (ErrorCode::INVALID_CONFIG, "unknown group setting `streams.session.timeout`")
         );
         assert_eq!(alter("", &[(session, SET, "50000")]).await.0, ErrorCode::INVALID_REQUEST);
         // A broker setting cannot exclude the existing value of a group.
@@ -509,8 +553,11 @@ fn new_partitions_are_created_on_the_requested_brokers() {
 fn features_are_listed_and_cannot_be_downgraded() {
     scenario(async |cluster| {
         let cluster = TestCluster::new(cluster, &[]).await;
-        let versions =
-            ApiVersionsRequest { client_software_name: "test".into(), client_software_version: "1".into() };
+        let versions = ApiVersionsRequest {
+            client_software_name: "test".into(),
+            client_software_version: "1".into(),
+            ..Default::default()
+        };
         let response = cluster.call(&versions).await;
         let supported = response.supported_features.iter().find(|it| it.name == "dmq.feature.level").unwrap();
         let finalized = response.finalized_features.iter().find(|it| it.name == supported.name).unwrap();
@@ -614,14 +661,15 @@ fn resources_with_settings_are_listed() {
             )
         };
         let (orders, broker) = ((TOPIC, "orders".to_owned()), (BROKER, "101".to_owned()));
-        assert_eq!(list(&[]).await, (ErrorCode::NONE, vec![orders.clone(), broker.clone()]));
+        let loggers = (BROKER_LOGGER, "101".to_owned());
+        assert_eq!(list(&[]).await, (ErrorCode::NONE, vec![orders.clone(), broker.clone(), loggers.clone()]));
         let set =
             cluster.alter_configs(GROUP, "billing", &[("consumer.session.timeout.ms", SET, "50000")]).await;
         assert!(set.0.is_none(), "{set:?}");
         let billing = (GROUP, "billing".to_owned());
         assert_eq!(list(&[GROUP]).await, (ErrorCode::NONE, vec![billing.clone()]));
-        assert_eq!(list(&[]).await, (ErrorCode::NONE, vec![orders.clone(), broker, billing]));
-        assert_eq!(list(&[TOPIC, 16]).await, (ErrorCode::NONE, vec![orders]));
+        assert_eq!(list(&[]).await, (ErrorCode::NONE, vec![orders.clone(), broker, loggers, billing]));
+        assert_eq!(list(&[TOPIC, CLIENT_METRICS]).await, (ErrorCode::NONE, vec![orders]));
         assert_eq!(list(&[3]).await, (ErrorCode::UNSUPPORTED_VERSION, vec![]));
     });
 }

@@ -548,7 +548,7 @@ fn an_unsupported_api_versions_request_returns_the_supported_versions() {
         assert_eq!(frame[..4], 5_i32.to_be_bytes());
         let response = <ApiVersionsResponse as kafka_wire::Message>::from_body(&frame.slice(4..), 0).unwrap();
         assert_eq!(response.error_code, ErrorCode::UNSUPPORTED_VERSION);
-        assert_eq!(response.api_keys, [ApiVersion { api_key: 18, min_version: 0, max_version: 4 }]);
+        assert_eq!(response.api_keys, [ApiVersion { api_key: 18, min_version: 0, max_version: 5 }]);
         // The connection remains open.
         let metadata = client.call(9, &MetadataRequest { topics: None, ..MetadataRequest::default() }).await;
         assert_eq!(metadata.topics[0].name.as_deref(), Some("orders"));

@@ -31,6 +31,7 @@ mod schema_owner;
 mod share_groups;
 mod simulator;
 mod stale_metadata;
+mod streams_groups;
 mod support;
 mod throttle;
 mod tombstones;

@@ -13,8 +13,10 @@ use kafka_client::{
 use kafka_wire::{
     ErrorCode,
     messages::{
-        DescribeTransactionsRequest, InitProducerIdRequest, OffsetFetchRequest, WriteTxnMarkersRequest,
+        DescribeTransactionsRequest, EndTxnRequest, InitProducerIdRequest, OffsetFetchRequest,
+        TxnOffsetCommitRequest, WriteTxnMarkersRequest,
         offset_fetch::{OffsetFetchRequestGroup, OffsetFetchRequestTopics},
+        txn_offset_commit::{TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic},
         write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic},
     },
 };
@@ -160,6 +162,41 @@ fn offsets_are_committed_with_the_transaction() {
             broker.stop().await;
         });
     }
+}
+
+#[test]
+fn offsets_are_committed_by_topic_id() {
+    scenario(async |cluster| {
+        let broker = start(cluster).await;
+        // The library waits until the coordinator is ready.
+        producer(&broker, 2, NO_TIMEOUT).await;
+        let describe = DescribeTransactionsRequest { transactional_ids: vec!["copier".into()] };
+        let current = broker.call(0, &describe).await.transaction_states.remove(0);
+        let (producer_id, producer_epoch) = (current.producer_id, current.producer_epoch);
+        let partition = TxnOffsetCommitRequestPartition { committed_offset: 5, ..Default::default() };
+        let ids = [uuid::Uuid::from_u128(7), id_of_topic(cluster, "orders").await];
+        let topic = |topic_id| TxnOffsetCommitRequestTopic {
+            topic_id,
+            partitions: vec![partition.clone()],
+            ..Default::default()
+        };
+        let commit = TxnOffsetCommitRequest {
+            transactional_id: "copier".into(),
+            group_id: "g".into(),
+            producer_id,
+            producer_epoch,
+            topics: ids.map(topic).into(),
+            ..TxnOffsetCommitRequest::default()
+        };
+        let topics = broker.call(6, &commit).await.topics;
+        let results: Vec<_> = topics.iter().map(|it| (it.topic_id, it.partitions[0].error_code)).collect();
+        assert_eq!(results, [(ids[0], ErrorCode::UNKNOWN_TOPIC_ID), (ids[1], ErrorCode::NONE)]);
+        let end =
+            EndTxnRequest { transactional_id: "copier".into(), producer_id, producer_epoch, committed: true };
+        assert_eq!(broker.call(5, &end).await.error_code, ErrorCode::NONE);
+        eventually("the offset is visible", async || stable_offset(&broker).await == Some(5)).await;
+        broker.stop().await;
+    });
 }
 
 #[test]

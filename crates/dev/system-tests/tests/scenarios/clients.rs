@@ -2,6 +2,7 @@
 //! own in `scripts/compat/suites`. Each script starts its own cluster.
 
 mod schema_formats;
+mod streams_judge;
 
 use crate::scripts::{directory, run_with_dmq};
 
@@ -63,8 +64,8 @@ mod suites {
     }
 
     tests!(
-        run: librdkafka, confluent_kafka, franz_go, kafka_python, aiokafka, kafkajs, java, registry_js, registry_go,
-        registry_clients
+        run: librdkafka, confluent_kafka, franz_go, kafka_python, aiokafka, kafkajs, java, streams, registry_js,
+        registry_go, registry_clients
     );
 
     #[test]

@@ -1,7 +1,7 @@
 //! The Kafka release, the APIs and the records for which code is generated.
 
 /// The Kafka release whose schemas are used.
-pub(super) const KAFKA_VERSION: &str = "4.3.0";
+pub(super) const KAFKA_VERSION: &str = "4.4.0";
 
 /// The APIs that the broker supports.
 pub(super) const APIS: &[&str] = &[
@@ -72,6 +72,9 @@ pub(super) const APIS: &[&str] = &[
     "DescribeShareGroupOffsets",
     "AlterShareGroupOffsets",
     "DeleteShareGroupOffsets",
+    "StreamsGroupHeartbeat",
+    "StreamsGroupDescribe",
+    "StreamsGroupTopologyDescriptionUpdate",
 ];
 
 /// The internal topics whose records the broker reads or writes.
@@ -106,7 +109,7 @@ pub(super) struct InternalTopic {
     pub(super) records: &'static [&'static str],
 }
 
-/// Classic groups, offsets, KIP-848 groups and share groups.
+/// Classic groups, offsets, KIP-848 groups, share groups and streams groups.
 const GROUP_RECORDS: &[&str] = &[
     "LegacyOffsetCommit",
     "OffsetCommit",
@@ -124,4 +127,10 @@ const GROUP_RECORDS: &[&str] = &[
     "ShareGroupTargetAssignmentMember",
     "ShareGroupCurrentMemberAssignment",
     "ShareGroupStatePartitionMetadata",
+    "StreamsGroupMetadata",
+    "StreamsGroupMemberMetadata",
+    "StreamsGroupTargetAssignmentMetadata",
+    "StreamsGroupTargetAssignmentMember",
+    "StreamsGroupCurrentMemberAssignment",
+    "StreamsGroupTopology",
 ];

@@ -72,6 +72,18 @@ const OWN_FIELDS: &[(&str, &str, &str)] = &[
             "ignorable": true}"#,
     ),
     (
+        "StreamsGroupMemberMetadataValue",
+        "StreamsGroupMemberMetadataValue",
+        r#"{"name": "OwnerDigest", "type": "int64", "versions": "0+", "taggedVersions": "0+", "tag": 1000,
+            "ignorable": true}"#,
+    ),
+    (
+        "StreamsGroupTopologyValue",
+        "StreamsGroupTopologyValue",
+        r#"{"name": "OwnerDigest", "type": "int64", "versions": "0+", "taggedVersions": "0+", "tag": 1000,
+            "ignorable": true}"#,
+    ),
+    (
         "ShareSnapshotValue",
         "ShareSnapshotValue",
         r#"{"name": "OwnerDigest", "type": "int64", "versions": "0+", "taggedVersions": "0+", "tag": 1000,
@@ -89,6 +101,13 @@ const OWN_FIELDS: &[(&str, &str, &str)] = &[
         "InitializeShareGroupStateRequest",
         r#"{"name": "IsAdministrator", "type": "bool", "versions": "0+", "taggedVersions": "0+", "tag": 1001,
             "ignorable": true}"#,
+    ),
+    // The member that has asked a streams group to stop. Kafka forgets it in a failover.
+    (
+        "StreamsGroupMetadataValue",
+        "StreamsGroupMetadataValue",
+        r#"{"name": "ShutdownRequestedBy", "type": "string", "versions": "0+", "taggedVersions": "0+",
+            "tag": 1000, "ignorable": true}"#,
     ),
     // Kafka has the expiry only in version 1, which has no tagged fields for the owner.
     (

@@ -38,6 +38,8 @@ pub enum Part {
     Suites,
     /// The schema formats next to their reference implementations, with 100,000 pairs for Avro
     SchemaFormats,
+    /// Partition counts and assignments of streams groups next to Kafka's, with 100,000 cases each
+    StreamsJudge,
     /// The migration from a secured Apache Kafka, and back
     Migration,
     /// `cargo install` and all Linux packages
@@ -64,9 +66,9 @@ impl Part {
 /// Returns an error if a part fails, after all others have run.
 pub fn run(parts: &[Part]) -> Result<(), String> {
     let parts = if parts.is_empty() { Part::value_variants() } else { parts };
-    let needs_clients = parts
-        .iter()
-        .any(|part| matches!(part, Part::S3 | Part::Suites | Part::SchemaFormats | Part::Migration));
+    let needs_clients = parts.iter().any(|part| {
+        matches!(part, Part::S3 | Part::Suites | Part::SchemaFormats | Part::StreamsJudge | Part::Migration)
+    });
     Summary::run(is_ci(), |summary| {
         // A lab needs only `dmq`, so these parts do not wait for the build of all tests.
         if let Some(labs) = parts.iter().map(|part| part.lab_tests()).collect::<Option<Vec<_>>>() {
@@ -112,6 +114,10 @@ fn run_part(part: Part, summary: &Summary, nextest: &Nextest, unmet: &[Unmet]) {
             ];
             let tests = "test(/^clients::schema_formats::/)";
             nextest.run(summary, "schema formats", tests, unmet, |command| command.envs(counts));
+        }
+        Part::StreamsJudge => {
+            let tests = "test(/^clients::streams_judge::/)";
+            nextest.run(summary, "streams judge", tests, unmet, |it| it.env("DMQ_STREAMS_CASES", "100000"));
         }
         Part::Migration => summary.check("migration from Apache Kafka", || {
             process::run(

@@ -154,5 +154,5 @@ fn values_that_a_version_cannot_represent_are_errors() {
 fn advertised_versions_come_from_the_registry() {
     let keys: Vec<api_versions::ApiVersion> = registry::advertised();
     assert!(keys.contains(&api_versions::ApiVersion { api_key: 0, min_version: 0, max_version: 13 }));
-    assert!(keys.contains(&api_versions::ApiVersion { api_key: 18, min_version: 0, max_version: 4 }));
+    assert!(keys.contains(&api_versions::ApiVersion { api_key: 18, min_version: 0, max_version: 5 }));
 }

@@ -21,11 +21,7 @@ const DESCRIBE: i32 = 1 << 8;
 /// Returns advice if this cluster does not support the type of a group.
 pub(super) fn missing_type(group: &ListedGroup) -> Option<String> {
     match group.group_type.to_lowercase().as_str() {
-        "" | "classic" | "consumer" | "share" => None,
-        "streams" => {
-            let advice = "set `group.protocol=classic` in the application when it moves";
-            Some(format!("this cluster has no streams groups; {advice}"))
-        }
+        "" | "classic" | "consumer" | "share" | "streams" => None,
         other => {
             Some(format!("this cluster has no groups of type `{other}`, so its application cannot move"))
         }
@@ -93,6 +89,13 @@ async fn check_group(
                 return Ok(vec![Check::failure(subject, detail)]);
             }
         }
+        GroupReaders::Topology { members, topics } => {
+            if topics.iter().any(|topic| selection.names.contains_key(topic)) {
+                let advice = "stop its Kafka Streams application and run this command again";
+                let detail = format!("{} at the source; {advice}", count(members, "member"));
+                return Ok(vec![Check::failure(subject, detail)]);
+            }
+        }
         GroupReaders::Unknown(reason) => {
             let advice = format!("stop it, or add --accept '{subject}' if it uses only other topics");
             checks.push(Check::failure(
@@ -104,8 +107,45 @@ async fn check_group(
     checks.extend(missing_type(group).map(|advice| Check::warning(subject, advice)));
     if group.group_type.eq_ignore_ascii_case("share") {
         checks.extend(check_share_group(selection, current, &group.group_id, subject).await?);
+    } else if group.group_type.eq_ignore_ascii_case("streams") {
+        checks.extend(check_streams_group(selection, &group.group_id, subject).await?);
     }
     Ok(checks)
+}
+
+/// The settings of a group are not copied, so an application could lose its standby tasks.
+async fn check_streams_group(
+    selection: &Selection<'_>,
+    group: &str,
+    subject: &str,
+) -> Result<Vec<Check>, MirrorError> {
+    let source = &selection.mirror.source.cluster;
+    if !source.committed_offsets(group).await?.keys().any(|it| selection.names.contains_key(&it.topic)) {
+        return Ok(Vec::new());
+    }
+    let expected = source.group_settings(group).await?;
+    let own = selection.mirror.controllers.metadata.call(&api::group_configs(group)).await?.configs;
+    Ok(compare_settings(group, &expected, &own, |detail| Check::warning(subject, detail)))
+}
+
+/// Reports each setting that differs with `report`, and warns about those that do not exist here.
+fn compare_settings(
+    group: &str,
+    expected: &Configs,
+    own: &Configs,
+    report: impl Fn(String) -> Check,
+) -> Vec<Check> {
+    let different = expected.iter().filter(|(name, value)| own.get(*name) != Some(value));
+    let check = |(name, value): (&String, &String)| {
+        if group_config::setting(name).is_ok() {
+            let advice = format!("run `dmq group config {group} --config {name}={value}`");
+            report(format!("a setting differs in this cluster; {advice}"))
+        } else {
+            let detail = format!("this cluster does not support its setting `{name}`");
+            Check::warning(&format!("group {group}"), detail)
+        }
+    };
+    different.map(check).collect()
 }
 
 /// The Kafka protocol can copy only the first unfinished offset of a share group.
@@ -152,14 +192,7 @@ async fn check_share_group(
         let detail = format!("its dead letters would stay at the source; also mirror and promote `{topic}`");
         checks.push(Check::failure(subject, detail));
     }
-    for (name, value) in expected.iter().filter(|(name, value)| own.get(*name) != Some(value)) {
-        checks.push(if group_config::setting(name).is_ok() {
-            let advice = format!("run `dmq group config {group} --config {name}={value}`");
-            Check::failure(subject, format!("a setting differs in this cluster; {advice}"))
-        } else {
-            Check::warning(subject, format!("this cluster does not support its setting `{name}`"))
-        });
-    }
+    checks.extend(compare_settings(group, &expected, &own, |detail| Check::failure(subject, detail)));
     Ok(checks)
 }
 

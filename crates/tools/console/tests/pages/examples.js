@@ -14,6 +14,15 @@ export const topic = { topicName: 'orders', isInternal: false, partitions: 2, re
   isPartial: false, configs: { 'retention.ms': '86400000' }, groupCount: 1, groups: [{ groupId: 'billing', lag: 17468, lagMs: 72000, measuredAt: now, isOutdated: false }] };
 export const group = { groupId: 'billing', groupType: 'classic', state: 'Stable', protocolType: 'consumer', coordinatorId: 101, members: 2, lag: 17468, lagMs: 72000, measuredAt: now, isOutdated: false };
 
+const thread = (processId, activeTasks, standbyTasks) => ({ memberId: `member-${processId}`, clientId: `counts-${processId}-StreamThread-1-consumer`, clientHost: '/10.0.6.1', assignment: [], streams: { processId, activeTasks, standbyTasks } });
+const tasks = [{ subtopology: '0', partitions: [0, 1, 3] }];
+export const streamsGroup = { ...group, groupId: 'counts', groupType: 'streams', protocolType: 'streams', stateText: 'stable', protocol: 'sticky', generation: 3, lag: 0,
+  explanation: { healthy: true, text: 'counts has read all records' }, members: [thread('5f0c1e7a-93', tasks, []), thread('0b9d44c2-17', [], tasks)],
+  offsets: [{ topic: 'orders', partition: 0, offset: 8, logEndOffset: 8, lag: 0, lagMs: 0, memberId: 'member-5f0c1e7a-93' }] };
+export const unreadyGroup = { ...streamsGroup, groupId: 'joins', state: 'NotReady', stateText: 'not ready for 12 s', members: [thread('77aa01f3-40', [], [])], offsets: [],
+  statuses: [{ code: 'MISSING_SOURCE_TOPICS', detail: 'Source topics refunds are missing.', topics: ['refunds'] }],
+  explanation: { healthy: false, text: 'joins is not ready because its source topic refunds does not exist; create it, or correct its name in the application', next: ['dmq topic create refunds', 'dmq group describe joins'] } };
+
 export const overview = {
   time: now, clusterId: 'shop', version: 48131, term: 8,
   answer: { severity: 'WARNING', text: 'Healthy. One consumer group is behind.', detail: 'All replicas are in sync. The cluster tolerates the loss of any one process.' },
@@ -90,6 +99,8 @@ export const responses = [
   ['/api/v1/topics/orders/partitions/0/records/7/trace', { producer: { clientId: 'checkout-7', host: '10.0.4.21', user: 'User:alice', software: 'librdkafka/2.6.0' }, receivedAt: now, brokerId: 101, leaderEpoch: 3, confirmedBy: [{ brokerId: 101, afterUs: 800 }, { brokerId: 103, afterUs: 2100 }], committedAfterUs: 4200 }],
   ['/api/v1/topics/orders/partitions/0/records', { records: [record(0, 7, 'user-1', '{"total": 12.50, "items": []}')], highWatermark: 8, lastStableOffset: 8, logStartOffset: 0, nextOffset: 8 }],
   ['/api/v1/topics/orders/partitions/1/records', { records: [record(1, 3, 'user-2', '<img src=x onerror=alert(1)>')], highWatermark: 4, lastStableOffset: 4, logStartOffset: 0, nextOffset: 4 }],
+  ['/api/v1/groups/counts', streamsGroup],
+  ['/api/v1/groups/joins', unreadyGroup],
   ['/api/v1/groups/billing', {
     ...group, explanation: { healthy: false, text: overview.problems[0].text, next: overview.problems[0].next }, stateText: 'stable', protocol: 'range', generation: 14, members: [{ memberId: 'worker-1-a', clientId: 'worker-1', clientHost: '10.0.5.11', assignment: [{ topic: 'orders', partitions: [0] }] },
       { memberId: 'worker-3-b', clientId: 'worker-3', clientHost: '10.0.5.13', assignment: [{ topic: 'orders', partitions: [1] }] }],

@@ -124,6 +124,16 @@ test('a group shows why it is behind', async () => {
   assert.ok(!text.includes('Skip this record'), 'a silent member is not stuck because of its record');
 });
 
+test('a streams group shows its tasks, or why it is not ready', async () => {
+  for (const [name, parts] of [
+    ['counts', ['Streams group, generation 3', 'Standby tasks', '5f0c1e7a/1', '0_0–1, 0_3']],
+    ['joins', ['its source topic refunds does not exist.', 'Create it, or correct', 'Missing source topics', 'dmq topic create refunds']],
+  ]) {
+    const text = await show(pages.groupPage(name));
+    for (const part of parts) assert.ok(text.includes(part), `${part} is missing in ${text}`);
+  }
+});
+
 test('lists, brokers, quorum and timeline are shown', async () => {
   for (const [page, parts] of [
     [pages.topicsPage(), ['1 topic', 'orders', '104 GB', '72 s', 'billing', '24 h', 'in sync']],

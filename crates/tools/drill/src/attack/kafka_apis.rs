@@ -35,8 +35,8 @@ type ApiCase = Option<Result<Bytes, DrillError>>;
 
 /// Returns the frame of a request, or an error if its API has no case.
 pub(super) fn frame(key: ApiKey, size: RequestSize<'_>) -> Result<Bytes, DrillError> {
-    let parts: [fn(ApiKey, RequestSize<'_>) -> ApiCase; 8] =
-        [records, groups, offsets, transactions, share_groups, topics, cluster, access];
+    let parts: [fn(ApiKey, RequestSize<'_>) -> ApiCase; 9] =
+        [records, groups, offsets, transactions, share_groups, streams_groups, topics, cluster, access];
     let frame = parts.iter().find_map(|part| part(key, size));
     frame.unwrap_or_else(|| Err(DrillError::failed(format!("{key:?} has no case in `kafka_apis.rs`"))))
 }
@@ -249,7 +249,7 @@ fn transactions(key: ApiKey, size: RequestSize<'_>) -> ApiCase {
             r.transactional_id = shape.transaction();
             r.group_id = shape.group();
             shape.fill(&mut r.topics, |it, n| {
-                it.name = shape.topic(n);
+                (it.name, it.topic_id) = shape.topic_with_id(n);
                 shape.partitions(&mut it.partitions, |it| &mut it.partition_index);
             });
         }),
@@ -259,6 +259,36 @@ fn transactions(key: ApiKey, size: RequestSize<'_>) -> ApiCase {
         ApiKey::ListTransactions => size.encode(|r: &mut wire::ListTransactionsRequest, shape| {
             shape.fill(&mut r.state_filters, |it, n| *it = shape.group_at(n));
         }),
+        _ => return None,
+    })
+}
+
+fn streams_groups(key: ApiKey, size: RequestSize<'_>) -> ApiCase {
+    Some(match key {
+        // A valid join makes the coordinator store the topology and derive its tasks.
+        ApiKey::StreamsGroupHeartbeat => size.encode(|r: &mut wire::StreamsGroupHeartbeatRequest, shape| {
+            (r.group_id, r.member_id, r.rebalance_timeout_ms) =
+                (shape.group_at(3), "member".to_owned(), 60_000);
+            r.process_id = Some("process".to_owned());
+            for tasks in [&mut r.active_tasks, &mut r.standby_tasks, &mut r.warmup_tasks] {
+                *tasks = Some(Vec::new());
+            }
+            shape.fill(&mut r.topology.get_or_insert_default().subtopologies, |it, n| {
+                (it.subtopology_id, it.source_topics) = (format!("{n:06}"), vec![shape.topic(0)]);
+            });
+            shape.partitions(r.task_offsets.insert(Vec::new()), |it| &mut it.partition);
+        }),
+        ApiKey::StreamsGroupDescribe => size.encode(|r: &mut wire::StreamsGroupDescribeRequest, shape| {
+            shape.fill(&mut r.group_ids, |it, n| *it = shape.group_at(n));
+        }),
+        ApiKey::StreamsGroupTopologyDescriptionUpdate => {
+            size.encode(|r: &mut wire::StreamsGroupTopologyDescriptionUpdateRequest, shape| {
+                r.group_id = shape.group();
+                shape.fill(&mut r.topology_description.subtopologies, |it, n| {
+                    it.subtopology_id = shape.topic(n)
+                });
+            })
+        }
         _ => return None,
     })
 }

@@ -22,6 +22,9 @@ use crate::{
 /// The first version in which the group coordinator adds the offsets to the transaction.
 const COMMIT_V2_SINCE: i16 = 5;
 
+/// The last version that identifies topics by name.
+const TOPIC_NAMES_UNTIL: i16 = 5;
+
 /// A connection to the coordinator of a group.
 #[derive(Debug)]
 pub(super) struct GroupOffsets {
@@ -54,20 +57,22 @@ impl GroupOffsets {
                 ..TxnOffsetCommitRequestPartition::default()
             });
         }
-        let topics = topics
-            .into_iter()
-            .map(|(name, partitions)| TxnOffsetCommitRequestTopic { name: name.to_owned(), partitions });
+        let topics = topics.into_iter().map(|(name, partitions)| TxnOffsetCommitRequestTopic {
+            name: name.to_owned(),
+            partitions,
+            ..TxnOffsetCommitRequestTopic::default()
+        });
         let request = TxnOffsetCommitRequest {
             transactional_id: transaction.id().to_owned(),
             group_id: self.group_id.clone(),
             producer_id: producer.id.0,
             producer_epoch: producer.epoch,
-            generation_id: group.epoch,
+            generation_id_or_member_epoch: group.epoch,
             member_id: group.member_id.clone(),
             group_instance_id: group.instance_id.clone(),
             topics: topics.collect(),
         };
-        let version_max = protocol.version_max(COMMIT_V2_SINCE);
+        let version_max = protocol.version_max(COMMIT_V2_SINCE).min(TOPIC_NAMES_UNTIL);
         self.link.call_with_retries("TxnOffsetCommit", &request, version_max, first_code).await.map(drop)
     }
 }

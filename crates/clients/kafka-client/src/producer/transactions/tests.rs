@@ -115,7 +115,7 @@ impl State {
     }
 
     fn commit_offset(&mut self, version: i16, request: &TxnOffsetCommitRequest) -> ErrorCode {
-        if request.generation_id != 3 {
+        if request.generation_id_or_member_epoch != 3 {
             return ErrorCode::ILLEGAL_GENERATION;
         }
         if version >= 5 {
@@ -317,7 +317,11 @@ fn coordinate(request: &ReceivedRequest, state: &mut State, rejection: Option<Er
             let body: TxnOffsetCommitRequest = request.read();
             let error_code = rejection.unwrap_or_else(|| state.commit_offset(version, &body));
             let partition = TxnOffsetCommitResponsePartition { partition_index: 0, error_code };
-            let topic = TxnOffsetCommitResponseTopic { name: TOPIC.to_owned(), partitions: vec![partition] };
+            let topic = TxnOffsetCommitResponseTopic {
+                name: TOPIC.to_owned(),
+                partitions: vec![partition],
+                ..Default::default()
+            };
             request.respond(&TxnOffsetCommitResponse { topics: vec![topic], ..Default::default() })
         }
         ApiKey::EndTxn => {

@@ -7,11 +7,7 @@ use std::collections::BTreeSet;
 
 use kafka_wire::consumer_protocol::Subscription;
 
-use super::{
-    group::ConsumerGroup,
-    heartbeat::distinct,
-    member::{Member, MemberState},
-};
+use super::{group::ConsumerGroup, heartbeat::distinct, member::Member};
 use crate::{
     GroupError, MemberId,
     api::{
@@ -20,6 +16,7 @@ use crate::{
     },
     context::{Context, new_member_id},
     embedded::{encode_assignment, known_partitions},
+    group::members::MemberState,
     memory::of_pending_member,
     records::ClassicMemberMetadata,
     sizes,

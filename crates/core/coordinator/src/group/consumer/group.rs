@@ -7,12 +7,11 @@ use common::{
     pool::{Charge, Charges},
 };
 
-use super::{
-    member::{Member, MemberState},
-    subscriptions::Subscriptions,
-};
+use super::{member::Member, subscriptions::Subscriptions};
 use crate::{
-    GroupError, GroupId, GroupState, InstanceId, MemberId, assignment::Assignment,
+    GroupError, GroupId, GroupState, InstanceId, MemberId,
+    assignment::Assignment,
+    group::members::{MemberState, StaticMembers},
     memory::CONSUMER_GROUP_BYTES,
 };
 
@@ -32,8 +31,7 @@ pub(crate) struct ConsumerGroup {
     /// Classic members that have to rejoin with the id they were given (KIP-394). Each has a
     /// session timer.
     pub(super) pending_members: BTreeMap<MemberId, Charge>,
-    /// The members that have an instance id.
-    pub(super) static_members: BTreeMap<InstanceId, MemberId>,
+    pub(super) static_members: StaticMembers,
     /// The target assignment of each member. Each partition is in at most one target assignment.
     pub(super) targets: BTreeMap<MemberId, Assignment>,
     /// The owner of each partition: the member that has it in its current assignment or still has
@@ -70,7 +68,7 @@ impl ConsumerGroup {
             assignment_epoch: 0,
             members: BTreeMap::new(),
             pending_members: BTreeMap::new(),
-            static_members: BTreeMap::new(),
+            static_members: StaticMembers::default(),
             targets: BTreeMap::new(),
             owners: BTreeMap::new(),
             needs_new_target: false,
@@ -130,13 +128,7 @@ impl ConsumerGroup {
         member_id: &MemberId,
         instance_id: Option<&InstanceId>,
     ) -> Result<&Member, GroupError> {
-        if let Some(instance_id) = instance_id {
-            match self.static_members.get(instance_id) {
-                None => return Err(GroupError::UnknownMemberId),
-                Some(current) if current != member_id => return Err(GroupError::FencedInstanceId),
-                Some(_) => {}
-            }
-        }
+        self.static_members.check(member_id, instance_id)?;
         self.members.get(member_id).ok_or(GroupError::UnknownMemberId)
     }
 

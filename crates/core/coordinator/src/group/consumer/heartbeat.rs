@@ -3,22 +3,18 @@
 use super::{
     assignor::Assignor,
     group::ConsumerGroup,
-    member::{CurrentAssignment, Delivery, LEAVE_EPOCH, Member, TEMPORARY_LEAVE_EPOCH, no_metadata},
+    member::{CurrentAssignment, Member, no_metadata},
 };
 use crate::{
-    CoordinatorConfig, GroupError, MemberId, Now,
+    CoordinatorConfig, GroupError, MemberId,
     api::{ConsumerGroupHeartbeat, ConsumerGroupHeartbeatReply, MemberUpdate},
     assignment::Assignment,
     context::Context,
+    group::members::{GroupActivity, LEAVE_EPOCH, TEMPORARY_LEAVE_EPOCH},
     memory::of_consumer_metadata,
     records::ConsumerGroupMemberMetadataValue,
     sizes,
 };
-
-/// The interval at which an unconfirmed assignment is sent again, in ms. This equals the heartbeat
-/// interval of a stable group. Clients that repeat all fields after a lost response receive it
-/// earlier.
-const RESEND_INTERVAL_MS: i64 = 5_000;
 
 /// Checks the fields of a heartbeat that do not depend on the group. This happens before a classic
 /// group is converted, so an invalid heartbeat does not convert it.
@@ -97,39 +93,15 @@ impl ConsumerGroup {
             || request.rebalance_timeout_ms.is_some()
                 && (request.subscribed_topic_names.is_some() || request.subscribed_topic_regex.is_some())
                 && request.topic_partitions.is_some();
-        let needs_assignment = self.needs_assignment(ctx.now, &member_id, owned.as_ref(), is_new_assignment);
-        let Member { current, .. } = self.member(&member_id, None)?;
-        let (member_epoch, heartbeat_interval_ms) = (current.epoch, self.heartbeat_interval_ms(ctx, current));
-        let assignment = (is_complete || needs_assignment).then(|| current.assigned.to_wire());
-        Ok(MemberUpdate { member_id, member_epoch, heartbeat_interval_ms, assignment })
-    }
-
-    /// Whether the response must contain the assignment.
-    ///
-    /// The assignment is sent when it changes, and then periodically until the member confirms it.
-    /// Kafka sends it only once. After a lost response, the client is expected to repeat all
-    /// fields. Not all clients do: librdkafka repeats the last heartbeat unchanged.
-    fn needs_assignment(
-        &mut self,
-        now: Now,
-        member_id: &MemberId,
-        owned: Option<&Assignment>,
-        is_new: bool,
-    ) -> bool {
-        let Some(member) = self.members.get_mut(member_id) else { return is_new };
-        if !is_new && owned == Some(&member.current.assigned) {
-            member.delivery = Delivery::Confirmed;
-        }
-        let is_due = match member.delivery {
-            Delivery::NotSent => true,
-            Delivery::Sent(at_ms) => now.monotonic_ms.saturating_sub(at_ms) >= RESEND_INTERVAL_MS,
-            Delivery::Confirmed => false,
-        };
-        let needs_assignment = is_new || is_due;
-        if needs_assignment {
-            member.delivery = Delivery::Sent(now.monotonic_ms);
-        }
-        needs_assignment
+        let members = self.members.len();
+        let Member { current, delivery, .. } =
+            self.members.get_mut(&member_id).ok_or(GroupError::UnknownMemberId)?;
+        let is_due = delivery.advance(ctx.now, is_new_assignment, owned.as_ref() == Some(&current.assigned));
+        let is_waiting = !current.is_reconciled_to(self.assignment_epoch);
+        let heartbeat_interval_ms = GroupActivity { members, raised_ms: self.raised_ms, is_waiting }
+            .heartbeat_interval_ms(ctx, ctx.config.consumer_heartbeat_interval_ms(&self.id));
+        let assignment = (is_complete || is_due).then(|| current.assigned.to_wire());
+        Ok(MemberUpdate { member_id, member_epoch: current.epoch, heartbeat_interval_ms, assignment })
     }
 
     /// Adds or finds the member. A static member that returns replaces its previous incarnation.
@@ -174,11 +146,11 @@ impl ConsumerGroup {
     pub(super) fn replace(&mut self, ctx: &mut Context<'_>, former: &MemberId, member_id: &MemberId) {
         let Some(Member { metadata, current, .. }) = self.members.get(former).cloned() else { return };
         let target = self.target(former);
-        self.cancel_timers(ctx, former);
+        ctx.cancel_member_timers(&self.id, former);
         self.write_member_tombstones(ctx, former);
         self.write_metadata(ctx, member_id, metadata);
         self.write_target(ctx, member_id, &target);
-        let current = CurrentAssignment { epoch: 0, previous_epoch: 0, ..current };
+        let current = CurrentAssignment { epoch: 0, previous_epoch: 0, ..current }.with_epochs(|_| 0);
         self.write_current(ctx, member_id, &current);
     }
 
@@ -250,16 +222,15 @@ pub(super) fn distinct(mut names: Vec<String>) -> Vec<String> {
     names
 }
 
-/// Fences a member with an old epoch, unless only the last response was lost. In that case the
-/// member owns only partitions that are still assigned to it.
 fn check_epoch(
     current: &CurrentAssignment,
     requested: i32,
     owned: Option<&Assignment>,
 ) -> Result<(), GroupError> {
-    let missed_last_response = requested == current.previous_epoch
-        && owned.is_some_and(|owned| owned.is_subset_of(&current.assigned));
-    if requested == current.epoch || requested < current.epoch && missed_last_response {
+    if current
+        .epochs()
+        .accepts(requested, || owned.is_some_and(|owned| owned.is_subset_of(&current.assigned)))
+    {
         return Ok(());
     }
     Err(GroupError::FencedMemberEpoch { requested, current: current.epoch })

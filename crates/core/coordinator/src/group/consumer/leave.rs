@@ -1,13 +1,11 @@
 //! Removal of members.
 
-use super::{
-    group::ConsumerGroup,
-    member::{Member, TEMPORARY_LEAVE_EPOCH},
-};
+use super::{group::ConsumerGroup, member::Member};
 use crate::{
     MemberId,
     api::{ConsumerGroupHeartbeat, ConsumerGroupHeartbeatReply, MemberUpdate},
     context::Context,
+    group::members::TEMPORARY_LEAVE_EPOCH,
     timers::Timer,
 };
 
@@ -40,7 +38,7 @@ impl ConsumerGroup {
     /// Removes members, so that their partitions become free.
     pub(super) fn remove(&mut self, ctx: &mut Context<'_>, member_ids: &[MemberId]) {
         for member_id in member_ids {
-            self.cancel_timers(ctx, member_id);
+            ctx.cancel_member_timers(&self.id, member_id);
             self.write_member_tombstones(ctx, member_id);
         }
         if !member_ids.is_empty() {
@@ -48,14 +46,9 @@ impl ConsumerGroup {
         }
     }
 
-    pub(super) fn cancel_timers(&self, ctx: &mut Context<'_>, member_id: &MemberId) {
-        ctx.timers.cancel(Timer::Session(self.id.clone(), member_id.clone()));
-        ctx.timers.cancel(Timer::Step(self.id.clone(), member_id.clone()));
-    }
-
     pub(in crate::group) fn cancel_all_timers(&self, ctx: &mut Context<'_>) {
         for member_id in self.members.keys().chain(self.pending_members.keys()) {
-            self.cancel_timers(ctx, member_id);
+            ctx.cancel_member_timers(&self.id, member_id);
         }
     }
 

@@ -1,18 +1,14 @@
 //! A member of a consumer group.
 
+use common::TopicId;
 use kafka_wire::consumer_protocol::Subscription;
 
 use crate::{
     api::TopicPartitions,
     assignment::Assignment,
-    records::{ConsumerGroupMemberMetadataValue, CurrentMemberAssignmentValue},
+    group::members::{Delivery, MemberEpochs, MemberState},
+    records::{AssignmentEpochs, ConsumerGroupMemberMetadataValue, CurrentMemberAssignmentValue},
 };
-
-/// The member epoch that a member sends to leave the group.
-pub(super) const LEAVE_EPOCH: i32 = -1;
-/// The member epoch that a static member sends to leave temporarily. It keeps this epoch until it
-/// returns.
-pub(super) const TEMPORARY_LEAVE_EPOCH: i32 = -2;
 
 /// A member of a consumer group.
 #[derive(Debug, Clone)]
@@ -23,18 +19,6 @@ pub(in crate::group) struct Member {
     /// Whether the member has received its current assignment. Not stored: a new coordinator sends
     /// all assignments again.
     pub(super) delivery: Delivery,
-}
-
-/// Whether a member has received its current assignment. Responses can be lost.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) enum Delivery {
-    /// This coordinator has not sent the assignment yet.
-    #[default]
-    NotSent,
-    /// Last sent at this time (monotonic clock, in ms) and not yet confirmed.
-    Sent(i64),
-    /// The member has reported that it owns these partitions.
-    Confirmed,
 }
 
 /// The current assignment of a member and its progress towards the target.
@@ -50,38 +34,8 @@ pub(in crate::group) struct CurrentAssignment {
     pub(in crate::group) assigned: Assignment,
     /// The partitions that the member still has to revoke.
     pub(in crate::group) revoking: Assignment,
-}
-
-/// The progress of a member towards its target assignment.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(in crate::group) enum MemberState {
-    /// The member has the target assignment of its epoch.
-    #[default]
-    Stable,
-    /// The member has to revoke partitions first.
-    UnrevokedPartitions,
-    /// The member waits for other members to revoke partitions.
-    UnreleasedPartitions,
-}
-
-impl MemberState {
-    fn number(self) -> i8 {
-        match self {
-            Self::Stable => 0,
-            Self::UnrevokedPartitions => 1,
-            Self::UnreleasedPartitions => 2,
-        }
-    }
-
-    /// Unknown states written by later versions are treated as `UnreleasedPartitions`, which is
-    /// checked again with each heartbeat.
-    fn from_number(number: i8) -> Self {
-        match number {
-            0 => Self::Stable,
-            1 => Self::UnrevokedPartitions,
-            _ => Self::UnreleasedPartitions,
-        }
-    }
+    /// The epoch of each partition in `assigned` and `revoking`.
+    pub(in crate::group) assignment_epochs: AssignmentEpochs,
 }
 
 impl Member {
@@ -126,20 +80,34 @@ pub(super) fn no_metadata() -> ConsumerGroupMemberMetadataValue {
 }
 
 impl CurrentAssignment {
+    pub(super) fn epochs(&self) -> MemberEpochs {
+        MemberEpochs { current: self.epoch, previous: self.previous_epoch }
+    }
+
     /// Whether the member has the complete target assignment of an epoch.
     pub(super) fn is_reconciled_to(&self, target_epoch: i32) -> bool {
         self.state == MemberState::Stable && self.epoch == target_epoch
     }
 
+    /// Sets the assignment epoch of each partition that the member owns.
+    pub(super) fn with_epochs(self, epoch_of: impl Fn((TopicId, i32)) -> i32) -> Self {
+        let owned = self.assigned.iter().chain(self.revoking.iter());
+        let assignment_epochs = owned.map(|partition| (partition, epoch_of(partition))).collect();
+        Self { assignment_epochs, ..self }
+    }
+
+    /// A partition without a stored epoch gets the member epoch, which accepts no older commits.
     pub(super) fn from_value(value: &CurrentMemberAssignmentValue) -> Self {
         let assignment = |topics: &[TopicPartitions]| Assignment::from(topics);
-        Self {
+        let current = Self {
             epoch: value.member_epoch,
             previous_epoch: value.previous_member_epoch,
             state: MemberState::from_number(value.state),
             assigned: assignment(&value.assigned_partitions),
             revoking: assignment(&value.partitions_pending_revocation),
-        }
+            assignment_epochs: AssignmentEpochs::default(),
+        };
+        current.with_epochs(|it| value.assignment_epochs.get(it).unwrap_or_else(|| value.member_epoch.max(0)))
     }
 
     pub(super) fn to_value(&self) -> CurrentMemberAssignmentValue {
@@ -149,6 +117,7 @@ impl CurrentAssignment {
             state: self.state.number(),
             assigned_partitions: self.assigned.to_wire(),
             partitions_pending_revocation: self.revoking.to_wire(),
+            assignment_epochs: self.assignment_epochs.clone(),
         }
     }
 }

@@ -35,7 +35,8 @@ impl Part {
             | Record::ConsumerGroupTargetAssignmentMetadata { .. }
             | Record::OffsetCommit { .. }
             | Record::GroupMetadata { .. }
-            | Record::Share(_) => None,
+            | Record::Share(_)
+            | Record::Streams(_) => None,
         }
     }
 }

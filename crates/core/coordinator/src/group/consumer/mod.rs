@@ -10,8 +10,9 @@
 //!   (`reconcile`). The member first revokes partitions that are not in its target, then moves to
 //!   the new epoch, and then receives partitions that other members have revoked.
 //!
-//! Members learn about changes only from heartbeat responses, so the heartbeat `interval`
-//! determines the duration of a rebalance.
+//! Members learn about changes only from heartbeat responses, so the heartbeat interval
+//! determines the duration of a rebalance. It is in the module `members`, with the other parts
+//! that streams groups share.
 //!
 //! The group changes only through records. `store` applies them, both new and replayed ones.
 //! Members that still use the classic protocol take part with JoinGroup, SyncGroup and Heartbeat
@@ -23,7 +24,6 @@ mod describe;
 mod expressions;
 mod group;
 mod heartbeat;
-mod interval;
 mod leave;
 mod member;
 mod memory;

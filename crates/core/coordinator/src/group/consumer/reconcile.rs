@@ -1,10 +1,13 @@
 //! Reconciliation: the steps of a member towards its target assignment.
 
-use super::{
-    group::ConsumerGroup,
-    member::{CurrentAssignment, MemberState},
+use super::{group::ConsumerGroup, member::CurrentAssignment};
+use crate::{
+    MemberId,
+    assignment::Assignment,
+    context::Context,
+    group::members::{MemberEpochs, MemberState},
+    timers::Timer,
 };
-use crate::{MemberId, assignment::Assignment, context::Context, timers::Timer};
 
 impl ConsumerGroup {
     /// Moves the member as far towards its target as possible. `owned` contains the partitions that
@@ -48,6 +51,11 @@ impl ConsumerGroup {
         if current.state == MemberState::UnrevokedPartitions && still_has(&current.revoking) {
             return current.clone();
         }
+        // A partition that the member has revoked starts a new epoch if it returns.
+        let epoch_of = |(topic_id, partition), new_epoch| {
+            let is_kept = current.assigned.contains(topic_id, partition);
+            current.assignment_epochs.get((topic_id, partition)).filter(|_| is_kept).unwrap_or(new_epoch)
+        };
         let target = self.targets.get(member_id);
         let is_in_target = |(topic_id, partition): &(_, _)| {
             target.is_some_and(|target| target.contains(*topic_id, *partition))
@@ -58,7 +66,8 @@ impl ConsumerGroup {
         if !revoking.is_empty() && still_has(&revoking) {
             // The member keeps its epoch until it has revoked these partitions.
             let state = MemberState::UnrevokedPartitions;
-            return CurrentAssignment { state, assigned: kept, revoking, ..current.clone() };
+            let next = CurrentAssignment { state, assigned: kept, revoking, ..current.clone() };
+            return next.with_epochs(|partition| epoch_of(partition, current.epoch));
         }
         let mut assigned = kept;
         let mut waits = false;
@@ -70,8 +79,9 @@ impl ConsumerGroup {
             }
         }
         let state = if waits { MemberState::UnreleasedPartitions } else { MemberState::Stable };
-        let epoch = self.assignment_epoch;
-        let previous_epoch = if epoch == current.epoch { current.previous_epoch } else { current.epoch };
-        CurrentAssignment { epoch, previous_epoch, state, assigned, revoking: Assignment::default() }
+        let MemberEpochs { current: epoch, previous: previous_epoch } =
+            current.epochs().moved_to(self.assignment_epoch);
+        CurrentAssignment { epoch, previous_epoch, state, assigned, ..CurrentAssignment::default() }
+            .with_epochs(|partition| epoch_of(partition, epoch))
     }
 }

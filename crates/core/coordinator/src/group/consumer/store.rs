@@ -5,13 +5,14 @@ use common::TopicId;
 
 use super::{
     group::ConsumerGroup,
-    member::{CurrentAssignment, Member, TEMPORARY_LEAVE_EPOCH},
+    member::{CurrentAssignment, Member},
     memory::Part,
 };
 use crate::{
-    InstanceId, MemberId, Record,
+    MemberId, Record,
     assignment::Assignment,
     context::Context,
+    group::members::TEMPORARY_LEAVE_EPOCH,
     records::{ConsumerGroupMemberMetadataValue, ConsumerGroupMetadataValue},
 };
 
@@ -33,7 +34,10 @@ impl ConsumerGroup {
             Record::ConsumerGroupTargetAssignmentMember { partitions, .. } => partitions.is_some(),
             Record::ConsumerGroupCurrentMemberAssignment { value, .. } => value.is_some(),
             Record::ConsumerGroupRegularExpression { value, .. } => value.is_some(),
-            Record::OffsetCommit { .. } | Record::GroupMetadata { .. } | Record::Share(_) => false,
+            Record::OffsetCommit { .. }
+            | Record::GroupMetadata { .. }
+            | Record::Share(_)
+            | Record::Streams(_) => false,
         }
     }
 
@@ -82,7 +86,10 @@ impl ConsumerGroup {
             Record::ConsumerGroupRegularExpression { expression, value: None, .. } => {
                 self.subscriptions.resolved.remove(&expression);
             }
-            Record::OffsetCommit { .. } | Record::GroupMetadata { .. } | Record::Share(_) => {}
+            Record::OffsetCommit { .. }
+            | Record::GroupMetadata { .. }
+            | Record::Share(_)
+            | Record::Streams(_) => {}
         }
     }
 
@@ -91,27 +98,18 @@ impl ConsumerGroup {
         let before = std::mem::replace(&mut member.metadata, metadata);
         self.subscriptions.remove(&before);
         self.subscriptions.add(&member.metadata);
-        let instance_id = member.metadata.instance_id.clone();
-        self.remove_static_member(before.instance_id.as_ref(), &member_id);
-        if let Some(instance_id) = instance_id {
-            self.static_members.insert(instance_id, member_id);
-        }
+        self.static_members.update(
+            &member_id,
+            before.instance_id.as_ref(),
+            member.metadata.instance_id.as_ref(),
+        );
     }
 
     fn remove_member(&mut self, member_id: &MemberId) {
         self.change_current(member_id.clone(), None);
         let Some(member) = self.members.remove(member_id) else { return };
         self.subscriptions.remove(&member.metadata);
-        self.remove_static_member(member.metadata.instance_id.as_ref(), member_id);
-    }
-
-    /// Removes a static member's entry, unless another member already has the instance id.
-    fn remove_static_member(&mut self, instance_id: Option<&InstanceId>, member_id: &MemberId) {
-        if let Some(instance_id) = instance_id
-            && self.static_members.get(instance_id) == Some(member_id)
-        {
-            self.static_members.remove(instance_id);
-        }
+        self.static_members.update(member_id, member.metadata.instance_id.as_ref(), None);
     }
 
     fn change_current(&mut self, member_id: MemberId, current: Option<CurrentAssignment>) {
@@ -188,7 +186,7 @@ impl ConsumerGroup {
         self.write_target(ctx, member_id, &assigned);
         let current =
             CurrentAssignment { epoch, previous_epoch: epoch, assigned, ..CurrentAssignment::default() };
-        self.write_current(ctx, member_id, &current);
+        self.write_current(ctx, member_id, &current.with_epochs(|_| epoch));
         self.restart_session(ctx, member_id);
     }
 

@@ -2,8 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use common::Fnv1a;
-
 use super::expressions::LastSearch;
 use crate::{
     TopicInfo, Topics,
@@ -67,10 +65,7 @@ impl Subscriptions {
 
     /// A hash that changes when the set of topics or one of the topics changes.
     pub(super) fn hash(&self, topics: &Topics) -> i64 {
-        let hash = self.topics(topics).into_iter().fold(Fnv1a::default(), |hash, (name, info)| {
-            hash.bytes(name.as_bytes()).bytes(info.id.0.as_bytes()).bytes(&info.partitions.to_be_bytes())
-        });
-        hash.value().cast_signed()
+        topics.hash(self.topics(topics).into_keys())
     }
 }
 

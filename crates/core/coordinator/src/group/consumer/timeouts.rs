@@ -1,7 +1,7 @@
 //! Member timeouts, and changes that originate outside the group.
 
-use super::{group::ConsumerGroup, member::MemberState, target::TargetChange};
-use crate::{MemberId, context::Context, timers::Timer};
+use super::{group::ConsumerGroup, target::TargetChange};
+use crate::{MemberId, context::Context, group::members::MemberState, timers::Timer};
 
 impl ConsumerGroup {
     /// Removes all members whose sessions have ended. They are removed together, because each

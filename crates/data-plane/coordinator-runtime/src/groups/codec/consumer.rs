@@ -109,10 +109,13 @@ impl Value for CurrentMemberAssignmentValue {
     type Key = wire::ConsumerGroupCurrentMemberAssignmentKey;
 
     fn into_wire(self) -> WireValue<Self> {
-        let topic = |topic: TopicPartitions| current::TopicPartitions {
-            topic_id: topic.topic_id.0,
-            partitions: topic.partitions,
-            assignment_epochs: Some(Vec::new()),
+        let topic = |TopicPartitions { topic_id, partitions }| {
+            let epochs: Option<Vec<i32>> = partitions
+                .iter()
+                .map(|partition| self.assignment_epochs.get((topic_id, *partition)))
+                .collect();
+            let assignment_epochs = Some(epochs.unwrap_or_default());
+            current::TopicPartitions { topic_id: topic_id.0, partitions, assignment_epochs }
         };
         WireValue::<Self> {
             member_epoch: self.member_epoch,
@@ -128,6 +131,8 @@ impl Value for CurrentMemberAssignmentValue {
     }
 
     fn from_wire(value: WireValue<Self>) -> Self {
+        let topics = value.assigned_partitions.iter().chain(&value.partitions_pending_revocation);
+        let assignment_epochs = topics.flat_map(assignment_epochs).collect();
         let topic = |topic: current::TopicPartitions| TopicPartitions {
             topic_id: TopicId(topic.topic_id),
             partitions: topic.partitions,
@@ -142,8 +147,16 @@ impl Value for CurrentMemberAssignmentValue {
                 .into_iter()
                 .map(topic)
                 .collect(),
+            assignment_epochs,
         }
     }
+}
+
+/// Returns the epochs of a topic's partitions. As in Kafka, a list of another length is ignored.
+fn assignment_epochs(topic: &current::TopicPartitions) -> impl Iterator<Item = ((TopicId, i32), i32)> {
+    let epochs = topic.assignment_epochs.iter().filter(|epochs| epochs.len() == topic.partitions.len());
+    let partitions = topic.partitions.iter().map(|partition| (TopicId(topic.topic_id), *partition));
+    partitions.zip(epochs.flatten().copied())
 }
 
 impl Value for RegularExpressionValue {

@@ -9,7 +9,7 @@ use kafka_wire::{
     group_records as wire,
 };
 
-use super::{RecordError, Value, WireValue, offsets_and_classic::Legacy, share};
+use super::{RecordError, Value, WireValue, offsets_and_classic::Legacy, share, streams};
 
 /// Decodes a record. Returns `None` if the record type is obsolete.
 ///
@@ -54,6 +54,9 @@ pub(crate) fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Option<Record>,
         }
         wire::ShareGroupMemberMetadataKey::TYPE..=wire::ShareGroupStatePartitionMetadataKey::TYPE => {
             Record::Share(share::decode(kind, key, value)?)
+        }
+        wire::StreamsGroupMetadataKey::TYPE..=wire::StreamsGroupTopologyKey::TYPE => {
+            Record::Streams(streams::decode(kind, key, value)?)
         }
         _ => decode_member_record(kind, key, value)?,
     }))

@@ -7,7 +7,7 @@ use kafka_wire::{
     group_records as wire,
 };
 
-use super::{Value, share};
+use super::{Value, share, streams};
 use crate::state_machine::EncodedRecord;
 
 /// Encodes a record.
@@ -48,6 +48,7 @@ pub(crate) fn encode(record: Record) -> Result<EncodedRecord, EncodeError> {
             pair(wire::ConsumerGroupRegularExpressionKey { group_id, regular_expression }, value)
         }
         Record::Share(record) => share::encode(record),
+        Record::Streams(record) => streams::encode(record),
     }
 }
 

@@ -6,6 +6,7 @@ mod decode;
 mod encode;
 mod offsets_and_classic;
 mod share;
+mod streams;
 #[cfg(test)]
 mod tests;
 

@@ -81,8 +81,12 @@ fn consumer_group_records() -> Vec<Record> {
         previous_member_epoch: 4,
         state: 1,
         assigned_partitions: vec![topic()],
-        partitions_pending_revocation: vec![],
+        partitions_pending_revocation: vec![TopicPartitions { partitions: vec![99], ..topic() }],
+        assignment_epochs: Default::default(),
     };
+    let owned = topic().partitions.into_iter().chain([99]).map(|partition| (topic().topic_id, partition));
+    let with_epochs =
+        CurrentMemberAssignmentValue { assignment_epochs: owned.zip(2..).collect(), ..current.clone() };
     let expression = RegularExpressionValue {
         topics: vec!["orders".into()],
         version: 9,
@@ -102,6 +106,11 @@ fn consumer_group_records() -> Vec<Record> {
             group_id: group_id.clone(),
             member_id: member_id.clone(),
             partitions: Some(vec![topic()]),
+        },
+        Record::ConsumerGroupCurrentMemberAssignment {
+            group_id: group_id.clone(),
+            member_id: member_id.clone(),
+            value: Some(with_epochs),
         },
         Record::ConsumerGroupCurrentMemberAssignment {
             group_id: group_id.clone(),

@@ -30,8 +30,8 @@ fn audit_source(key: ApiKey) -> AuditSource {
         ApiKey::AlterClientQuotas | ApiKey::AlterConfigs | ApiKey::AlterPartitionReassignments
         | ApiKey::AlterUserScramCredentials | ApiKey::CreateAcls | ApiKey::CreatePartitions
         | ApiKey::CreateTopics | ApiKey::DeleteAcls | ApiKey::DeleteTopics | ApiKey::ElectLeaders
-        | ApiKey::IncrementalAlterConfigs | ApiKey::Metadata | ApiKey::UnregisterBroker
-        | ApiKey::UpdateFeatures => AuditSource::History,
+        | ApiKey::IncrementalAlterConfigs | ApiKey::Metadata | ApiKey::StreamsGroupHeartbeat
+        | ApiKey::UnregisterBroker | ApiKey::UpdateFeatures => AuditSource::History,
         ApiKey::AddOffsetsToTxn | ApiKey::AddPartitionsToTxn | ApiKey::ApiVersions
         | ApiKey::ConsumerGroupDescribe | ApiKey::ConsumerGroupHeartbeat | ApiKey::DescribeAcls
         | ApiKey::DescribeClientQuotas | ApiKey::DescribeCluster | ApiKey::DescribeConfigs
@@ -44,7 +44,8 @@ fn audit_source(key: ApiKey) -> AuditSource {
         | ApiKey::OffsetFetch | ApiKey::OffsetForLeaderEpoch | ApiKey::Produce
         | ApiKey::ReadShareGroupState | ApiKey::ReadShareGroupStateSummary | ApiKey::SaslAuthenticate
         | ApiKey::SaslHandshake | ApiKey::ShareAcknowledge | ApiKey::ShareFetch
-        | ApiKey::ShareGroupDescribe | ApiKey::ShareGroupHeartbeat | ApiKey::SyncGroup
+        | ApiKey::ShareGroupDescribe | ApiKey::ShareGroupHeartbeat | ApiKey::StreamsGroupDescribe
+        | ApiKey::StreamsGroupTopologyDescriptionUpdate | ApiKey::SyncGroup
         | ApiKey::TxnOffsetCommit | ApiKey::WriteShareGroupState => AuditSource::Unneeded,
     }
 }

@@ -30,6 +30,12 @@ pub(crate) const TOPIC: i8 = 2;
 /// `ConfigResource.Type` of brokers. An empty name stands for all brokers.
 pub(crate) const BROKER: i8 = 4;
 
+/// `ConfigResource.Type` of the log levels of a broker.
+pub(crate) const BROKER_LOGGER: i8 = 8;
+
+/// `ConfigResource.Type` of subscriptions to client metrics (KIP-714), which are not supported.
+pub(crate) const CLIENT_METRICS: i8 = 16;
+
 /// `ConfigType` of a string.
 pub(crate) const STRING: i8 = 2;
 
@@ -90,7 +96,7 @@ pub(crate) fn type_code(kind: ValueKind) -> i8 {
         ValueKind::AlwaysMet { max: i64::MAX, .. } | ValueKind::Long { .. } => 5,
         ValueKind::Int { .. } | ValueKind::AlwaysMet { .. } => INT,
         ValueKind::Double { .. } => 6,
-        ValueKind::ListOf(_) | ValueKind::ThrottledReplicas => LIST,
+        ValueKind::ListOf(_) | ValueKind::Names | ValueKind::ThrottledReplicas => LIST,
     }
 }
 
@@ -182,8 +188,16 @@ impl Server {
                 Ok(()) => Ok(ConfigResource::Group(name.to_owned())),
                 Err(error) => Err(Refusal::new(ErrorCode::INVALID_REQUEST, error.to_string())),
             },
+            // DescribeConfigs and IncrementalAlterConfigs handle loggers before they get here.
+            BROKER_LOGGER => {
+                let message = "AlterConfigs cannot change log levels; use IncrementalAlterConfigs";
+                Err(Refusal::new(ErrorCode::INVALID_REQUEST, message))
+            }
+            CLIENT_METRICS => {
+                Err(Refusal::new(ErrorCode::INVALID_REQUEST, "client metrics (KIP-714) are not supported"))
+            }
             other => {
-                let message = format!("resource type {other} has no settings");
+                let message = format!("resource type {other} does not exist");
                 Err(Refusal::new(ErrorCode::INVALID_REQUEST, message))
             }
         }
@@ -262,9 +276,9 @@ impl Server {
         let name = setting.setting.name;
         let own =
             own.get(name).map(|value| ConfigValue { name, value: value.clone(), source: ValueSource::Group });
-        let defaults: Vec<_> = match setting.bounds {
-            Some(bounds) => {
-                let default = broker_config::setting(bounds.default.name());
+        let defaults: Vec<_> = match setting.default {
+            Some(default) => {
+                let default = broker_config::setting(default.name);
                 default.into_iter().flat_map(|it| self.broker_values(it)).collect()
             }
             None => {

@@ -9,8 +9,15 @@ const GROUP_VERSION: (&str, i16) = ("group.version", 1);
 /// it (KIP-890).
 const TRANSACTION_VERSION: (&str, i16) = ("transaction.version", 2);
 
+/// Indicates to tools that share groups (KIP-932) and their dead letters (KIP-1191) are enabled.
+const SHARE_VERSION: (&str, i16) = ("share.version", 2);
+
+/// Indicates to tools that streams groups are enabled (KIP-1071).
+const STREAMS_VERSION: (&str, i16) = ("streams.version", 1);
+
 /// The features that have only one level, each with that level. Clients cannot change them.
-pub(crate) const FIXED_FEATURES: [(&str, i16); 2] = [GROUP_VERSION, TRANSACTION_VERSION];
+pub(crate) const FIXED_FEATURES: [(&str, i16); 4] =
+    [GROUP_VERSION, SHARE_VERSION, STREAMS_VERSION, TRANSACTION_VERSION];
 
 /// Converts a feature level to the type in Kafka's protocol.
 pub(crate) fn level_number(level: u16) -> i16 {

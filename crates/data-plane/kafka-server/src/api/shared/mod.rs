@@ -7,6 +7,7 @@ mod context;
 pub(crate) mod features;
 pub(crate) mod fields;
 pub(crate) mod groups;
+mod loggers;
 pub(crate) mod operations;
 pub(crate) mod quota_entities;
 mod quotas;

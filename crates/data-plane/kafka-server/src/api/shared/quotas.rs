@@ -53,7 +53,10 @@ impl RequestContext {
         }
         let quotas = self.server.quotas();
         quotas.try_charge(MUTATIONS, &self.client.session, self.client_id(), units).map_err(|wait| {
-            self.quota.throttle(wait);
+            // A member whose connection is paused could lose its session.
+            if self.header.key != ApiKey::StreamsGroupHeartbeat {
+                self.quota.throttle(wait);
+            }
             Refusal::new(ErrorCode::THROTTLING_QUOTA_EXCEEDED, exhausted(MUTATIONS, wait).detail)
         })
     }
@@ -69,6 +72,7 @@ impl RequestContext {
             ApiKey::CreateTopics => self.version() >= 6,
             ApiKey::DeleteTopics => self.version() >= 5,
             ApiKey::CreatePartitions => self.version() >= 3,
+            ApiKey::StreamsGroupHeartbeat => true,
             _ => false,
         }
     }

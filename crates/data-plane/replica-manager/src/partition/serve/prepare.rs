@@ -1,6 +1,6 @@
-//! Prepares client batches before they are appended, without the partition's lock. For compacted
-//! topics, the records are checked. A batch whose codec differs from the topic's `compression.type`
-//! is converted, as in Kafka. Followers and compaction keep the codec.
+//! Prepares client batches before they are appended, without the partition's lock. The records are
+//! checked if the topic is compacted or limits their size. A batch whose codec differs from the
+//! topic's `compression.type` is converted, as in Kafka. Followers and compaction keep the codec.
 
 use std::sync::{
     Arc,
@@ -16,7 +16,8 @@ use record_batch::{
 use settings::topic_config::{self, TopicConfig};
 
 use crate::partition::{
-    Partition, PartitionError, serve::decompression::DecompressionJob, state::PartitionState,
+    Partition, PartitionError, options::record_check, serve::decompression::DecompressionJob,
+    state::PartitionState,
 };
 
 /// The sentinel for keeping the client's codec (`compression.type=producer`).
@@ -62,7 +63,8 @@ impl RequiredWork {
     pub(in crate::partition) fn set(&self, config: &TopicConfig) {
         let code = codec_of(config.compression).map_or(ANY, |target| target.codec.code());
         self.codec.store(code, Ordering::Relaxed);
-        self.checks_records.store(config.cleanup_policy.compact, Ordering::Relaxed);
+        let checks_records = record_check(config) > RecordCheck::Header;
+        self.checks_records.store(checks_records, Ordering::Relaxed);
         self.validates_schemas.store(config.schema_validation.is_enabled(), Ordering::Relaxed);
     }
 

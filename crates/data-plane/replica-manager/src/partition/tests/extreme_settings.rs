@@ -36,7 +36,7 @@ fn extremes(kind: ValueKind) -> Vec<String> {
         ValueKind::TopicName => vec![String::new(), "x".repeat(249)],
         ValueKind::OffsetReset => vec!["latest".to_owned(), "by_duration:P36500D".to_owned()],
         ValueKind::Fixed { value, .. } => vec![value.to_owned()],
-        ValueKind::Text => vec![String::new()],
+        ValueKind::Names | ValueKind::Text => vec![String::new()],
     }
 }
 

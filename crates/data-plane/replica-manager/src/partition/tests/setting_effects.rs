@@ -68,6 +68,7 @@ const EFFECTS: &[Effect] = &[
     Effect { others: COPIED, ..effect("local.retention.bytes", ["2000", "-1"], after_local_retention) },
     Effect { others: COPIED, ..effect("local.retention.ms", ["1000", "-1"], after_local_retention) },
     Effect { others: COMPACTED, ..effect("max.compaction.lag.ms", ["100", "1000000"], segments_by_time) },
+    effect("max.decompressed.message.bytes", ["800", "2147483639"], accepts_compressed_record),
     effect("max.message.bytes", ["100", "100000"], accepted_batches),
     effect("message.timestamp.after.max.ms", ["0", "86400000"], accepted_batches),
     effect("message.timestamp.before.max.ms", ["1000", FOR_EVER], accepted_batches),
@@ -206,6 +207,11 @@ fn accepted_batches(settings: &Configs) -> String {
         write!(results, "{} ", result.is_ok()).unwrap();
     }
     results
+}
+
+fn accepts_compressed_record(settings: &Configs) -> String {
+    let batch = BatchBuilder::new(Compression::Gzip).record(1_000, None, Some(&value())).build(Offset(0));
+    leader_with_configs(settings).produce(batch.unwrap().into(), Acks::All).is_ok().to_string()
 }
 
 /// Returns whether share groups can write dead letters to the topic.

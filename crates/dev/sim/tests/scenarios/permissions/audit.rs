@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use access::{Operation, ResourceType};
 use http::Method;
 use http_api::{audited_routes::is_audited, paths, rights};
 use kafka_client::{
@@ -9,7 +10,9 @@ use kafka_client::{
     TransactionalProducer,
 };
 use kafka_wire::messages::{
-    DeleteGroupsRequest, DeleteRecordsRequest, DeleteShareGroupOffsetsRequest, OffsetDeleteRequest,
+    CreateTopicsRequest, DeleteGroupsRequest, DeleteRecordsRequest, DeleteShareGroupOffsetsRequest,
+    OffsetDeleteRequest,
+    create_topics::CreatableTopic,
     delete_records::{DeleteRecordsPartition, DeleteRecordsTopic},
     delete_share_group_offsets::DeleteShareGroupOffsetsRequestTopic,
     offset_delete::{OffsetDeleteRequestPartition, OffsetDeleteRequestTopic},
@@ -19,6 +22,7 @@ use serde_json::{Value, json};
 use settings::services_json::{AuthorizationMode, SecurityMode};
 use sim::{SimCluster, scenario, sleep_ms};
 
+use super::{TOPIC_DENIED, alter_acls, rule};
 use crate::support::{
     BrokerFixture,
     groups::set_group_config,
@@ -187,5 +191,35 @@ fn aborts_of_other_clients_transactions_have_entries() {
         let mut found = entries(&broker, "DATA_CHANGE").await;
         found.retain(|entry| entry.contains("aborts"));
         assert_eq!(found, expected.into());
+    });
+}
+
+/// The response omits the settings of the topic, but the client has not requested them.
+#[test]
+fn a_topic_that_is_created_without_describe_configs_has_no_refusal() {
+    scenario(async |cluster| {
+        let added = vec![
+            rule("*", Operation::Create, ResourceType::Topic, "invoices"),
+            rule("*", Operation::Read, ResourceType::Topic, "__audit"),
+        ];
+        alter_acls(cluster, added, None).await;
+        let mut settings = cluster.broker_settings(101, &[]);
+        settings.security.mode = SecurityMode::Optional;
+        settings.security.authorization = AuthorizationMode::Enforce;
+        let broker = BrokerFixture::start_with(cluster, settings).await;
+        sleep_ms(PUSH_MS).await;
+        let topic = |name: &str| CreatableTopic {
+            name: name.into(),
+            num_partitions: 1,
+            replication_factor: 1,
+            ..Default::default()
+        };
+        let topics = ["invoices", "payroll"].map(topic).into();
+        let request = CreateTopicsRequest { topics, timeout_ms: 5_000, validate_only: false };
+        let created = broker.call(7, &request).await.topics;
+        assert!(created[0].error_code.is_none() && created[0].topic_config_error_code == TOPIC_DENIED);
+        let refusals = entries(&broker, "REQUEST_REFUSED").await;
+        assert!(refusals.iter().any(|it| it.contains("payroll")), "{refusals:?}");
+        assert!(!refusals.iter().any(|it| it.contains("invoices")), "{refusals:?}");
     });
 }

@@ -5,6 +5,7 @@ mod copies;
 mod dead_letters;
 mod job_owners;
 mod neighbors;
+mod streams_groups;
 mod transactions;
 
 use std::collections::BTreeMap;

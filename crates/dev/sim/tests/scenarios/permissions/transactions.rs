@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use sim::{eventually, scenario};
 
 use super::{CLUSTER_DENIED, GROUP_DENIED, TOPIC_DENIED, alter_acls, rule, start};
-use crate::support::kafka::Client;
+use crate::support::{kafka::Client, metadata::id_of_topic};
 
 const DENIED: ErrorCode = ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
 
@@ -39,7 +39,11 @@ async fn commit_offset(client: &mut Client, id: &str, group: &str) -> ErrorCode 
     let request = TxnOffsetCommitRequest {
         transactional_id: id.into(),
         group_id: group.into(),
-        topics: vec![TxnOffsetCommitRequestTopic { name: "payroll".into(), partitions }],
+        topics: vec![TxnOffsetCommitRequestTopic {
+            name: "payroll".into(),
+            partitions,
+            ..Default::default()
+        }],
         ..TxnOffsetCommitRequest::default()
     };
     client.call(3, &request).await.topics[0].partitions[0].error_code
@@ -65,6 +69,16 @@ fn transactions_need_permissions() {
         assert_eq!(commit_offset(&mut client, "other", "ci").await, DENIED);
         assert_eq!(commit_offset(&mut client, "copier", "other").await, GROUP_DENIED);
         assert_eq!(commit_offset(&mut client, "copier", "ci").await, TOPIC_DENIED);
+        let partitions = vec![TxnOffsetCommitRequestPartition::default()];
+        let topic_id = id_of_topic(cluster, "payroll").await;
+        let by_id = TxnOffsetCommitRequest {
+            transactional_id: "copier".into(),
+            group_id: "ci".into(),
+            topics: vec![TxnOffsetCommitRequestTopic { topic_id, partitions, ..Default::default() }],
+            ..TxnOffsetCommitRequest::default()
+        };
+        let refused = client.call(6, &by_id).await.topics.remove(0);
+        assert_eq!((refused.topic_id, refused.partitions[0].error_code), (topic_id, TOPIC_DENIED));
         let request = AddOffsetsToTxnRequest {
             transactional_id: "copier".into(),
             group_id: "other".into(),

@@ -56,7 +56,7 @@ use record_batch::BatchBuilder;
 use super::{
     EXISTING, Grant, Grants, MISSING, Names,
     cluster::{SecureCluster, Tokens},
-    share_groups, users,
+    share_groups, streams_groups, users,
 };
 use crate::kafka_connection::KafkaConnection;
 
@@ -200,6 +200,7 @@ pub(super) fn cases(names: Names) -> Vec<Case> {
         cluster,
         access_data,
         share_groups::cases,
+        streams_groups::cases,
         deletions,
     ];
     groups.into_iter().flat_map(|cases| cases(names)).collect()
@@ -398,6 +399,7 @@ fn transactions(Names { topic, group, transactional_id: id, .. }: Names) -> Vec<
     let committed = TxnOffsetCommitRequestTopic {
         name: topic.into(),
         partitions: vec![TxnOffsetCommitRequestPartition::default()],
+        ..TxnOffsetCommitRequestTopic::default()
     };
     let commit = TxnOffsetCommitRequest {
         transactional_id: id.into(),

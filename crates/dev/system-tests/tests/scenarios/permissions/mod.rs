@@ -15,6 +15,7 @@ mod kafka;
 mod rest;
 mod schemas;
 mod share_groups;
+mod streams_groups;
 mod twins;
 mod worst_requests;
 

@@ -1,4 +1,4 @@
-//! The heartbeat interval of consumer group members. Each heartbeat response contains it (KIP-848).
+//! The heartbeat interval of consumer groups and streams groups. Each response contains it.
 //!
 //! A member learns only from its next heartbeat that it has to revoke partitions, or that
 //! partitions that it waits for are free. The interval therefore determines how long a rebalance
@@ -15,7 +15,6 @@
 //! members send one heartbeat at a time, and all requests to their coordinator in order over one
 //! connection. Commits, revocations and LeaveGroup would have to wait for the delayed response.
 
-use super::{group::ConsumerGroup, member::CurrentAssignment};
 use crate::context::Context;
 
 /// The interval while a group is changing, in ms.
@@ -29,17 +28,26 @@ const BUSY_HEARTBEATS_PER_MS: usize = 2;
 /// groups are stable.
 const CALM_HEARTBEATS_PER_S: usize = 200;
 
-impl ConsumerGroup {
+/// The state of a group and a member, as far as the interval depends on it.
+#[derive(Debug, Clone, Copy)]
+pub(in crate::group) struct GroupActivity {
+    pub(in crate::group) members: usize,
+    /// The time at which this coordinator last bumped the epoch, on the monotonic clock in ms.
+    pub(in crate::group) raised_ms: Option<i64>,
+    /// Whether the member does not have its target assignment yet.
+    pub(in crate::group) is_waiting: bool,
+}
+
+impl GroupActivity {
     /// The time until the member's next heartbeat, in ms. It is short while the member waits for
     /// other members. It is also short after the group changes, because more changes often follow,
     /// for example when many members start together.
-    pub(super) fn heartbeat_interval_ms(&self, ctx: &Context<'_>, current: &CurrentAssignment) -> i32 {
-        let (calm_ms, longest_ms) = ctx.config.consumer_heartbeat_interval_ms(&self.id);
+    pub(in crate::group) fn heartbeat_interval_ms(self, ctx: &Context<'_>, range_ms: (i32, i32)) -> i32 {
+        let (calm_ms, longest_ms) = range_ms;
         let age_ms = self.raised_ms.map(|raised_ms| ctx.now.monotonic_ms.saturating_sub(raised_ms));
         let has_changed = age_ms.is_some_and(|age_ms| age_ms < i64::from(longest_ms));
-        let (shortest_ms, affordable_ms) = if has_changed || !current.is_reconciled_to(self.assignment_epoch)
-        {
-            (BUSY_INTERVAL_MS, self.members.len() / BUSY_HEARTBEATS_PER_MS)
+        let (shortest_ms, affordable_ms) = if has_changed || self.is_waiting {
+            (BUSY_INTERVAL_MS, self.members / BUSY_HEARTBEATS_PER_MS)
         } else {
             // Each member has a session timer, and other timers are rare, so the timer count
             // approximates the member count.

@@ -1,0 +1,86 @@
+//! The topology of a group applied to the cluster's current topics.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use super::{
+    group::StreamsGroup,
+    internal_topics::TopicCreation,
+    topology::{
+        ConfiguredTopology, InternalTopic, SubtopologyId, Tasks, TopicProblem, TopologyStatus, by_subtopology,
+    },
+};
+use crate::{context::Context, sizes};
+
+/// The tasks and topics that follow from a topology. They are computed again after loading.
+#[derive(Debug, Default)]
+pub(super) struct Layout {
+    /// The version of the topics that was last compared with `hash`. `None`: not computed yet.
+    topics_version: Option<u64>,
+    /// A hash of the topics that the topology names.
+    pub(super) hash: i64,
+    pub(super) configured: Arc<ConfiguredTopology>,
+    pub(super) missing_topics: Arc<[InternalTopic]>,
+    pub(super) inputs: Arc<Inputs>,
+}
+
+/// The topics that each subtopology reads, with their numbers of partitions.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct Inputs(BTreeMap<SubtopologyId, Vec<(String, i32)>>);
+
+impl Inputs {
+    /// The partitions that tasks read, by topic. A small topic has no partition for some tasks.
+    pub(super) fn partitions_of(&self, tasks: &Tasks) -> Vec<(String, Vec<i32>)> {
+        let mut all = Vec::new();
+        for (subtopology, partitions) in by_subtopology(tasks) {
+            for (topic, count) in self.0.get(&subtopology).into_iter().flatten() {
+                let existing: Vec<i32> = partitions.iter().copied().take_while(|it| it < count).collect();
+                if !existing.is_empty() {
+                    all.push((topic.clone(), existing));
+                }
+            }
+        }
+        all
+    }
+}
+
+impl StreamsGroup {
+    /// Brings the layout up to date. Takes constant time unless topics have changed.
+    pub(super) fn update_layout(&mut self, ctx: &Context<'_>) {
+        let Some(topology) = self.topology.as_ref().map(|stored| &stored.topology) else { return };
+        let known_version = self.layout.topics_version.replace(ctx.topics_version);
+        if known_version == Some(ctx.topics_version) {
+            return;
+        }
+        let hash = ctx.topics.hash(topology.topics());
+        if known_version.is_some() && hash == self.layout.hash {
+            return;
+        }
+        let mut configured = topology.configure(ctx.topics);
+        // One member can get all tasks, and they are one record.
+        let (bytes, max) = (sizes::of_tasks(&configured), ctx.config.record_bytes_max);
+        if bytes > max {
+            let detail = format!(
+                "The {} tasks of the topology need a record of up to {bytes} bytes; the maximum for \
+                 `__consumer_offsets` is {max}. Use topics with fewer partitions.",
+                configured.task_count()
+            );
+            let status = TopologyStatus { problem: TopicProblem::IncorrectlyPartitionedTopics, detail };
+            configured = ConfiguredTopology { status: Some(status), ..ConfiguredTopology::default() };
+        }
+        let mut inputs = Inputs::default();
+        for (topic, subtopology) in &self.readers {
+            let count = ctx.topics.get(topic).map_or(0, |info| info.partitions);
+            inputs.0.entry(subtopology.clone()).or_default().push((topic.clone(), count));
+        }
+        if configured.missing_topics.is_empty() {
+            self.creation = TopicCreation::default();
+        }
+        self.layout = Layout {
+            topics_version: Some(ctx.topics_version),
+            hash,
+            missing_topics: configured.missing_topics.as_slice().into(),
+            configured: Arc::new(configured),
+            inputs: Arc::new(inputs),
+        };
+    }
+}

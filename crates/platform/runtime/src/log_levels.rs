@@ -1,0 +1,200 @@
+//! Changes the log levels of a running process. A change lasts until the process ends.
+//!
+//! A logger is [`ROOT`], a crate that logs, or a module of such a crate, as in `kafka_server::api`.
+//! A logger without its own level inherits one from its parent.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Mutex, OnceLock, PoisonError},
+};
+
+use thiserror::Error;
+use tracing::Level;
+pub use tracing_subscriber::filter::LevelFilter;
+use tracing_subscriber::{Registry, filter::Targets, reload};
+
+use crate::telemetry::quiet_libraries;
+
+/// The logger whose level all others inherit.
+pub const ROOT: &str = "root";
+
+/// The crates that log.
+const CRATES: [&str; 16] = [
+    "auth",
+    "broker",
+    "cluster_link",
+    "console",
+    "coordinator_runtime",
+    "http_server",
+    "kafka_server",
+    "metadata_node",
+    "mirror",
+    "queue_service",
+    "replica_manager",
+    "rest_gateway",
+    "runtime",
+    "share_manager",
+    "tiered_storage",
+    "transport",
+];
+
+/// The maximum number of loggers with their own level. Events are compared with each of them.
+const LOGGERS_MAX: usize = 200;
+
+const NAME_BYTES_MAX: usize = 200;
+
+static PROCESS_LEVELS: OnceLock<LogLevels> = OnceLock::new();
+
+/// The reason why log levels were not changed.
+#[derive(Debug, PartialEq, Eq, Error)]
+pub enum LogLevelError {
+    #[error(
+        "logger `{0:.NAME_BYTES_MAX$}` does not exist; use `{ROOT}`, one of {crates}, or a module such as \
+         `kafka_server::api`",
+        crates = CRATES.join(", ")
+    )]
+    UnknownLogger(String),
+    #[error("the level of the `{ROOT}` logger cannot be removed; set another one")]
+    RootRemoved,
+    #[error("{0} loggers would have their own level; the maximum is {LOGGERS_MAX}")]
+    TooMany(usize),
+}
+
+/// The levels of a subscriber.
+#[derive(Debug)]
+pub struct LogLevels {
+    /// The levels that were set, without the defaults for libraries.
+    requested: Mutex<Targets>,
+    filter: reload::Handle<Targets, Registry>,
+}
+
+impl LogLevels {
+    /// Returns the levels, and the layer that applies them.
+    pub(crate) fn new(requested: Targets) -> (Self, reload::Layer<Targets, Registry>) {
+        let (layer, filter) = reload::Layer::new(quiet_libraries(&requested));
+        (Self { requested: Mutex::new(requested), filter }, layer)
+    }
+
+    /// Makes these the levels that [`of_process`](Self::of_process) returns.
+    pub(crate) fn publish(self) {
+        PROCESS_LEVELS.get_or_init(|| self);
+    }
+
+    /// Returns the levels of this process. `None` if [`init`](crate::telemetry::init) has not run,
+    /// as in a simulation.
+    pub fn of_process() -> Option<&'static Self> {
+        PROCESS_LEVELS.get()
+    }
+
+    /// Returns the effective level of the root, of each crate, and of each logger that has its own.
+    pub fn list(&self) -> BTreeMap<String, LevelFilter> {
+        let requested = self.requested.lock().unwrap_or_else(PoisonError::into_inner);
+        let names: BTreeSet<&str> =
+            CRATES.into_iter().chain(requested.iter().map(|(name, _)| name)).collect();
+        let level_of = |name: &str| {
+            let levels = [Level::TRACE, Level::DEBUG, Level::INFO, Level::WARN, Level::ERROR];
+            LevelFilter::from(levels.into_iter().find(|level| requested.would_enable(name, level)))
+        };
+        let root = (ROOT.to_owned(), requested.default_level().unwrap_or(LevelFilter::OFF));
+        names.into_iter().map(|name| (name.to_owned(), level_of(name))).chain([root]).collect()
+    }
+
+    /// Sets the levels of loggers. `None` makes a logger inherit its level again. With
+    /// `validate_only`, the changes are only checked.
+    ///
+    /// # Errors
+    /// Returns an error if one change is invalid. No level has changed then.
+    pub fn change(
+        &self,
+        changes: &[(&str, Option<LevelFilter>)],
+        validate_only: bool,
+    ) -> Result<(), LogLevelError> {
+        let mut requested = self.requested.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut root = requested.default_level().unwrap_or(LevelFilter::OFF);
+        let mut own: BTreeMap<&str, LevelFilter> = requested.iter().collect();
+        for &(name, level) in changes {
+            if name == ROOT {
+                root = level.ok_or(LogLevelError::RootRemoved)?;
+            } else if own.remove(name).is_some() || is_logger(name) {
+                own.extend(level.map(|level| (name, level)));
+            } else {
+                return Err(LogLevelError::UnknownLogger(name.to_owned()));
+            }
+        }
+        if own.len() > LOGGERS_MAX {
+            return Err(LogLevelError::TooMany(own.len()));
+        }
+        if !validate_only {
+            *requested = Targets::new().with_default(root).with_targets(own);
+            // This fails only if the subscriber no longer exists.
+            let _ = self.filter.reload(quiet_libraries(&requested));
+        }
+        Ok(())
+    }
+}
+
+fn is_logger(name: &str) -> bool {
+    let mut path = name.split("::");
+    let is_module =
+        |part: &str| !part.is_empty() && part.bytes().all(|it| it.is_ascii_alphanumeric() || it == b'_');
+    name.len() <= NAME_BYTES_MAX
+        && path.next().is_some_and(|first| CRATES.contains(&first))
+        && path.all(is_module)
+}
+
+#[cfg(test)]
+mod tests {
+    use tracing_subscriber::layer::SubscriberExt as _;
+
+    use super::*;
+
+    const DEBUG: Option<LevelFilter> = Some(LevelFilter::DEBUG);
+
+    #[test]
+    fn a_change_applies_to_events_that_were_disabled_before() {
+        let (levels, layer) = LogLevels::new("info".parse().unwrap());
+        let _subscriber = tracing::subscriber::set_default(Registry::default().with(layer));
+        let enabled = || {
+            [
+                tracing::enabled!(target: "kafka_server::api", Level::DEBUG),
+                tracing::enabled!(target: "broker", Level::DEBUG),
+                tracing::enabled!(target: "hyper", Level::DEBUG),
+            ]
+        };
+        levels.change(&[("kafka_server", DEBUG)], true).unwrap();
+        assert_eq!(enabled(), [false, false, false]);
+        levels.change(&[("kafka_server", DEBUG)], false).unwrap();
+        assert_eq!(enabled(), [true, false, false]);
+        levels.change(&[(ROOT, DEBUG), ("kafka_server::api", Some(LevelFilter::OFF))], false).unwrap();
+        assert_eq!(enabled(), [false, true, false]);
+        let listed = levels.list();
+        assert_eq!([listed["broker"], listed["kafka_server::api"]], [LevelFilter::DEBUG, LevelFilter::OFF]);
+        levels.change(&[("kafka_server::api", None)], false).unwrap();
+        assert_eq!(enabled(), [true, true, false]);
+    }
+
+    #[test]
+    fn an_invalid_change_changes_nothing() {
+        let (levels, _layer) = LogLevels::new("info".parse().unwrap());
+        let before = levels.list();
+        for name in ["kafka.server.KafkaApis", "hyper", "broker::", "broker::a=b", ""] {
+            let error = LogLevelError::UnknownLogger(name.to_owned());
+            assert_eq!(levels.change(&[("broker", DEBUG), (name, DEBUG)], false), Err(error));
+        }
+        assert_eq!(levels.change(&[(ROOT, None)], false), Err(LogLevelError::RootRemoved));
+        let names: Vec<String> = (0..=LOGGERS_MAX).map(|n| format!("broker::m{n}")).collect();
+        let many: Vec<_> = names.iter().map(|name| (name.as_str(), DEBUG)).collect();
+        assert_eq!(levels.change(&many, false), Err(LogLevelError::TooMany(LOGGERS_MAX + 1)));
+        assert_eq!(levels.list(), before);
+    }
+
+    #[test]
+    fn each_crate_that_logs_is_a_logger() {
+        let lock =
+            std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../../Cargo.lock")).unwrap();
+        let own =
+            lock.split("[[package]]").filter(|it| !it.contains("source = ") && it.contains(" \"tracing\","));
+        let names = own.map(|package| package.split('"').nth(1).unwrap().replace('-', "_"));
+        assert_eq!(names.filter(|name| name != "sim").collect::<Vec<_>>(), CRATES);
+    }
+}
