@@ -6,13 +6,15 @@
 #        scripts/compat/kafka-tools.sh topics --bootstrap-server localhost:19092 --list
 #        scripts/compat/kafka-tools.sh console-producer --bootstrap-server localhost:19092 --topic orders
 #        scripts/compat/kafka-tools.sh jars                  installs Kafka and prints its directory
+#        scripts/compat/kafka-tools.sh version               prints the release of Kafka
 set -euo pipefail
 
-KAFKA=4.1.1
+# The release of Kafka for all tests and benchmarks.
+KAFKA=4.4.0
 jars=$(cd "$(dirname "$0")/../.." && pwd)/target/kafka-$KAFKA
 
 install() {
-    [ -e "$jars/complete" ] && [ -e "$jars/connect-mirror-$KAFKA.jar" ] && return
+    [ -e "$jars/complete" ] && [ -e "$jars/kafka-tools-$KAFKA.jar" ] && return
     local pom
     pom=$(mktemp -d)
     cat >"$pom/pom.xml" <<XML
@@ -21,8 +23,8 @@ install() {
   <dependencies>
     <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka_2.13</artifactId><version>$KAFKA</version></dependency>
     <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-tools</artifactId><version>$KAFKA</version></dependency>
-    <dependency><groupId>org.apache.kafka</groupId><artifactId>connect-mirror</artifactId><version>$KAFKA</version></dependency>
-    <dependency><groupId>org.apache.logging.log4j</groupId><artifactId>log4j-slf4j-impl</artifactId><version>2.24.3</version></dependency>
+    <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-streams</artifactId><version>$KAFKA</version></dependency>
+    <dependency><groupId>org.apache.logging.log4j</groupId><artifactId>log4j-slf4j-impl</artifactId><version>2.25.5</version></dependency>
   </dependencies>
 </project>
 XML
@@ -46,13 +48,15 @@ CONF
 class_of() {
     case $1 in
     topics) echo org.apache.kafka.tools.TopicCommand ;;
-    configs) echo kafka.admin.ConfigCommand ;;
+    configs) echo org.apache.kafka.tools.ConfigCommand ;;
     acls) echo org.apache.kafka.tools.AclCommand ;;
     console-producer) echo org.apache.kafka.tools.ConsoleProducer ;;
     console-consumer) echo org.apache.kafka.tools.consumer.ConsoleConsumer ;;
     console-share-consumer) echo org.apache.kafka.tools.consumer.ConsoleShareConsumer ;;
     groups) echo org.apache.kafka.tools.GroupsCommand ;;
     share-groups) echo org.apache.kafka.tools.consumer.group.ShareGroupCommand ;;
+    streams-groups) echo org.apache.kafka.tools.streams.StreamsGroupCommand ;;
+    streams-application-reset) echo org.apache.kafka.tools.StreamsResetter ;;
     consumer-groups) echo org.apache.kafka.tools.consumer.group.ConsumerGroupCommand ;;
     get-offsets) echo org.apache.kafka.tools.GetOffsetShell ;;
     delete-records) echo org.apache.kafka.tools.DeleteRecordsCommand ;;
@@ -71,14 +75,16 @@ class_of() {
     verifiable-consumer) echo org.apache.kafka.tools.VerifiableConsumer ;;
     dump-log) echo org.apache.kafka.tools.DumpLogSegments ;;
     transactions) echo org.apache.kafka.tools.TransactionsCommand ;;
-    *) echo "unknown tool '$1'; the tools are:" $(sed -n 's/^    \([a-z-]*\)) echo org.*\|^    \([a-z-]*\)) echo kafka.*/\1\2/p' "$0") >&2; return 2 ;;
+    *) echo "unknown tool '$1'; the tools are:" $(sed -n 's/^    \([a-z-]*\)) echo org.*/\1/p' "$0") >&2; return 2 ;;
     esac
 }
 
-[ $# -gt 0 ] || { sed -n '2,8s/^# \{0,1\}//p' "$0" >&2; exit 2; }
+[ $# -gt 0 ] || { sed -n '2,9s/^# \{0,1\}//p' "$0" >&2; exit 2; }
 tool=$1
 shift
-if [ "$tool" = jars ]; then
+if [ "$tool" = version ]; then
+    echo "$KAFKA"
+elif [ "$tool" = jars ]; then
     install
     echo "$jars"
 else

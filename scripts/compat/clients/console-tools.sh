@@ -97,8 +97,16 @@ expect_output "^LeaderId: +[0-9]"
 tool metadata-quorum "${at[@]}" describe --replication
 expect_output "Observer"
 tool features "${at[@]}" describe
+expect_output "share.version.*FinalizedVersionLevel: 2"
+tool features "${at[@]}" upgrade --release-version 4.4 --dry-run || true
+expect_output "release versions are not supported"
 tool broker-api-versions "${at[@]}"
 expect_output "Produce\(0\): 0 to"
+broker=$(sed -n 's/.*(id: \([0-9]*\) .*/\1/p; T; q' "$work/output")
+loggers=(--entity-type broker-loggers --entity-name "$broker")
+tool configs "${at[@]}" --alter "${loggers[@]}" --add-config transport=WARN
+tool configs "${at[@]}" --describe "${loggers[@]}"
+expect_output "transport=WARN"
 tool cluster cluster-id "${at[@]}"
 expect_output "^Cluster ID:"
 tool topics "${at[@]}" --delete --topic "$topic"

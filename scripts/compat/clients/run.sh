@@ -41,25 +41,14 @@ run_kafka-python() { "$build/kafka-python/bin/python" "$here/kafka_python.py" "$
 install_aiokafka() { venv aiokafka "aiokafka[lz4,snappy,zstd]==0.14.0"; }
 run_aiokafka() { "$build/aiokafka/bin/python" "$here/aiokafka_client.py" "$@"; }
 
-install_java() {
-    [ -e "$build/java/complete" ] && return
-    mkdir -p "$build/java"
-    cat >"$build/java/pom.xml" <<'XML'
-<project xmlns="http://maven.apache.org/POM/4.0.0">
-  <modelVersion>4.0.0</modelVersion><groupId>clients</groupId><artifactId>java</artifactId><version>1</version>
-  <dependencies>
-    <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-clients</artifactId><version>4.1.1</version></dependency>
-    <dependency><groupId>org.slf4j</groupId><artifactId>slf4j-nop</artifactId><version>1.7.36</version></dependency>
-  </dependencies>
-</project>
-XML
-    mvn --quiet --batch-mode --file "$build/java/pom.xml" dependency:copy-dependencies -DincludeScope=runtime \
-        "-DoutputDirectory=$build/java"
-    touch "$build/java/complete"
+install_java() { "$here/../kafka-tools.sh" jars >/dev/null; }
+run_java() {
+    local jars
+    jars=$("$here/../kafka-tools.sh" jars)
+    java -cp "$jars/*" "-Dlog4j2.configurationFile=$jars/log4j2.properties" "$here/JavaClient.java" "$@"
 }
-run_java() { java -cp "$build/java/*" "$here/JavaClient.java" "$@"; }
 
-install_console-tools() { "$here/../kafka-tools.sh" jars >/dev/null; }
+install_console-tools() { install_java; }
 run_console-tools() { "$here/console-tools.sh" "$@"; }
 
 install_kafkajs() { [ -e "$build/kafkajs/node_modules/kafkajs" ] || npm install --silent --prefix "$build/kafkajs" kafkajs@2.2.4; }

@@ -97,7 +97,7 @@ def migrate(source, logins, kafka):
         dmq("consume orders", str(now), seconds=60)
     promote = "mirror promote old --quiet 1s --source-config provider.properties"
     source.run("start-streams orders")
-    dmq(promote, "FAIL  group app", "group.protocol=classic", "FAIL  acls", fails=True, seconds=60)
+    dmq(promote, "FAIL  group app", "FAIL  acls", fails=True, seconds=60)
     source.run("stop-streams")
     dmq("deny intern consume orders --group interns")
     dmq("mirror start old --external --source-config scram-512.properties", "copied 1 ACL")

@@ -10,7 +10,6 @@ import time
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
-JARS = HERE.parents[2] / "target/kafka-4.4.0"
 SECRET = "secret-of-the-source"
 MODULES = "org.apache.kafka.common.security"
 PROTOCOLS = {"OPEN": "PLAINTEXT", "CONTROLLER": "PLAINTEXT", "SASL": "SASL_SSL", "SCRAM": "SASL_PLAINTEXT",
@@ -19,10 +18,8 @@ SESSION_SECONDS = 10
 
 
 def install():
-    if not (JARS / "complete").exists():
-        subprocess.run(["mvn", "--quiet", "--batch-mode", "--file", HERE / "pom.xml", "dependency:copy-dependencies",
-                        "-DincludeScope=runtime", f"-DoutputDirectory={JARS}"], check=True)
-        (JARS / "complete").touch()
+    """Downloads Kafka if it is missing. Returns the directory of its jars."""
+    return subprocess.check_output([HERE.parent / "kafka-tools.sh", "jars"], text=True).strip()
 
 
 def token(seconds):
@@ -80,7 +77,9 @@ class Source:
         self.ports = {name: reserve_port() for name in PROTOCOLS}
         self.address = {name: f"127.0.0.1:{port.getsockname()[1]}" for name, port in self.ports.items()}
         Path("server.properties").write_text(self.settings())
-        java = ["java", "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", f"{JARS}/*"]
+        jars = install()
+        java = ["java", "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", f"{jars}/*",
+                f"-Dlog4j2.configurationFile={jars}/log4j2.properties"]
         self.process = subprocess.Popen([*java, HERE / "Source.java", "server.properties", self.address["OPEN"], SECRET],
                                         stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
 

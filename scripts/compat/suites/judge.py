@@ -16,6 +16,8 @@ usage: judge.py check [--short] LIST RESULTS     prints the findings; exit statu
        judge.py skipped LIST                     prints the names of the tests that do not run
        judge.py show RESULTS                     prints the results
        judge.py report LIST RESULTS REPORT       updates the report
+       judge.py update [--partial] LIST RESULTS  adds the tests that pass to the list, removes lines without a
+                                                 test unless the run is partial, and prints the other findings
 """
 
 import re
@@ -125,6 +127,27 @@ def check(allowed, results, short):
     return findings
 
 
+def update(text, results, partial):
+    """Returns the list with `pass` for each test that passes, and the removed lines. A test that fails
+    keeps its line, because only a person can give a reason."""
+    allowed = read_list(text)
+    passed = {result.name for result in results if result.outcome == "passed"}
+    used = {result.name for result in results} | {allowed.line(result.name) for result in results if result.name not in passed}
+    lines, removed = [], []
+    for line in text.splitlines():
+        kind, _, rest = line.partition(" ")
+        name = rest.partition(" # ")[0].strip() if kind == "not" else rest.strip()
+        if kind == "not" and name in passed:
+            lines.append(f"pass {name}")
+        elif kind in ("pass", "not") and name not in used and not partial:
+            removed.append(line)
+        else:
+            lines.append(line)
+    listed = read_list("\n".join(lines))
+    lines += [f"pass {name}" for name in sorted(passed - listed.passing.keys() - listed.not_run.keys())]
+    return "\n".join(lines) + "\n", removed
+
+
 def summary(allowed, results, findings, short):
     """Returns the line with the counts."""
     passed = sum(1 for result in results if result.outcome == "passed" and (not short or allowed.passing.get(result.name)))
@@ -183,7 +206,7 @@ def report(before, name, part):
 def main(arguments):
     command, arguments = arguments[0], arguments[1:]
     short = "--short" in arguments
-    paths = [Path(word) for word in arguments if word != "--short"]
+    paths = [Path(word) for word in arguments if word not in ("--short", "--partial")]
     if command == "show":
         for result in read_results(paths[0].read_text())[1]:
             print(f"{result.outcome:8} {result.seconds:7.1f} s  {result.name}  {result.detail}")
@@ -208,6 +231,13 @@ def main(arguments):
         for finding in findings:
             print(f"    {finding}")
         print(summary(allowed, results, findings, short))
+        return 1 if findings else 0
+    if command == "update":
+        partial = "--partial" in arguments
+        text, removed = update(paths[0].read_text(), results, partial)
+        paths[0].write_text(text)
+        findings = [finding for finding in check(read_list(text), results, False) if not partial or "did not run" not in finding]
+        print(*(f"removed: {line}" for line in removed), *findings, sep="\n")
         return 1 if findings else 0
     if command == "report":
         before = paths[2].read_text() if paths[2].exists() else ""

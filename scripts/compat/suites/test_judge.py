@@ -61,6 +61,14 @@ class Judge(unittest.TestCase):
             with self.assertRaises(judge.InvalidList, msg=text):
                 judge.read_list(text)
 
+    def test_an_update_adds_passing_tests_and_hides_no_failure(self):
+        before = "# head\npass a\npass gone\nshort b\nnot c # why\nnot d_* # why\nnot f_* # why\nskip e # hangs\n"
+        results = outcome(a="failed", c="passed", d_1="failed", f_1="passed", x="failed")
+        after, removed = judge.update(before, results, partial=False)
+        self.assertEqual(after, "# head\npass a\nshort b\npass c\nnot d_* # why\nskip e # hangs\npass f_1\n")
+        self.assertEqual(removed, ["pass gone", "not f_* # why"])
+        self.assertEqual(judge.update(before, results, partial=True)[1], [])
+
     def test_a_report_keeps_the_other_suites(self):
         first = judge.section("b", self.allowed, "b 1.0", outcome(a="passed", c="failed"))
         second = judge.section("a", self.allowed, "a 2.0", outcome(a="passed"))

@@ -1,10 +1,12 @@
 """Runs Kafka's own programs that check a cluster. Writes the results in JUnit's XML format.
 
-usage: programs.py BOOTSTRAP JARS OUT [NAME...]
+usage: programs.py BOOTSTRAP BUILD OUT [NAME...]
 
+BUILD contains the directories with the jars that java.sh downloads.
 Without a NAME, all programs run. DMQ is the path of the binary, and DMQ_SERVICES that of the cluster's services.json.
 """
 
+import contextlib
 import json
 import os
 import pathlib
@@ -15,15 +17,19 @@ import sys
 import time
 from xml.sax.saxutils import quoteattr
 
-BOOTSTRAP, JARS, OUT = sys.argv[1], sys.argv[2], pathlib.Path(sys.argv[3])
+BOOTSTRAP, BUILD, OUT = sys.argv[1], sys.argv[2], pathlib.Path(sys.argv[3])
 TOOLS = "org.apache.kafka.tools."
+STREAMS = "org.apache.kafka.streams.tests."
+# Programs that the current release does not publish.
+OLDER = {STREAMS + "StreamsEosTest"}
 RECORDS = 20_000
 TIMEOUT_SECONDS = 120
 
 
 def command(java_class, *arguments):
     config = pathlib.Path(__file__).with_name("log4j2.properties")
-    return ["java", "-Xmx512m", "-XX:+UseSerialGC", "-cp", f"{JARS}/*", f"-Dlog4j2.configurationFile={config}", java_class, *map(str, arguments)]
+    jars = "older" if java_class in OLDER else "lib"
+    return ["java", "-Xmx512m", "-XX:+UseSerialGC", "-cp", f"{BUILD}/{jars}/*", f"-Dlog4j2.configurationFile={config}", java_class, *map(str, arguments)]
 
 
 def run(java_class, *arguments, timeout_seconds=TIMEOUT_SECONDS):
@@ -31,6 +37,27 @@ def run(java_class, *arguments, timeout_seconds=TIMEOUT_SECONDS):
     process = subprocess.run(command(java_class, *arguments), capture_output=True, text=True, timeout=timeout_seconds, cwd=OUT)
     assert process.returncode == 0, f"exit status {process.returncode}: {process.stderr[-300:] or process.stdout[-300:]}"
     return process.stdout
+
+
+@contextlib.contextmanager
+def running(name, java_class, *arguments):
+    """Runs a program inside a `with` statement, and ends it with SIGTERM. Yields a function that returns its output."""
+    log = OUT / f"{name}.log"
+    with log.open("w") as out:
+        process = subprocess.Popen(command(java_class, *arguments), stdout=out, stderr=out)
+
+    def output():
+        assert process.poll() is None and "FATAL" not in log.read_text(), f"{name} has failed: {log.read_text()[-300:]}"
+        return log.read_text()
+
+    try:
+        yield output
+    finally:
+        process.terminate()
+        try:
+            process.wait(TIMEOUT_SECONDS)
+        finally:
+            process.kill()
 
 
 def config(name, **settings):
@@ -41,6 +68,13 @@ def config(name, **settings):
 
 def create(topic, partitions=3):
     run(TOOLS + "TopicCommand", "--bootstrap-server", BOOTSTRAP, "--create", "--topic", topic, "--partitions", partitions, "--replication-factor", 3)
+
+
+def recreate(topics, partitions):
+    """Replaces topics that several programs use."""
+    run(TOOLS + "TopicCommand", "--bootstrap-server", BOOTSTRAP, "--delete", "--if-exists", "--topic", "|".join(topics))
+    for topic in topics:
+        dmq("topic", "create", topic, "--partitions", str(partitions))
 
 
 def events(output, name):
@@ -148,58 +182,140 @@ def client_compatibility():
     run(TOOLS + "ClientCompatibilityTest", "--bootstrap-server", BOOTSTRAP, "--topic", "compatible", *arguments)
 
 
-def streams_smoke_test(protocol):
-    """Kafka Streams' own test of aggregations, windows and joins with at-least-once delivery. A driver
-    writes the input of a client and verifies the results."""
-    streams = "org.apache.kafka.streams.tests.StreamsSmokeTest"
-    for topic in ["data", "echo", "max", "min", "min-suppressed", "min-raw", "dif", "sum", "sws-raw", "sws-suppressed", "cnt", "avg", "tagg", "fk"]:
-        create(topic, 5)
-    path = config("streams", application_id="SmokeTest", state_dir=OUT / "streams", processing_guarantee="at_least_once", replication_factor=3, group_protocol=protocol)
-    log = OUT / "streams-client.log"
-    with log.open("w") as out:
-        client = subprocess.Popen(command(streams, path, "process"), stdout=out, stderr=out)
-    try:
-        output = run(streams, path, "run", timeout_seconds=600)
+def streams_smoke_test(protocol, guarantee):
+    """Kafka Streams' own test of aggregations, windows and joins. A driver writes the input of a client and
+    verifies the results."""
+    recreate(["data", "echo", "max", "min", "min-suppressed", "min-raw", "dif", "sum", "sws-raw", "sws-suppressed", "cnt", "avg", "tagg", "fk"], 5)
+    name = f"smoke-{protocol}"
+    path = config(name, application_id=name, state_dir=OUT / name, processing_guarantee=guarantee, replication_factor=3, group_protocol=protocol)
+    with running(name, STREAMS + "StreamsSmokeTest", path, "process"):
+        output = run(STREAMS + "StreamsSmokeTest", path, "run", timeout_seconds=600)
         assert "ALL-RECORDS-DELIVERED" in output and "SUCCESS" in output and "FAIL" not in output, output[-600:]
-    finally:
-        client.terminate()
-        client.wait(TIMEOUT_SECONDS)
+        assert protocol == "classic" or streams_group(name)["members"] > 0
+
+
+def streams_config(name, **settings):
+    """Returns the file with the settings of an instance in a streams group. Kafka's programs demand the four limits."""
+    limits = {"consumer_max_poll_interval_ms": 60_000, "producer_retries": 2**31 - 1, "producer_request_timeout_ms": 15_000, "producer_max_block_ms": 30_000}
+    return config(name, state_dir=OUT / name, group_protocol="streams", **limits, **settings)
+
+
+def streams_group(group):
+    """Returns the state of a streams group, as Kafka's tool prints it. Fails if the group has another type."""
+    output = run(TOOLS + "streams.StreamsGroupCommand", "--bootstrap-server", BOOTSTRAP, "--describe", "--state", "--verbose", "--group", group)
+    state, epoch, _, members = output.split()[-4:]
+    return {"state": state, "epoch": int(epoch), "members": int(members)}
+
+
+def produce_keys(topic, value, keys=60):
+    dmq("produce", topic, "--key-separator", ":", input="".join(f"key{key}:{value}\n" for key in range(keys)))
+
+
+def count_values(topic, value):
+    """Returns the number of keys that have a record with this value."""
+    return len({line for line in dmq("consume", topic, "--format", r"%k %s\n").splitlines() if line.endswith(f" {value}")})
+
+
+def streams_standby_tasks():
+    """Two instances count records, and each has standby tasks for the other. One stops, and the counts continue."""
+    topics = {"sourceTopic": "standby-source", "sinkTopic1": "standby-memory", "sinkTopic2": "standby-disk"}
+    for topic in topics.values():
+        create(topic, 6)
+    dmq("group", "config", "standby", "--config", "streams.num.standby.replicas=1")
+    arguments = ",".join(f"{name}={topic}" for name, topic in topics.items())
+    start = lambda name: running(name, STREAMS + "StreamsStandByReplicaTest", streams_config(name, application_id="standby"), arguments)
+    members = lambda: run(TOOLS + "streams.StreamsGroupCommand", "--bootstrap-server", BOOTSTRAP, "--describe", "--members", "--group", "standby")
+
+    def count_to(count):
+        produce_keys("standby-source", "value")
+        wait_until(f"all counts are {count}", lambda: count_values("standby-memory", count) == count_values("standby-disk", count) == 60)
+
+    with start("standby-first") as first:
+        with start("standby-second") as second:
+            wait_until("both instances have three tasks", lambda: all("ACTIVE_TASKS:3" in output() for output in (first, second)))
+            wait_until("both instances have three standby tasks", lambda: len(re.findall(r"STANDBY: ?0:\[\d, ?\d, ?\d\]", members())) == 2)
+            count_to(1)
+        wait_until("the first instance has all tasks", lambda: first().rstrip().endswith("ACTIVE_TASKS:6 STANDBY_TASKS:0"))
+        count_to(2)
+
+
+def streams_static_members():
+    """Two static members restart one after the other. They keep their tasks, and the group keeps its epoch."""
+    create("static", 4)
+
+    def start(name):
+        path = streams_config(name, group_instance_id=name, input_topic="static", persistent_process_id_store_enabled="true")
+        return running(name, STREAMS + "StaticMemberTestClient", path)
+
+    def process(value):
+        """Returns the keys that each member processes."""
+        keys = lambda: {name: set(re.findall(rf"PROCESSED key=(\w+) value={value}$", output(), re.MULTILINE)) for name, output in outputs.items()}
+        produce_keys("static", value)
+        wait_until("all records are processed", lambda: len(set().union(*keys().values())) == 60)
+        return keys()
+
+    group = lambda: streams_group("StaticMemberTestClient")
+    with contextlib.ExitStack() as first, contextlib.ExitStack() as second:
+        members = {"static-first": first, "static-second": second}
+        outputs = {name: member.enter_context(start(name)) for name, member in members.items()}
+        wait_until("both members run", lambda: all("-> RUNNING" in output() for output in outputs.values()))
+        wait_until("the group is stable", lambda: group()["state"] == "Stable")
+        before, keys = group(), process("before")
+        assert before["members"] == 2 and all(keys.values()), (before, keys)
+        for name, member in members.items():
+            member.close()
+            outputs[name] = member.enter_context(start(name))
+            assert process(name) == keys, f"tasks have moved during the restart of {name}"
+        assert group() == before, "a restart has changed the group"
+
+
+def streams_without_brokers():
+    """An instance copies records, and continues after all brokers were killed."""
+    create("streamsResilienceSource")
+    create("streamsResilienceSink")
+
+    def copy(value):
+        produce_keys("streamsResilienceSource", value)
+        wait_until(f"the records {value} the failure are copied", lambda: output() and count_values("streamsResilienceSink", value) == 60)
+
+    with running("resilience", STREAMS + "StreamsBrokerDownResilienceTest", streams_config("resilience")) as output:
+        copy("before")
+        dmq("drill", "run", "kill-all-brokers", "--data-dir", os.path.dirname(os.environ["DMQ_SERVICES"]))
+        copy("after")
+        assert streams_group("kafka-streams-resilience")["members"] == 1
 
 
 def streams_eos_test():
     """Kafka Streams' own test of exactly-once processing. A driver writes the input of two clients, of which
     one is killed twice within a transaction. At the end, a verifier compares the output with the input."""
-    topics = ["data", "echo", "min", "sum", "repartition", "max", "cnt"]
-    run(TOOLS + "TopicCommand", "--bootstrap-server", BOOTSTRAP, "--delete", "--if-exists", "--topic", "|".join(topics))
-    for topic in topics:
-        create(topic, 5)
+    recreate(["data", "echo", "min", "sum", "repartition", "max", "cnt"], 5)
 
     def start(name, action):
         settings = {"processing_guarantee": "exactly_once_v2", "group_protocol": "classic", "session_timeout_ms": 6000}
         path = config(f"eos-{name}", state_dir=OUT / f"eos-{name}", **settings)
         with (OUT / f"eos-{name}.log").open("a") as out:
-            return subprocess.Popen(command("org.apache.kafka.streams.tests.StreamsEosTest", path, action), stdout=out, stderr=out)
+            return subprocess.Popen(command(STREAMS + "StreamsEosTest", path, action), stdout=out, stderr=out)
 
     processed = lambda name: (OUT / f"eos-{name}.log").read_text().count(" records from topic")
-    running = {"driver": start("driver", "run")}
+    processes = {"driver": start("driver", "run")}
     try:
         for name in ["first", "second"]:
-            running[name] = start(name, "process-complex")
+            processes[name] = start(name, "process-complex")
             wait_until(f"the {name} client processes records", lambda: processed(name) > 0)
         for _ in range(2):
-            running["second"].kill()
-            running["second"].wait()
+            processes["second"].kill()
+            processes["second"].wait()
             before = processed("first")
             wait_until("the other client continues", lambda: processed("first") > before)
-            running["second"] = start("second", "process-complex")
+            processes["second"] = start("second", "process-complex")
         for name in ["driver", "second", "first"]:
-            running[name].terminate()
-            running[name].wait(TIMEOUT_SECONDS)
+            processes[name].terminate()
+            processes[name].wait(TIMEOUT_SECONDS)
     finally:
-        for process in running.values():
+        for process in processes.values():
             process.kill()
             process.wait()
-    output = run("org.apache.kafka.streams.tests.StreamsEosTest", OUT / "eos-driver.properties", "verify-complex", timeout_seconds=600)
+    output = run(STREAMS + "StreamsEosTest", OUT / "eos-driver.properties", "verify-complex", timeout_seconds=600)
     assert "ALL-RECORDS-DELIVERED" in output, output[-600:]
 
 
@@ -340,7 +456,11 @@ PROGRAMS = {
     "EndToEndLatency": end_to_end_latency,
     "BrokerApiVersionsCommand": broker_api_versions,
     "ClientCompatibilityTest": client_compatibility,
-    "StreamsSmokeTest[at_least_once]": lambda: streams_smoke_test("classic"),
+    "StreamsSmokeTest[at_least_once]": lambda: streams_smoke_test("classic", "at_least_once"),
+    "StreamsSmokeTest[exactly_once_v2, streams]": lambda: streams_smoke_test("streams", "exactly_once_v2"),
+    "StreamsStandByReplicaTest[streams]": streams_standby_tasks,
+    "StaticMemberTestClient[streams]": streams_static_members,
+    "StreamsBrokerDownResilienceTest[streams]": streams_without_brokers,
     "StreamsEosTest[exactly_once_v2]": streams_eos_test,
     "TransactionalMessageCopier": transactional_message_copier,
     "ProducerPerformance[transactions]": transactional_performance,

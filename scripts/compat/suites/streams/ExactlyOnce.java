@@ -1,205 +1,113 @@
 import java.nio.file.Path;
-import java.time.Duration;
 import java.util.*;
 import java.util.concurrent.*;
-import org.apache.kafka.clients.admin.*;
-import org.apache.kafka.clients.consumer.*;
 import org.apache.kafka.clients.producer.*;
-import org.apache.kafka.common.TopicPartition;
-import org.apache.kafka.common.serialization.*;
-import org.apache.kafka.streams.*;
-import org.apache.kafka.streams.kstream.*;
 
 /**
- * Runs a Kafka Streams application with exactly_once_v2 while a command damages the cluster, and
- * again without the command. Fails if the outputs differ, or if a thread of the application ends.
+ * Runs a Kafka Streams application with exactly_once_v2 while a command damages the cluster and
+ * instances are killed, and again without these faults. Fails if the outputs differ, or if an
+ * instance ends by itself.
  *
- * <p>usage: java ExactlyOnce.java BOOTSTRAP STATE_DIR COMMAND...
+ * <p>usage: java ExactlyOnce BOOTSTRAP PROTOCOL STATE_DIR KILLED_INSTANCES COMMAND...
  */
 public class ExactlyOnce {
-    static final int PARTITIONS = 6;
-    static final int KEYS = 60;
     static final int INSTANCES = 2;
-    /** Maximum time without a new output. */
-    static final long TIMEOUT_NANOS = TimeUnit.MINUTES.toNanos(2);
+    /** The mean time between two killed instances, in inputs. Inputs are 2 ms apart. */
+    static final int INPUTS_PER_KILL = 2000;
 
     /** Decides whether there is another input record. */
     interface Input {
-        boolean continuesWith(long number) throws Exception;
+        boolean continuesWith(long number, List<Instance> instances) throws Exception;
     }
 
-    /** Continues until a command has ended, which starts with the first call. */
-    static class UntilCommandEnds implements Input {
+    /** Continues until all faults have happened. They start when all instances process records. */
+    static class Faults implements Input {
         final List<String> command;
+        final int kills;
+        final Random random = new Random();
         Process process;
+        int killed;
+        long deadline = System.nanoTime() + Application.TIMEOUT_NANOS;
 
-        UntilCommandEnds(List<String> command) {
+        Faults(List<String> command, int kills) {
             this.command = command;
+            this.kills = kills;
         }
 
         @Override
-        public boolean continuesWith(long number) throws Exception {
+        public boolean continuesWith(long number, List<Instance> instances) throws Exception {
+            Thread.sleep(2);
+            if (process != null && killed == kills) return process.isAlive();
+            // An instance without tasks has no transaction that a kill could interrupt.
+            if (!instances.stream().allMatch(Instance::hasProcessed)) {
+                Application.check(System.nanoTime() < deadline, "an instance processes no records");
+                return true;
+            }
+            deadline = System.nanoTime() + Application.TIMEOUT_NANOS;
             if (process == null) process = new ProcessBuilder(command).inheritIO().start();
-            return !process.waitFor(2, TimeUnit.MILLISECONDS);
+            if (killed < kills && random.nextInt(INPUTS_PER_KILL) == 0) {
+                instances.get(random.nextInt(instances.size())).killAndRestart();
+                System.out.println("killed " + ++killed + " of " + kills + " instances, after " + number + " inputs");
+            }
+            return true;
         }
     }
 
     /** The number of input records, and the output values of each key in their order. */
     record Result(long inputs, Map<String, List<Long>> outputs) {}
 
-    static void check(boolean condition, Object message) {
-        if (!condition) throw new AssertionError(message);
-    }
-
-    /**
-     * Moves records to other keys, which needs a repartition topic, and aggregates them. Each input has
-     * one output, which depends on all earlier inputs of the key and on their order.
-     */
-    static Topology topology(String input, String output) {
-        StreamsBuilder builder = new StreamsBuilder();
-        builder.stream(input, Consumed.with(Serdes.String(), Serdes.Long()))
-                .map((key, value) -> KeyValue.pair("moved-" + key, value))
-                .groupByKey(Grouped.with(Serdes.String(), Serdes.Long()))
-                .aggregate(
-                        () -> 0L,
-                        (key, value, sum) -> 31 * sum + value,
-                        Materialized.with(Serdes.String(), Serdes.Long()))
-                .toStream()
-                .to(output, Produced.with(Serdes.String(), Serdes.Long()));
-        return builder.build();
-    }
-
-    static KafkaStreams start(String bootstrap, Path states, String name, int instance) {
-        Properties config = new Properties();
-        config.putAll(Map.of(
-                "bootstrap.servers", bootstrap,
-                "application.id", name,
-                "state.dir", states.resolve(name + "-" + instance).toString(),
-                "processing.guarantee", "exactly_once_v2",
-                "replication.factor", 3,
-                // With a cache, some inputs would have no output.
-                "statestore.cache.max.bytes", 0));
-        KafkaStreams streams = new KafkaStreams(topology(name + "-input", name + "-output"), config);
-        streams.start();
-        return streams;
-    }
-
     /** Runs the application with new topics until it has processed the input. */
-    static Result process(String bootstrap, Path states, String name, Input input) throws Exception {
-        Map<String, Object> config = Map.of("bootstrap.servers", bootstrap);
-        try (Admin admin = Admin.create(config)) {
-            List<NewTopic> topics = new ArrayList<>();
-            for (String suffix : List.of("-input", "-output")) {
-                topics.add(new NewTopic(name + suffix, PARTITIONS, (short) 3));
-            }
-            admin.createTopics(topics).all().get(1, TimeUnit.MINUTES);
-        }
-        List<KafkaStreams> instances = new ArrayList<>();
+    static Result process(Application application, Input input) throws Exception {
+        List<Instance> instances = new ArrayList<>();
+        Runnable checkAlive = () -> instances.forEach(Instance::checkAlive);
         List<Future<RecordMetadata>> pending = new ArrayList<>();
-        try {
-            try (KafkaProducer<String, Long> producer =
-                    new KafkaProducer<>(config, new StringSerializer(), new LongSerializer())) {
-                // The application fails if a broker does not know its input topic. After these records,
-                // all leaders do.
-                while (pending.size() < KEYS) pending.add(send(producer, name, pending.size()));
-                producer.flush();
-                for (int instance = 0; instance < INSTANCES; instance++) {
-                    instances.add(start(bootstrap, states, name, instance));
-                }
-                while (input.continuesWith(pending.size())) pending.add(send(producer, name, pending.size()));
-            }
-            for (Future<RecordMetadata> result : pending) result.get();
-            return new Result(pending.size(), read(bootstrap, name + "-output", pending.size(), instances));
-        } finally {
-            stop(instances);
-        }
-    }
-
-    static void stop(List<KafkaStreams> instances) {
-        for (KafkaStreams instance : instances) instance.close(Duration.ofMinutes(1));
-    }
-
-    static Future<RecordMetadata> send(KafkaProducer<String, Long> producer, String name, long number) {
-        return producer.send(new ProducerRecord<>(name + "-input", "key-" + number % KEYS, number));
-    }
-
-    /** Reads enough committed records, stops the application, and reads those that remain. */
-    static Map<String, List<Long>> read(
-            String bootstrap, String topic, long count, List<KafkaStreams> instances) {
-        Map<String, Object> config = Map.of(
-                "bootstrap.servers", bootstrap,
-                "isolation.level", "read_committed",
-                "auto.offset.reset", "earliest");
-        Map<String, List<Long>> outputs = new TreeMap<>();
-        try (KafkaConsumer<String, Long> consumer =
-                new KafkaConsumer<>(config, new StringDeserializer(), new LongDeserializer())) {
-            List<TopicPartition> partitions = new ArrayList<>();
-            for (int partition = 0; partition < PARTITIONS; partition++) {
-                partitions.add(new TopicPartition(topic, partition));
-            }
-            consumer.assign(partitions);
-            long deadline = System.nanoTime() + TIMEOUT_NANOS;
-            while (size(outputs) < count) {
-                for (KafkaStreams instance : instances) {
-                    KafkaStreams.State state = instance.state();
-                    check(state.isRunningOrRebalancing(), "the application is in state " + state);
-                }
-                ConsumerRecords<String, Long> records = consumer.poll(Duration.ofMillis(200));
-                add(records, outputs);
-                if (!records.isEmpty()) deadline = System.nanoTime() + TIMEOUT_NANOS;
-                check(
-                        System.nanoTime() < deadline,
-                        topic + " has " + size(outputs) + " of " + count + " records");
-            }
-            stop(instances);
-            deadline = System.nanoTime() + TIMEOUT_NANOS;
-            Map<TopicPartition, Long> ends = consumer.endOffsets(partitions);
-            while (partitions.stream().anyMatch(each -> consumer.position(each) < ends.get(each))) {
-                check(System.nanoTime() < deadline, topic + " cannot be read to its end");
-                add(consumer.poll(Duration.ofMillis(200)), outputs);
+        long inputs = Application.KEYS;
+        try (KafkaProducer<String, Long> producer = application.producer()) {
+            application.create(producer);
+            while (instances.size() < INSTANCES) instances.add(new Instance(application, instances.size()));
+            while (input.continuesWith(inputs, instances)) {
+                checkAlive.run();
+                pending.add(application.send(producer, inputs++));
             }
         }
-        return outputs;
-    }
-
-    static void add(ConsumerRecords<String, Long> records, Map<String, List<Long>> outputs) {
-        for (ConsumerRecord<String, Long> record : records) {
-            outputs.computeIfAbsent(record.key(), key -> new ArrayList<>()).add(record.value());
-        }
-    }
-
-    static long size(Map<String, List<Long>> outputs) {
-        return outputs.values().stream().mapToLong(List::size).sum();
+        for (Future<RecordMetadata> result : pending) result.get();
+        application.read(inputs, checkAlive);
+        application.checkGroupType();
+        for (Instance instance : instances) instance.stop();
+        // Duplicates can follow the expected number of records.
+        return new Result(inputs, application.read(inputs, () -> {}));
     }
 
     static void compare(Result disturbed, Result undisturbed) {
         long expected = undisturbed.inputs();
-        check(size(undisturbed.outputs()) == expected, "the undisturbed run needs " + expected + " outputs");
-        check(disturbed.outputs().keySet().equals(undisturbed.outputs().keySet()), "the keys differ");
+        Application.check(
+                Application.size(undisturbed.outputs()) == expected,
+                "the undisturbed run needs " + expected + " outputs");
+        Application.check(disturbed.outputs().keySet().equals(undisturbed.outputs().keySet()), "the keys differ");
         disturbed.outputs().forEach((key, values) -> {
             List<Long> others = undisturbed.outputs().get(key);
-            check(values.equals(others), key + ": " + values + " differs from " + others);
+            Application.check(values.equals(others), key + ": " + values + " differs from " + others);
         });
     }
 
     public static void main(String[] args) {
-        UntilCommandEnds command = new UntilCommandEnds(List.of(args).subList(2, args.length));
+        Faults faults = new Faults(List.of(args).subList(4, args.length), Integer.parseInt(args[3]));
         int status = 1;
         try {
-            Path states = Path.of(args[1]);
-            Result disturbed = process(args[0], states, "disturbed", command);
+            Path states = Path.of(args[2]);
+            Result disturbed = process(new Application(args[0], "disturbed", args[1], states), faults);
             System.out.println("the disturbed run has " + disturbed.inputs() + " outputs");
-            check(command.process.exitValue() == 0, "the command fails");
-            Result undisturbed =
-                    process(args[0], states, "undisturbed", number -> number < disturbed.inputs());
+            Application.check(faults.process.exitValue() == 0, "the command fails");
+            Result undisturbed = process(
+                    new Application(args[0], "undisturbed", args[1], states),
+                    (number, instances) -> number < disturbed.inputs());
             compare(disturbed, undisturbed);
             System.out.println(disturbed.inputs() + " outputs are equal");
             status = 0;
         } catch (Throwable error) {
             error.printStackTrace();
         }
-        if (command.process != null) command.process.destroy();
-        // Threads of a failed application do not end by themselves.
+        ProcessHandle.current().children().forEach(ProcessHandle::destroy);
         System.exit(status);
     }
 }

@@ -4,22 +4,18 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.Properties;
 import java.util.concurrent.CompletableFuture;
-import kafka.log.LogManager;
 import kafka.network.SocketServer;
-import kafka.server.BrokerLifecycleManager;
 import kafka.server.BrokerServer;
 import kafka.server.ControllerServer;
 import kafka.server.KafkaApis;
 import kafka.server.KafkaConfig;
 import kafka.server.ReplicaManager;
-import kafka.server.metadata.KRaftMetadataCache;
 import org.apache.kafka.common.Node;
 import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.internals.Plugin;
 import org.apache.kafka.common.message.MetadataResponseData.MetadataResponsePartition;
 import org.apache.kafka.common.message.MetadataResponseData.MetadataResponseTopic;
 import org.apache.kafka.controller.Controller;
-import org.apache.kafka.coordinator.group.GroupCoordinator;
 import org.apache.kafka.metadata.BrokerState;
 import org.apache.kafka.metadata.LeaderAndIsr;
 import org.apache.kafka.metadata.LeaderRecoveryState;
@@ -32,6 +28,9 @@ import scala.Option;
  * Mocks for the broker objects that Kafka's tests use. They return the address, the settings, and
  * the topics and replicas of a real broker, and they stop and start it. Access to any other
  * internals fails the test.
+ *
+ * <p>The mocks also serve the tests of older releases. Methods whose types differ between the
+ * releases are matched by name.
  */
 public final class BrokerMock {
     /** The protocol does not return this epoch to clients. */
@@ -44,32 +43,21 @@ public final class BrokerMock {
     public static BrokerServer in(Cluster cluster, int id, KafkaConfig config) {
         SocketServer socket = Mockito.mock(SocketServer.class, BrokerMock::unsupported);
         Mockito.doAnswer(call -> cluster.port(id)).when(socket).boundPort(Mockito.any());
-        GroupCoordinator coordinator = Mockito.mock(GroupCoordinator.class, BrokerMock::unsupported);
-        Mockito.doReturn(new Properties()).when(coordinator).groupMetadataTopicConfigs();
-        KRaftMetadataCache cache = cache(cluster, id);
-        BrokerServer broker = Mockito.mock(BrokerServer.class, BrokerMock::unsupported);
+        BrokerServer broker = Mockito.mock(BrokerServer.class, call -> part(cluster, id, call));
         Mockito.doReturn(socket).when(broker).socketServer();
         Mockito.doAnswer(call -> cluster.port(id)).when(broker).boundPort(Mockito.any());
         Mockito.doReturn(config).when(broker).config();
-        KafkaApis apis = Mockito.mock(KafkaApis.class, BrokerMock::unsupported);
-        Mockito.doReturn(cache).when(apis).metadataCache();
+        KafkaApis apis = Mockito.mock(KafkaApis.class, call -> part(cluster, id, call));
         Mockito.doReturn(Cluster.ID).when(apis).clusterId();
         Mockito.doReturn(id).when(apis).brokerId();
         Mockito.doReturn(apis).when(broker).dataPlaneRequestProcessor();
-        Mockito.doReturn(cache).when(broker).metadataCache();
         Mockito.doAnswer(call -> cluster.isAlive(id) ? BrokerState.RUNNING : BrokerState.NOT_RUNNING).when(broker).brokerState();
-        Mockito.doReturn(coordinator).when(broker).groupCoordinator();
         ReplicaManager replicas = ReplicaMocks.of(cluster, id);
-        LogManager logs = replicas.logManager();
         Mockito.doReturn(replicas).when(broker).replicaManager();
-        Mockito.doReturn(logs).when(broker).logManager();
         Mockito.doReturn(Cluster.ID).when(broker).clusterId();
         var authorizer = Option.apply(Plugin.wrapInstance(new AclClient(cluster), null, "authorizer.class.name"));
         Mockito.doReturn(authorizer).when(broker).authorizerPlugin();
         Mockito.doReturn(authorizer).when(apis).authorizerPlugin();
-        BrokerLifecycleManager lifecycle = Mockito.mock(BrokerLifecycleManager.class, BrokerMock::unsupported);
-        Mockito.doReturn(CompletableFuture.completedFuture(null)).when(lifecycle).initialUnfenceFuture();
-        Mockito.doReturn(lifecycle).when(broker).lifecycleManager();
         Mockito.doAnswer(action(() -> cluster.stopBroker(id))).when(broker).shutdown();
         Mockito.doAnswer(action(() -> cluster.stopBroker(id))).when(broker).shutdown(Mockito.any());
         Mockito.doNothing().when(broker).awaitShutdown();
@@ -109,8 +97,25 @@ public final class BrokerMock {
         throw new UnsupportedOperationException("access to the internals of a broker: " + call.getMethod());
     }
 
-    private static KRaftMetadataCache cache(Cluster cluster, int id) {
-        return Mockito.mock(KRaftMetadataCache.class, call -> switch (call.getMethod().getName()) {
+    /** Answers a call that returns a part of the broker. */
+    private static Object part(Cluster cluster, int id, InvocationOnMock call) {
+        Class<?> type = call.getMethod().getReturnType();
+        return switch (call.getMethod().getName()) {
+            case "metadataCache" -> cache(type, cluster, id);
+            case "logManager" -> ReplicaMocks.logManager(type, cluster, id);
+            case "groupCoordinator" -> withResult(type, "groupMetadataTopicConfigs", new Properties());
+            case "lifecycleManager" -> withResult(type, "initialUnfenceFuture", CompletableFuture.completedFuture(null));
+            default -> unsupported(call);
+        };
+    }
+
+    /** Creates a mock that supports one method. */
+    static <T> T withResult(Class<T> type, String method, Object result) {
+        return Mockito.mock(type, call -> call.getMethod().getName().equals(method) ? result : unsupported(call));
+    }
+
+    private static Object cache(Class<?> type, Cluster cluster, int id) {
+        return Mockito.mock(type, call -> switch (call.getMethod().getName()) {
             case "contains" -> ReplicaMocks.topic(cluster, id, call.getArgument(0)).isPresent();
             case "numPartitions" -> {
                 if ("__consumer_offsets".equals(call.getArgument(0))) {

@@ -26,6 +26,8 @@ import java.util.TreeMap;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.TimeUnit;
 import java.util.function.BooleanSupplier;
+import java.util.function.Predicate;
+import java.util.regex.Pattern;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
 import javax.net.ssl.HttpsURLConnection;
@@ -42,10 +44,8 @@ import org.apache.kafka.common.config.ConfigResource;
  */
 public final class Cluster implements AutoCloseable {
     /** Settings that are the same for all brokers. The controllers store them. */
-    private static final Set<String> CLUSTER_WIDE = Set.of("min.insync.replicas", "unclean.leader.election.enable",
-            "group.consumer.min.heartbeat.interval.ms", "group.consumer.max.heartbeat.interval.ms",
-            "group.consumer.min.session.timeout.ms", "group.consumer.max.session.timeout.ms",
-            "group.share.min.heartbeat.interval.ms", "group.share.min.session.timeout.ms");
+    private static final Predicate<String> IS_CLUSTER_WIDE = Pattern.compile(
+        "min.insync.replicas|unclean.leader.election.enable|group\\.\\w+\\.(min|max)\\.(heartbeat.interval|session.timeout).ms").asMatchPredicate();
 
     /** Settings for the address and identity of a broker, which this class chooses. */
     private static final Set<String> CHOSEN_HERE = Set.of("node.id", "broker.id", "advertised.listeners", "log.dirs", "broker.rack");
@@ -57,7 +57,8 @@ public final class Cluster implements AutoCloseable {
      */
     private static final Set<String> WITHOUT_EFFECT = Set.of("auto.leader.rebalance.enable", "background.threads", "broker.heartbeat.interval.ms",
             "broker.session.timeout.ms", "controlled.shutdown.enable", "controller.listener.names", "controller.quorum.voters",
-            "controller.socket.timeout.ms", "delete.topic.enable", "group.share.persister.class.name",
+            "controller.socket.timeout.ms", "delete.topic.enable", "group.consumer.assignment.interval.ms",
+            "group.share.assignment.interval.ms", "group.share.persister.class.name", "group.streams.topology.description.plugin.class",
             "inter.broker.listener.name", "listener.security.protocol.map", "listeners",
             "log.dir", "log.initial.task.delay.ms", "metadata.log.dir", "num.network.threads", "process.roles",
             "replica.fetch.backoff.ms",
@@ -129,7 +130,7 @@ public final class Cluster implements AutoCloseable {
         ports.keySet().forEach(this::launch);
         awaitAll();
         Map<String, String> all = settings.values().iterator().next();
-        List<AlterConfigOp> clusterWide = all.entrySet().stream().filter(entry -> CLUSTER_WIDE.contains(entry.getKey()))
+        List<AlterConfigOp> clusterWide = all.entrySet().stream().filter(entry -> IS_CLUSTER_WIDE.test(entry.getKey()))
             .map(entry -> new AlterConfigOp(new ConfigEntry(entry.getKey(), entry.getValue()), AlterConfigOp.OpType.SET)).toList();
         if (!clusterWide.isEmpty()) {
             with(admin -> admin.incrementalAlterConfigs(Map.of(new ConfigResource(ConfigResource.Type.BROKER, ""), clusterWide)).all().get());
@@ -306,7 +307,7 @@ public final class Cluster implements AutoCloseable {
         // Brokers expire producers when they check the retention.
         Optional.ofNullable(own.remove("producer.id.expiration.check.interval.ms"))
             .ifPresent(interval -> own.putIfAbsent("log.retention.check.interval.ms", interval));
-        own.keySet().removeAll(CLUSTER_WIDE);
+        own.keySet().removeIf(IS_CLUSTER_WIDE);
         own.keySet().removeAll(CHOSEN_HERE);
         own.keySet().removeAll(WITHOUT_EFFECT);
         own.keySet().removeIf(name -> security.isPresent() && Security.replaces(name));

@@ -11,7 +11,6 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import kafka.cluster.Partition;
-import kafka.log.LogManager;
 import kafka.server.ReplicaManager;
 import org.apache.kafka.clients.admin.DescribeProducersOptions;
 import org.apache.kafka.clients.admin.OffsetSpec;
@@ -32,6 +31,7 @@ import org.apache.kafka.storage.internals.log.ProducerStateManager;
 import org.apache.kafka.storage.internals.log.UnifiedLog;
 import org.mockito.Mockito;
 import scala.Option;
+import scala.jdk.javaapi.OptionConverters;
 
 /**
  * Mocks for the replicas of a broker: their leaders, leader epochs, and the start and end of their
@@ -54,14 +54,23 @@ public final class ReplicaMocks {
     /** Creates the mocks for a broker of the cluster. */
     static ReplicaManager of(Cluster cluster, int id) {
         ReplicaMocks replicas = new ReplicaMocks(cluster, id);
-        LogManager logs = Mockito.mock(LogManager.class, BrokerMock::unsupported);
-        Mockito.doAnswer(call -> replicas.log(call.getArgument(0))).when(logs).getLog(Mockito.any(), Mockito.anyBoolean());
-        Mockito.doReturn(false).when(logs).getLog$default$2();
-        ReplicaManager manager = Mockito.mock(ReplicaManager.class, BrokerMock::unsupported);
-        Mockito.doReturn(logs).when(manager).logManager();
+        ReplicaManager manager = Mockito.mock(ReplicaManager.class, call ->
+            call.getMethod().getName().equals("logManager") ? logManager(call.getMethod().getReturnType(), cluster, id) : BrokerMock.unsupported(call));
         Mockito.doAnswer(call -> replicas.log(call.getArgument(0))).when(manager).localLog(Mockito.any());
         Mockito.doAnswer(call -> Option.apply(replicas.partition(call.getArgument(0)).orElse(null))).when(manager).onlinePartition(Mockito.any());
         return manager;
+    }
+
+    /** Creates a mock for the logs of a broker. Older releases have this class in Scala. */
+    static Object logManager(Class<?> type, Cluster cluster, int id) {
+        return Mockito.mock(type, call -> switch (call.getMethod().getName()) {
+            case "getLog" -> {
+                Option<UnifiedLog> log = new ReplicaMocks(cluster, id).log(call.getArgument(0));
+                yield call.getMethod().getReturnType() == Optional.class ? OptionConverters.toJava(log) : log;
+            }
+            case "getLog$default$2" -> false;
+            default -> BrokerMock.unsupported(call);
+        });
     }
 
     /** Whether a broker knows this topic, with leaders of all its partitions. */
@@ -96,8 +105,8 @@ public final class ReplicaMocks {
         DescribeProducersOptions here = new DescribeProducersOptions().brokerId(id);
         Map<Long, ProducerStateEntry> entries = new HashMap<>();
         cluster.with(admin -> admin.describeProducers(List.of(partition), here).partitionResult(partition).get()).activeProducers().forEach(producer -> {
-            ProducerStateEntry entry = ProducerStateEntry.empty(producer.producerId());
-            entry.maybeUpdateProducerEpoch((short) producer.producerEpoch());
+            ProducerStateEntry entry = BrokerMock.withResult(ProducerStateEntry.class, "producerEpoch", (short) producer.producerEpoch());
+            Mockito.doReturn(producer.producerId()).when(entry).producerId();
             entries.put(producer.producerId(), entry);
         });
         ProducerStateManager manager = Mockito.mock(ProducerStateManager.class, BrokerMock::unsupported);

@@ -11,7 +11,6 @@ import java.util.Random;
 import java.util.TreeMap;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
-import kafka.security.JaasTestUtils;
 import kafka.server.BrokerServer;
 import kafka.server.ControllerServer;
 import kafka.server.KafkaBroker;
@@ -34,6 +33,9 @@ import org.apache.kafka.common.quota.ClientQuotaEntity;
 import org.apache.kafka.common.resource.ResourcePattern;
 import org.apache.kafka.common.security.auth.SecurityProtocol;
 import org.apache.kafka.common.utils.Time;
+import org.apache.kafka.security.JaasTestUtils;
+import org.apache.kafka.server.authorizer.AuthorizableRequestContext;
+import org.apache.kafka.server.authorizer.Authorizer;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
@@ -46,13 +48,14 @@ import scala.jdk.javaapi.CollectionConverters;
 import suites.Cluster;
 import suites.ReplicaMocks;
 import suites.BrokerMock;
+import suites.TopicDefaults;
 
 /**
  * Replaces Kafka's class of the same name, because it precedes it on the class path. Kafka's
  * integration tests get their brokers from this class. It contains the methods that the tests call.
  * Scala generates the names of default arguments.
  */
-public abstract class KafkaServerTestHarness extends QuorumTestHarness {
+public abstract class KafkaServerTestHarness extends QuorumTestHarness implements TopicDefaults {
     private Cluster cluster;
     private TestInfo info;
     private Seq<KafkaConfig> configs;
@@ -116,6 +119,15 @@ public abstract class KafkaServerTestHarness extends QuorumTestHarness {
         List<AclBinding> removed = CollectionConverters.asJava(acls).stream().map(acl -> new AclBinding(resource, acl)).toList();
         cluster.withConnected(admin -> admin.deleteAcls(removed.stream().map(AclBinding::toFilter).toList()).all().get());
         Cluster.await("the ACLs are deleted: " + removed, () -> aclsOf(resource).stream().noneMatch(removed::contains));
+    }
+
+    public Authorizer pickAuthorizerForWrite(Seq<? extends KafkaBroker> candidates, Seq<ControllerServer> controllers) {
+        return candidates.head().authorizerPlugin().get().get();
+    }
+
+    public AuthorizableRequestContext anonymousAuthorizableContext() {
+        // The authorizer of the mocks acts as the administrator.
+        return null;
     }
 
     private Collection<AclBinding> aclsOf(ResourcePattern resource) {
@@ -242,6 +254,11 @@ public abstract class KafkaServerTestHarness extends QuorumTestHarness {
 
     public scala.collection.immutable.Map<Object, Object> createTopic(
         String topic, int partitions, int replicas, Properties settings, ListenerName listener, Properties adminConfig) {
+        return createTopic(topic, partitions, replicas, (Map<?, ?>) settings, listener, adminConfig);
+    }
+
+    public scala.collection.immutable.Map<Object, Object> createTopic(
+        String topic, int partitions, int replicas, Map<?, ?> settings, ListenerName listener, Properties adminConfig) {
         Map<String, String> configs = new HashMap<>();
         settings.forEach((name, value) -> configs.put((String) name, String.valueOf(value)));
         return createAndWait(new NewTopic(topic, partitions, (short) replicas).configs(configs));
@@ -255,6 +272,7 @@ public abstract class KafkaServerTestHarness extends QuorumTestHarness {
         return 1;
     }
 
+    @Override
     public Properties createTopic$default$4() {
         return new Properties();
     }

@@ -1,6 +1,5 @@
 package org.apache.kafka.common.test.junit;
 
-import java.util.Collection;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
@@ -10,21 +9,19 @@ import java.util.TreeMap;
 import java.util.concurrent.ExecutionException;
 import java.util.stream.Collectors;
 import java.util.stream.IntStream;
-import kafka.network.SocketServer;
 import kafka.server.ControllerServer;
 import kafka.server.KafkaBroker;
 import org.apache.kafka.clients.consumer.GroupProtocol;
 import org.apache.kafka.common.Node;
 import org.apache.kafka.common.network.ListenerName;
 import org.apache.kafka.common.test.ClusterInstance;
-import org.apache.kafka.common.test.TestUtils;
 import org.apache.kafka.common.test.api.ClusterConfig;
 import org.apache.kafka.common.test.api.Type;
-import org.apache.kafka.common.utils.Exit;
+import org.apache.kafka.common.utils.internals.Exit;
 import org.apache.kafka.server.fault.FaultHandlerException;
 import org.junit.jupiter.api.Assumptions;
 import org.junit.jupiter.api.extension.AfterTestExecutionCallback;
-import org.junit.jupiter.api.extension.BeforeTestExecutionCallback;
+import org.junit.jupiter.api.extension.BeforeEachCallback;
 import org.junit.jupiter.api.extension.ConditionEvaluationResult;
 import org.junit.jupiter.api.extension.ExecutionCondition;
 import org.junit.jupiter.api.extension.Extension;
@@ -61,11 +58,13 @@ public class RaftClusterInvocationContext implements TestTemplateInvocationConte
             ExecutionCondition never = context -> ConditionEvaluationResult.disabled("omitted: brokers and controllers are always separate processes, so this repeats another test");
             return List.of(never, new ClusterInstanceParameterResolver(instance));
         }
-        BeforeTestExecutionCallback before = context -> {
+        BeforeEachCallback before = context -> {
             // A command that would exit fails the test, unless the test replaces this procedure.
-            Exit.setExitProcedure((status, message) -> {
-                throw new IllegalStateException("the command exited with status %d: %s".formatted(status, message));
-            });
+            if (context.getRequiredTestClass().getName().startsWith("org.apache.kafka.tools.")) {
+                Exit.setExitProcedure((status, message) -> {
+                    throw new IllegalStateException("the command exited with status %d: %s".formatted(status, message));
+                });
+            }
             if (config.isAutoStart()) {
                 instance.start();
             }
@@ -180,17 +179,38 @@ public class RaftClusterInvocationContext implements TestTemplateInvocationConte
         }
 
         @Override
+        public void restartBroker(int id, Map<String, Object> settings) {
+            throw new UnsupportedOperationException("a restart with other settings");
+        }
+
+        @Override
+        public void restartBrokersWithSwappedClientListenerPorts(int first, int second) {
+            throw new UnsupportedOperationException("a restart with other ports");
+        }
+
+        @Override
+        public Map<String, Object> setClientSslConfig(Map<String, Object> settings) {
+            return settings;
+        }
+
+        @Override
         public void waitForReadyBrokers() {
             // `start` already waits for them.
         }
 
         @Override
-        public void waitForTopic(String topic, int partitions) throws InterruptedException {
-            TestUtils.waitForCondition(() -> partitions(topic) == partitions, topic + " does not have " + partitions + " partitions");
+        public void waitTopicCreation(String topic, int partitions) {
+            waitForTopic(topic, partitions);
+            Cluster.await("every broker knows " + topic, () -> aliveBrokers().values().stream().allMatch(broker -> broker.metadataCache().contains(topic)));
+        }
+
+        /** Tests of older releases call this method. */
+        public void waitForTopic(String topic, int partitions) {
+            Cluster.await(topic + " has " + partitions + " partitions", () -> partitions(topic) == partitions);
         }
 
         @Override
-        public void waitTopicDeletion(String topic) throws InterruptedException {
+        public void waitTopicDeletion(String topic) {
             waitForTopic(topic, 0);
         }
 
@@ -245,8 +265,8 @@ public class RaftClusterInvocationContext implements TestTemplateInvocationConte
         }
 
         @Override
-        public Collection<SocketServer> controllerSocketServers() {
-            return List.of();
+        public List<Integer> controllerBoundPorts() {
+            throw new UnsupportedOperationException("controllers do not speak the Kafka protocol");
         }
     }
 }
