@@ -3,9 +3,12 @@
 
 use std::sync::Arc;
 
-use coordinator::api::{
-    self, ConfiguredTopology, InternalTopic, StreamsGroupDescribe, StreamsGroupDescription,
-    StreamsMemberDescription, TaskLists,
+use coordinator::{
+    GroupError,
+    api::{
+        self, ConfiguredTopology, InternalTopic, StreamsGroupDescribe, StreamsGroupDescription,
+        StreamsMemberDescription, TaskLists,
+    },
 };
 use kafka_wire::messages::{
     StreamsGroupDescribeRequest, StreamsGroupDescribeResponse,
@@ -41,7 +44,11 @@ pub(super) async fn handle(
             }
             Ok(Err(error)) => DescribedGroup {
                 error_code: errors::from_group_error(&error),
-                error_message: Some(error.to_string()),
+                error_message: Some(match error {
+                    // Kafka's tools print this text, and its tests compare it.
+                    GroupError::GroupIdNotFound => format!("Group {group_id} not found."),
+                    error => error.to_string(),
+                }),
                 ..DescribedGroup::default()
             },
             Err(error) => DescribedGroup {

@@ -146,6 +146,7 @@ fn internal_topics_are_created_with_the_settings_of_the_topology() {
         assert_eq!((group.topology_description_status, group.topology_description), (1, None));
         assert_eq!(group.topology.unwrap().subtopologies.unwrap()[0].state_changelog_topics[0].partitions, 2);
         assert_eq!(group.members[0].assignment.active_tasks[0].partitions, [0, 1]);
+        assert_eq!(describe(&broker, "h").await.error_message.unwrap(), "Group h not found.");
         let update =
             StreamsGroupTopologyDescriptionUpdateRequest { group_id: "g".into(), ..Default::default() };
         assert_eq!(broker.call(0, &update).await.error_code, ErrorCode::UNSUPPORTED_VERSION);
