@@ -117,6 +117,7 @@ mod shell;
 mod shutdowns;
 mod spans;
 mod standalone;
+mod streams_tools;
 mod supervision;
 mod throttle;
 mod tiered_storage;

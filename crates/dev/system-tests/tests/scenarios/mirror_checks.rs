@@ -20,7 +20,7 @@ use crate::{
     shell::{Shell, produce, run},
 };
 
-const PROMOTE: &str = "mirror promote old --quiet 1s";
+pub(crate) const PROMOTE: &str = "mirror promote old --quiet 1s";
 
 #[test]
 fn each_login_works_with_a_secured_kafka() {
@@ -42,7 +42,7 @@ fn words(line: &str) -> Vec<&str> {
     line.split(' ').collect()
 }
 
-async fn command(shell: &Shell, line: &str) -> String {
+pub(crate) async fn command(shell: &Shell, line: &str) -> String {
     run(shell, &words(line)).await.stdout
 }
 
@@ -52,7 +52,7 @@ async fn write(shell: &Shell, line: &str, input: &str) {
 }
 
 /// Repeats a command until it has this exit code and prints all these texts.
-async fn expect(shell: &Shell, line: &str, exit: i32, texts: &[&str]) {
+pub(crate) async fn expect(shell: &Shell, line: &str, exit: i32, texts: &[&str]) {
     eventually(&format!("`{line}` prints {texts:?}"), DEADLINE, async || {
         let output = shell.run(&words(line)).await;
         let text = format!("{}{}", output.stdout, output.stderr);
