@@ -162,17 +162,24 @@ impl StreamsGroup {
         let is_waiting = self.delay.is_some() || !current.is_reconciled_to(self.assignment_epoch);
         let activity = GroupActivity { members, raised_ms: self.raised_ms, is_waiting };
         let required_tags = if request.supports_missing_client_tags { config.required_tags() } else { &[] };
-        let statuses = stale_topology(&member.metadata, &topology)
+        let statuses: Vec<_> = stale_topology(&member.metadata, &topology)
             .into_iter()
             .chain(group_statuses)
-            .chain(missing_tags(&member.metadata, required_tags));
+            .chain(missing_tags(&member.metadata, required_tags))
+            .collect();
+        // Kafka Streams ends if a source topic is still missing after two of these intervals.
+        let heartbeat_interval_ms = match statuses.iter().any(|it| it.code == StatusCode::MissingSourceTopics)
+        {
+            true => config.heartbeat_interval_ms(),
+            false => activity.heartbeat_interval_ms(ctx, config.heartbeat_interval_ms()),
+        };
         Ok(StreamsMemberUpdate {
             member_id: request.member_id.clone(),
             member_epoch: current.epochs.current,
-            heartbeat_interval_ms: activity.heartbeat_interval_ms(ctx, config.heartbeat_interval_ms()),
+            heartbeat_interval_ms,
             task_offset_interval_ms: config.task_offset_interval_ms(),
             acceptable_recovery_lag: config.acceptable_recovery_lag(),
-            statuses: statuses.collect(),
+            statuses,
             tasks: (is_due || is_behind).then(|| current.assigned.to_lists()),
             endpoint_information_epoch,
             endpoints,

@@ -19,6 +19,8 @@ fn a_group_has_no_tasks_until_its_topics_are_right() {
         let update = a.beat(&mut harness);
         assert_eq!((codes(&update), a.active.len()), (vec![code], 0));
         assert_eq!(update.creates_topics, code == StatusCode::MissingInternalTopics);
+        // A shorter interval would end the application before its source topic is created.
+        assert_eq!(update.heartbeat_interval_ms == 5_000, code == StatusCode::MissingSourceTopics);
         let group = describe(&mut harness);
         assert_eq!((group.state, group.statuses), (GroupState::NotReady, update.statuses));
     }
