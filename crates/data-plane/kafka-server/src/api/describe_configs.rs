@@ -34,6 +34,7 @@ use settings::{
 use super::shared::{
     Refusal, RequestContext,
     configs::{BROKER_LOGGER, ConfigResource, ConfigValue, INT, LIST, STRING, ValueSource, type_code},
+    group_configs,
 };
 use crate::{KafkaSettings, Server};
 
@@ -91,7 +92,8 @@ fn describe(
         }
         ConfigResource::Group(id) => {
             let own = server.own_configs(&ConfigResource::Group(id));
-            let settings = group_config::SETTINGS.iter().filter(|it| is_requested(it.setting.name));
+            let is_listed = |name| is_requested(name) && group_configs::is_listed(name, &own);
+            let settings = group_config::SETTINGS.iter().filter(|it| is_listed(it.setting.name));
             Ok(settings
                 .map(|it| describe_setting(&it.setting, server.group_values(&own, it), false))
                 .collect())

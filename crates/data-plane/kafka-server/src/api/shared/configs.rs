@@ -155,7 +155,7 @@ impl ConfigResource {
                 let group_configs = state.group_configs().validate(configs);
                 group_configs.map_err(|error| Refusal::new(INVALID_BROKER_CONFIG, error.to_string()))
             }
-            Self::Group(_) => Ok(group_config::validate(configs, state.broker_configs().cluster_wide())?),
+            Self::Group(_) => super::group_configs::validate(configs, state.broker_configs().cluster_wide()),
         }
     }
 }

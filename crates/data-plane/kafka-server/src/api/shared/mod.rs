@@ -6,6 +6,7 @@ pub(crate) mod configs;
 mod context;
 pub(crate) mod features;
 pub(crate) mod fields;
+pub(super) mod group_configs;
 pub(crate) mod groups;
 mod loggers;
 pub(crate) mod operations;
