@@ -162,7 +162,10 @@ impl StreamsGroup {
         let is_waiting = self.delay.is_some() || !current.is_reconciled_to(self.assignment_epoch);
         let activity = GroupActivity { members, raised_ms: self.raised_ms, is_waiting };
         let required_tags = if request.supports_missing_client_tags { config.required_tags() } else { &[] };
-        let statuses: Vec<_> = stale_topology(&member.metadata, &topology)
+        let stale = stale_topology(&member.metadata, &topology);
+        // Otherwise another user could have topics created with this member's permissions.
+        let may_create = stale.is_none();
+        let statuses: Vec<_> = stale
             .into_iter()
             .chain(group_statuses)
             .chain(missing_tags(&member.metadata, required_tags))
@@ -185,7 +188,7 @@ impl StreamsGroup {
             endpoints,
             topology,
             missing_topics: Arc::clone(&self.layout.missing_topics),
-            creates_topics: self.start_creation(ctx.now),
+            creates_topics: may_create && self.start_creation(ctx.now),
         })
     }
 }

@@ -11,6 +11,10 @@ use super::{
 };
 use crate::{context::Context, sizes};
 
+/// A group can have this many tasks even if it reads fewer partitions. Otherwise, subtopologies
+/// that share a small topic would cause work and memory usage that no partition quota limits.
+const TASKS_WITHOUT_PARTITIONS_MAX: usize = 1_000;
+
 /// The tasks and topics that follow from a topology. They are computed again after loading.
 #[derive(Debug, Default)]
 pub(super) struct Layout {
@@ -56,21 +60,14 @@ impl StreamsGroup {
             return;
         }
         let mut configured = topology.configure(ctx.topics);
-        // One member can get all tasks, and they are one record.
-        let (bytes, max) = (sizes::of_tasks(&configured), ctx.config.record_bytes_max);
-        if bytes > max {
-            let detail = format!(
-                "The {} tasks of the topology need a record of up to {bytes} bytes; the maximum for \
-                 `__consumer_offsets` is {max}. Use topics with fewer partitions.",
-                configured.task_count()
-            );
-            let status = TopologyStatus { problem: TopicProblem::IncorrectlyPartitionedTopics, detail };
-            configured = ConfiguredTopology { status: Some(status), ..ConfiguredTopology::default() };
-        }
         let mut inputs = Inputs::default();
         for (topic, subtopology) in &self.readers {
             let count = ctx.topics.get(topic).map_or(0, |info| info.partitions);
             inputs.0.entry(subtopology.clone()).or_default().push((topic.clone(), count));
+        }
+        if let Err(detail) = check_size(&configured, &inputs, ctx.config.record_bytes_max) {
+            let status = TopologyStatus { problem: TopicProblem::IncorrectlyPartitionedTopics, detail };
+            configured = ConfiguredTopology { status: Some(status), ..ConfiguredTopology::default() };
         }
         if configured.missing_topics.is_empty() {
             self.creation = TopicCreation::default();
@@ -83,4 +80,25 @@ impl StreamsGroup {
             inputs: Arc::new(inputs),
         };
     }
+}
+
+/// Checks the number of tasks. The error is the detail of a status.
+fn check_size(configured: &ConfiguredTopology, inputs: &Inputs, max: usize) -> Result<(), String> {
+    // One member can get all tasks, and they are one record.
+    let (tasks, bytes) = (configured.task_count(), sizes::of_tasks(configured));
+    if bytes > max {
+        return Err(format!(
+            "The {tasks} tasks of the topology need a record of up to {bytes} bytes; the maximum for \
+             `__consumer_offsets` is {max}. Use topics with fewer partitions."
+        ));
+    }
+    let counts = inputs.0.values().flatten().map(|(_, count)| usize::try_from(*count).unwrap_or(0));
+    let partitions: usize = counts.sum();
+    if configured.is_ready() && tasks > partitions.max(TASKS_WITHOUT_PARTITIONS_MAX) {
+        return Err(format!(
+            "The topology has {tasks} tasks, but reads only {partitions} partitions. Read each topic in only \
+             one subtopology."
+        ));
+    }
+    Ok(())
 }

@@ -24,7 +24,7 @@ impl StreamsGroup {
         if current.is_reconciled_to(self.assignment_epoch) || is_revoking(current, owned) {
             return false;
         }
-        let mut next = revoke(current, &member.target);
+        let mut next = revoke(current, &member.target, |task| self.has_room_for_standby(task));
         if !is_revoking(&next, owned) {
             next = self.grant(member_id, member, next);
         }
@@ -34,6 +34,13 @@ impl StreamsGroup {
         let is_new_assignment = next.assigned != current.assigned;
         self.write_current(ctx, member_id, &next);
         is_new_assignment
+    }
+
+    /// Whether a task has at most the holders of two assignments. Standbys do not wait for their
+    /// previous owners, so members that never revoke them could otherwise use any amount of memory.
+    fn has_room_for_standby(&self, task: &TaskId) -> bool {
+        let copies = self.metadata.standby_replicas.saturating_add(1);
+        self.holders.get(task).map_or(0, Vec::len) <= copies.saturating_mul(2)
     }
 
     /// Moves a member that has nothing to revoke to the target epoch, with all tasks that are free.
@@ -53,8 +60,8 @@ impl StreamsGroup {
                 assignment_epochs.insert(task.clone(), self.assignment_epoch);
             }
         }
-        let free = member.target.standby.iter().filter(|task| !others(task).any(is_sibling));
-        assigned.standby.extend(free.cloned());
+        let is_free = |task: &&TaskId| self.has_room_for_standby(task) && !others(task).any(is_sibling);
+        assigned.standby.extend(member.target.standby.iter().filter(is_free).cloned());
         let is_complete = assigned == member.target;
         CurrentTasks {
             epochs: epochs.moved_to(self.assignment_epoch),
@@ -68,13 +75,13 @@ impl StreamsGroup {
 
 /// Takes away what is not in the target. The member keeps its epoch until it has revoked this. A
 /// standby that will become active is kept until the active task is free.
-fn revoke(current: &CurrentTasks, target: &MemberTasks) -> CurrentTasks {
+fn revoke(current: &CurrentTasks, target: &MemberTasks, has_room: impl Fn(&TaskId) -> bool) -> CurrentTasks {
     let CurrentTasks { assigned, assignment_epochs, .. } = current;
     let (active, lost_active): (Tasks, Tasks) =
         assigned.active.iter().cloned().partition(|task| target.active.contains(task));
     let (mut standby, lost_standby): (Tasks, Tasks) =
         assigned.standby.iter().cloned().partition(|task| target.has(task));
-    standby.extend(lost_active.intersection(&target.standby).cloned());
+    standby.extend(lost_active.intersection(&target.standby).filter(|task| has_room(task)).cloned());
     let epochs = assignment_epochs.iter().filter(|(task, _)| assigned.active.contains(task));
     CurrentTasks {
         epochs: current.epochs,

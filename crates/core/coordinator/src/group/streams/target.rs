@@ -1,5 +1,7 @@
 //! The group epoch and the target assignment of a streams group.
 
+use std::collections::BTreeSet;
+
 use super::{
     assignor::{self, MemberSpec, MemberTasks},
     group::{Delay, StreamsGroup},
@@ -95,17 +97,18 @@ impl StreamsGroup {
         if self.assignment_epoch >= self.metadata.epoch || self.delay.is_some() || ctx.timers.is_set(&timer) {
             return;
         }
-        let targets = self.compute_targets();
-        let tasks: usize = targets.iter().map(MemberTasks::count).sum();
-        let inputs: usize = self.members.values().map(|member| 1 + member.offsets.by_task.len()).sum();
-        let pause_ms = (inputs + tasks) / ASSIGNED_PER_MS;
-        if pause_ms >= PAUSE_MIN_MS {
-            ctx.set_timer(timer, i32::try_from(pause_ms).unwrap_or(i32::MAX));
-        }
+        // This precedes the assignor and the pause, so that a waiting group uses no CPU time.
+        let tasks = self.count_target_tasks();
         let owners = self.members.values().map(|member| &member.metadata.owner);
         if tasks > self.assigned_tasks && ctx.defers_growth(owners) {
             self.delay = Some(Delay::Memory);
             return;
+        }
+        let targets = self.compute_targets();
+        let inputs: usize = self.members.values().map(|member| 1 + member.offsets.by_task.len()).sum();
+        let pause_ms = (inputs + tasks) / ASSIGNED_PER_MS;
+        if pause_ms >= PAUSE_MIN_MS {
+            ctx.set_timer(timer, i32::try_from(pause_ms).unwrap_or(i32::MAX));
         }
         self.assigned_tasks = tasks;
         let changed =
@@ -116,6 +119,19 @@ impl StreamsGroup {
             self.write(ctx, StreamsGroupChange::Target(member_id, Some(target.to_lists())));
         }
         self.write(ctx, StreamsGroupChange::TargetEpoch(Some(self.metadata.epoch)));
+    }
+
+    /// Returns the number of active and standby tasks that the assignor would assign.
+    fn count_target_tasks(&self) -> usize {
+        let configured = &self.layout.configured;
+        if !configured.is_ready() || self.is_empty() {
+            return 0;
+        }
+        let processes: BTreeSet<_> = self.members.values().map(|it| &it.metadata.process_id).collect();
+        let replicas = self.metadata.standby_replicas.min(processes.len() - 1);
+        let stateful = configured.subtopologies.values().filter(|it| it.is_stateful);
+        let stateful: usize = stateful.map(|it| usize::try_from(it.tasks).unwrap_or(0)).sum();
+        configured.task_count() + stateful * replicas
     }
 
     /// Returns the target of each member, in the order of their ids.

@@ -120,3 +120,69 @@ fn members_continue_without_more_tasks_or_offsets_when_memory_is_exhausted() {
     harness.wait(10_000);
     assert_eq!((a.beat(&mut harness).statuses, a.active.len()), (vec![], 54));
 }
+
+#[test]
+fn a_group_that_waits_for_memory_does_not_retry_after_each_pause() {
+    let max = 256 * 1_024;
+    let mut harness = harness(CoordinatorConfig { memory_bytes_max: max, ..config(0) });
+    (harness.requester.owner, harness.requester.class) = (Owner::from_digest(7), Class::Ordinary);
+    let mut a = Client::new("a");
+    a.beat(&mut harness);
+    let _others = harness.memory.charge(&Owner::Cluster, max);
+    harness.set_topics(all_topics(4, 2_000));
+    harness.wait(1_000);
+    assert_eq!(codes(&harness.ask(a.request()).unwrap()), [StatusCode::AssignmentDelayed]);
+    assert!(harness.coordinator.next_deadline() > Some(harness.now().monotonic_ms + 5_000));
+}
+
+#[test]
+fn subtopologies_that_share_a_topic_yield_few_tasks() {
+    for (subtopologies, expected) in [(10, vec![]), (11, vec![StatusCode::IncorrectlyPartitionedTopics])] {
+        let mut harness = Harness::new(config(0));
+        harness.set_topics(all_topics(4, 100));
+        let reader =
+            |id: i32| Subtopology { id: id.to_string().into(), ..topology().subtopologies.remove(1) };
+        let topology = Topology { epoch: 0, subtopologies: (0..subtopologies).map(reader).collect() };
+        let join = StreamsGroupHeartbeat { topology: Some(Arc::new(topology)), ..Client::new("a").request() };
+        assert_eq!(codes(&harness.ask(join).unwrap()), expected);
+    }
+}
+
+#[test]
+fn a_member_does_not_create_the_topics_of_another_topology() {
+    let mut harness = Harness::new(config(0));
+    harness.set_topics(topics(&[("t", 1, 4), ("u", 3, 2)]));
+    let mut a = Client::new("a");
+    assert!(a.beat(&mut harness).creates_topics);
+    harness.wait(10_000);
+    let topology = Some(Arc::new(Topology::default()));
+    let update = harness.ask(StreamsGroupHeartbeat { topology, ..Client::new("b").request() }).unwrap();
+    assert_eq!((codes(&update)[0], update.creates_topics), (StatusCode::StaleTopology, false));
+    assert!(a.beat(&mut harness).creates_topics);
+}
+
+#[test]
+fn members_that_do_not_revoke_their_standbys_cannot_multiply_them() {
+    let mut harness = Harness::new(config(1));
+    harness.set_topics(all_topics(1, 1));
+    let mut clients: Vec<_> = (0..12).map(|it| Client::in_process(&format!("m{it:02}"), "p")).collect();
+    for client in &mut clients {
+        client.beat(&mut harness);
+    }
+    // Each member gets the standby in another process, and keeps it when it returns.
+    let mut holders = 0;
+    for client in &mut clients[2..] {
+        client.fields.process_id = Some("other".to_owned());
+        client.beat(&mut harness);
+        holders += client.standby.len();
+        let process_id = Some("p".to_owned());
+        harness.ask(StreamsGroupHeartbeat { process_id, ..client.request() }).unwrap();
+        client.fields.process_id = None;
+    }
+    assert_eq!(holders, 4);
+    // The ignored assignments are sent again after this time.
+    harness.wait(5_000);
+    clients[11].fields.process_id = Some("other".to_owned());
+    settle(&mut harness, clients.first_chunk_mut::<12>().unwrap().each_mut());
+    assert_eq!(clients[11].standby.len(), 1);
+}
