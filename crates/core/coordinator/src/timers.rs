@@ -92,7 +92,6 @@ impl<T: Ord + Clone> Timers<T> {
     }
 
     /// The time at which a timer fires.
-    #[cfg(test)]
     pub(crate) fn deadline(&self, timer: &T) -> Option<i64> {
         self.deadlines.get(timer).copied()
     }

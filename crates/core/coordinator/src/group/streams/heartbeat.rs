@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use super::{
     assignor::MemberTasks,
-    group::StreamsGroup,
+    group::{Delay, StreamsGroup},
     member::{CurrentTasks, Member},
     memory::of_metadata,
-    topology::Topology,
+    topology::{TopicProblem, Topology},
 };
 use crate::{
     GroupError, MemberId,
@@ -17,6 +17,7 @@ use crate::{
     context::Context,
     group::members::{GroupActivity, TEMPORARY_LEAVE_EPOCH},
     streams_records::{StreamsGroupChange, StreamsMemberMetadata, StreamsTopology},
+    timers::Timer,
 };
 
 impl StreamsGroup {
@@ -154,6 +155,7 @@ impl StreamsGroup {
         let topology = self.topology.as_ref().map(|stored| Arc::clone(&stored.topology)).unwrap_or_default();
         let (endpoint_information_epoch, endpoints) = self.endpoints_for(request);
         let (members, group_statuses) = (self.members.len(), self.statuses());
+        let fixed_interval_ms = self.interval_without_tasks_ms(ctx);
         let member = self.members.get_mut(&request.member_id).ok_or(GroupError::UnknownMemberId)?;
         let current = &member.current;
         let is_due = member.delivery.advance(ctx.now, is_new_assignment, owned == Some(&current.assigned));
@@ -170,16 +172,11 @@ impl StreamsGroup {
             .chain(group_statuses)
             .chain(missing_tags(&member.metadata, required_tags))
             .collect();
-        // Kafka Streams ends if a source topic is still missing after two of these intervals.
-        let heartbeat_interval_ms = match statuses.iter().any(|it| it.code == StatusCode::MissingSourceTopics)
-        {
-            true => config.heartbeat_interval_ms(),
-            false => activity.heartbeat_interval_ms(ctx, config.heartbeat_interval_ms()),
-        };
         Ok(StreamsMemberUpdate {
             member_id: request.member_id.clone(),
             member_epoch: current.epochs.current,
-            heartbeat_interval_ms,
+            heartbeat_interval_ms: fixed_interval_ms
+                .unwrap_or_else(|| activity.heartbeat_interval_ms(ctx, config.heartbeat_interval_ms())),
             task_offset_interval_ms: config.task_offset_interval_ms(),
             acceptable_recovery_lag: config.acceptable_recovery_lag(),
             statuses,
@@ -190,6 +187,24 @@ impl StreamsGroup {
             missing_topics: Arc::clone(&self.layout.missing_topics),
             creates_topics: may_create && self.start_creation(ctx.now),
         })
+    }
+
+    /// The heartbeat interval while frequent heartbeats would bring no tasks sooner. Kafka Streams
+    /// logs a warning for each response with a status, and it ends if a source topic is still
+    /// missing after two intervals.
+    fn interval_without_tasks_ms(&self, ctx: &Context<'_>) -> Option<i32> {
+        let (shortest_ms, longest_ms) = ctx.config.streams_group(&self.id).heartbeat_interval_ms();
+        let problem = self.layout.configured.status.as_ref().map(|status| status.problem);
+        if problem == Some(TopicProblem::MissingSourceTopics) || self.creation.error.is_some() {
+            return Some(longest_ms);
+        }
+        // Internal topics are created in heartbeats, so they must continue during the delay.
+        if problem.is_some() || self.delay != Some(Delay::Initial) {
+            return None;
+        }
+        let end_ms = ctx.timers.deadline(&Timer::Assignment(self.id.clone()))?;
+        let left_ms = i32::try_from(end_ms.saturating_sub(ctx.now.monotonic_ms)).unwrap_or(i32::MAX);
+        (left_ms >= shortest_ms).then_some(left_ms.min(longest_ms))
     }
 }
 

@@ -9,9 +9,9 @@ fn members_wait_for_the_initial_delay_in_epoch_1() {
     let (mut a, mut b) = (Client::new("a"), Client::new("b"));
     let update = a.beat(&mut harness);
     assert_eq!((a.epoch, codes(&update)), (1, vec![StatusCode::AssignmentDelayed]));
-    assert_eq!((update.tasks, update.heartbeat_interval_ms), (Some(Default::default()), 200));
+    assert_eq!((update.tasks, update.heartbeat_interval_ms), (Some(Default::default()), 3_000));
     harness.wait(2_999);
-    b.beat(&mut harness);
+    assert_eq!(b.beat(&mut harness).heartbeat_interval_ms, 200);
     assert_eq!(describe(&mut harness).state, GroupState::Assigning);
     harness.wait(1);
     for client in [&mut a, &mut b] {

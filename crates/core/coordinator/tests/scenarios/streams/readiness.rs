@@ -67,7 +67,9 @@ fn one_member_at_a_time_creates_topics_and_backs_off_after_errors() {
         harness.ask(StreamsTopicsCreated { group_id: "g".into(), error }).unwrap();
     }
     let expected = format!("Internal topics are missing: log; {}", "é".repeat(512));
-    assert_eq!(harness.ask(a.request()).unwrap().statuses[0].detail, expected);
+    let update = harness.ask(a.request()).unwrap();
+    // Kafka Streams logs the error after each heartbeat.
+    assert_eq!((&update.statuses[0].detail, update.heartbeat_interval_ms), (&expected, 5_000));
     assert_eq!(describe(&mut harness).statuses[0].detail, expected);
     harness.set_topics(topics(&[("t", 1, 4)]));
     assert_eq!(a.beat(&mut harness).statuses[0].detail, "Source topics u are missing.");
