@@ -98,8 +98,8 @@ tool metadata-quorum "${at[@]}" describe --replication
 expect_output "Observer"
 tool features "${at[@]}" describe
 expect_output "share.version.*FinalizedVersionLevel: 2"
-tool features "${at[@]}" upgrade --release-version 4.4 --dry-run || true
-expect_output "release versions are not supported"
+tool features "${at[@]}" upgrade --release-version 4.4 --dry-run
+expect_output "metadata.version can be upgraded"
 tool broker-api-versions "${at[@]}"
 expect_output "Produce\(0\): 0 to"
 broker=$(sed -n 's/.*(id: \([0-9]*\) .*/\1/p; T; q' "$work/output")

@@ -1,6 +1,7 @@
 //! UpdateFeatures (57), versions 0 to 2: raises the feature level. The level can never be lowered,
 //! because the metadata may already contain changes that need it. Kafka's features, such as
-//! `group.version`, have only one level and cannot be changed.
+//! `group.version`, have only one level and cannot be changed. An upgrade to Kafka 4.4 succeeds and
+//! changes nothing.
 
 use std::sync::Arc;
 
@@ -25,7 +26,12 @@ use crate::errors;
 /// `FeatureUpdate.UpgradeType` of an upgrade.
 const UPGRADE: i8 = 1;
 
-const METADATA_VERSION: &str = "metadata.version";
+/// The level by which `kafka-features.sh` names Kafka 4.4.
+const RELEASE: (&str, i16) = ("metadata.version", 33);
+
+/// The other features that `--release-version 4.4` requests, apart from the fixed ones. Eligible
+/// leader replicas and a quorum with changing members are always enabled.
+const RELEASE_FEATURES: [(&str, i16); 2] = [("eligible.leader.replicas.version", 1), ("kraft.version", 1)];
 
 /// First version that returns one result for all features.
 const SINGLE_RESULT_SINCE: i16 = 2;
@@ -72,16 +78,17 @@ fn check_updates(updates: &[FeatureUpdateKey], current: u16) -> Result<Option<u1
         return invalid(format!("the request contains `{feature:.100}` more than once"));
     }
     // `--release-version` sends all of Kafka's features. This one explains best why that fails.
-    if updates.iter().any(|update| update.feature == METADATA_VERSION) {
-        let message = format!(
-            "`{METADATA_VERSION}` and Kafka's release versions are not supported; raise `{FEATURE}` instead"
-        );
+    let release = updates.iter().find(|update| update.feature == RELEASE.0);
+    if release.is_some_and(|update| (update.max_version_level, update.upgrade_type) != (RELEASE.1, UPGRADE)) {
+        let message = format!("the release version is fixed at Kafka 4.4; only `{FEATURE}` can be raised");
         return Err(Refusal::new(ErrorCode::INVALID_UPDATE_VERSION, message));
     }
     let mut level = None;
     for update in updates {
         let requested = (update.feature.as_str(), update.max_version_level);
-        if update.upgrade_type != UPGRADE || !FIXED_FEATURES.contains(&requested) {
+        let is_current = FIXED_FEATURES.contains(&requested)
+            || release.is_some() && (requested == RELEASE || RELEASE_FEATURES.contains(&requested));
+        if update.upgrade_type != UPGRADE || !is_current {
             level = Some(requested_level(update, current)?);
         }
     }
@@ -132,8 +139,14 @@ mod tests {
         assert_eq!(check(&[own, share]), Ok(Some(FEATURE_LEVEL_MAX)));
         assert!(check(&[own, ("share.version", 3)]).unwrap_err().starts_with("`share.version` cannot"));
         assert!(check(&[own, own]).unwrap_err().contains("more than once"));
-        let release = check(&[("kraft.version", 1), (METADATA_VERSION, 33), share]);
-        assert!(release.unwrap_err().contains("release versions are not supported"));
+        let (quorum, replicas) = (("kraft.version", 1), ("eligible.leader.replicas.version", 1));
+        assert_eq!(check(&[replicas, quorum, ("metadata.version", 33), share]), Ok(None));
+        assert!(check(&[quorum]).unwrap_err().starts_with("`kraft.version` cannot"));
+        assert!(check(&[("kraft.version", 0), RELEASE]).unwrap_err().starts_with("`kraft.version` cannot"));
+        for other in [30, 34] {
+            let release = check(&[quorum, ("metadata.version", other), ("share.version", 1)]);
+            assert!(release.unwrap_err().contains("fixed at Kafka 4.4"));
+        }
     }
 
     #[test]
