@@ -295,7 +295,8 @@ impl From<GroupError> for Failure {
             // The coordinator creates a consumer group unless another kind of group has the id.
             GroupError::Refused { group_id, code: ErrorCode::GROUP_ID_NOT_FOUND, .. } => {
                 Self::failed(format!(
-                    "group `{group_id}` is not a consumer group, but probably a share group; use another --group\n     \
+                    "group `{group_id}` is not a consumer group, but probably a share or streams group; use \
+                 another --group\n     \
                  `dmq group list` lists all groups"
                 ))
             }

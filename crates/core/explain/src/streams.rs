@@ -28,20 +28,12 @@ pub(crate) fn not_ready(group: &GroupInfo) -> Option<Problem> {
 /// Returns a clause with the cause and the remedy, and suggested commands. `None` for a status that
 /// does not make a group unready.
 fn cause(status: &StreamsStatus) -> Option<(String, Vec<String>)> {
-    let detail = match status.detail.trim_end_matches('.') {
-        "" => String::new(),
-        detail => format!("{detail}. "),
-    };
-    // The remedy starts a sentence if it follows the coordinator's text.
-    let remedy = |first: &str, rest: &str| {
-        let first = if detail.is_empty() { first.to_lowercase() } else { first.to_owned() };
-        format!("; {detail}{first} {rest}")
-    };
     let list = vec!["dmq topic list".to_owned()];
     Some(match (status.code, status.topics.as_slice()) {
         (StreamsStatusCode::MissingSourceTopics, []) => {
-            let remedy = remedy("Create", "them, or correct their names in the application");
-            (format!(" because source topics do not exist{remedy}"), list)
+            let text =
+                " because source topics do not exist; create them, or correct their names in the application";
+            (text.to_owned(), list)
         }
         (StreamsStatusCode::MissingSourceTopics, topics) => {
             let text = if let [topic] = topics {
@@ -54,16 +46,39 @@ fn cause(status: &StreamsStatus) -> Option<(String, Vec<String>)> {
             (format!(" because its source {text} in the application"), commands)
         }
         (StreamsStatusCode::IncorrectlyPartitionedTopics, _) => {
-            let rest = "joined topics the same number of partitions. If the count of an internal topic is \
-                        wrong, reset the application";
-            (format!(" because its topics have wrong partition counts{}", remedy("Give", rest)), list)
+            let text = " because its topics have wrong partition counts; give joined topics the same count, or \
+                        reset the application if the topic is internal";
+            (with_detail(text, &status.detail), list)
         }
-        (StreamsStatusCode::MissingInternalTopics, _) => {
-            let rest = "this lasts, check that the application's user may create them, and that the cluster \
-                        has enough brokers for their replicas";
-            let commands = vec!["dmq broker list".to_owned()];
-            (format!(" because its internal topics are not created yet{}", remedy("If", rest)), commands)
-        }
+        (StreamsStatusCode::MissingInternalTopics, _) => internal_topics(&status.detail),
         _ => return None,
     })
+}
+
+/// The detail lists the missing topics. After a failed attempt, a semicolon and the error follow.
+fn internal_topics(detail: &str) -> (String, Vec<String>) {
+    match detail.split_once("; ") {
+        Some((_, error)) if error.starts_with("Unauthorized") => {
+            let text = " because its user may not create its internal topics; grant the user Create on them";
+            (with_detail(text, error), Vec::new())
+        }
+        Some((_, error)) => {
+            let text = " because its internal topics cannot be created; check the application's \
+                        `replication.factor` and topic settings";
+            (with_detail(text, error), vec!["dmq broker list".to_owned()])
+        }
+        None => {
+            let text = " because its internal topics do not exist yet; this is normal at the first start. If \
+                        it lasts, the application's log has the reason";
+            (text.to_owned(), Vec::new())
+        }
+    }
+}
+
+/// Appends the coordinator's text. It is empty if the user may not see all topics of the group.
+fn with_detail(text: &str, detail: &str) -> String {
+    match detail.trim_end_matches('.') {
+        "" => text.to_owned(),
+        detail => format!("{text}. {detail}"),
+    }
 }

@@ -58,6 +58,17 @@ pub(super) fn from_transaction_error(error: &TransactionError) -> ErrorCode {
     }
 }
 
+/// Returns the message for a request that needs a group of one type. As in Kafka, a group of
+/// another type has the same error as one that does not exist.
+pub(super) fn group_message(error: &GroupError, group_id: &str, group_type: &str) -> String {
+    match error {
+        GroupError::GroupIdNotFound => {
+            format!("group {group_id} is not a {group_type} group, or does not exist")
+        }
+        error => error.to_string(),
+    }
+}
+
 /// Returns the code for a request that the group coordinator rejects.
 pub(super) fn from_group_error(error: &GroupError) -> ErrorCode {
     match error {
@@ -172,5 +183,20 @@ pub(super) fn from_producer_id_error(error: &ProducerIdError) -> ErrorCode {
             ErrorCode::UNKNOWN_SERVER_ERROR
         }
         ProducerIdError::Refused(_) => ErrorCode::COORDINATOR_LOAD_IN_PROGRESS,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_group_of_another_type_is_not_only_reported_as_missing() {
+        let message = |error| group_message(&error, "app", "consumer");
+        assert_eq!(
+            message(GroupError::GroupIdNotFound),
+            "group app is not a consumer group, or does not exist"
+        );
+        assert_eq!(message(GroupError::NonEmptyGroup), "the group has members");
     }
 }

@@ -10,13 +10,15 @@ fn not_ready(statuses: &Value) -> GroupInfo {
 }
 
 /// A group for each reason, and one whose reason is unknown.
-pub(super) fn unready_groups() -> [GroupInfo; 6] {
+pub(super) fn unready_groups() -> [GroupInfo; 8] {
     [
         json!([{"code": "ASSIGNMENT_DELAYED"}, {"code": "MISSING_SOURCE_TOPICS", "topics": ["orders"]}]),
         json!([{"code": "MISSING_SOURCE_TOPICS", "topics": ["a", "b"]}]),
         json!([{"code": "MISSING_SOURCE_TOPICS"}]),
         json!([{"code": "INCORRECTLY_PARTITIONED_TOPICS", "detail": "a has 2, b has 3."}]),
-        json!([{"code": "MISSING_INTERNAL_TOPICS", "detail": "Not \u{1b}authorized"}]),
+        json!([{"code": "MISSING_INTERNAL_TOPICS", "detail": "Missing: a"}]),
+        json!([{"code": "MISSING_INTERNAL_TOPICS", "detail": "Missing: a; Unauthorized to CREATE a."}]),
+        json!([{"code": "MISSING_INTERNAL_TOPICS", "detail": "Missing: a; Creation \u{1b}failed; x."}]),
         json!([{"code": "FROM_A_NEWER_BROKER"}]),
     ]
     .map(|statuses| not_ready(&statuses))
@@ -34,11 +36,14 @@ fn a_group_that_is_not_ready_has_a_cause_and_a_remedy() {
             " because its source topics a and b do not exist; create them, or correct their names in the \
              application",
             " because source topics do not exist; create them, or correct their names in the application",
-            " because its topics have wrong partition counts; a has 2, b has 3. Give joined topics the same \
-             number of partitions. If the count of an internal topic is wrong, reset the application",
-            " because its internal topics are not created yet; Not ?authorized. If this lasts, check that \
-             the application's user may create them, and that the cluster has enough brokers for their \
-             replicas",
+            " because its topics have wrong partition counts; give joined topics the same count, or reset \
+             the application if the topic is internal. a has 2, b has 3",
+            " because its internal topics do not exist yet; this is normal at the first start. If it lasts, \
+             the application's log has the reason",
+            " because its user may not create its internal topics; grant the user Create on them. \
+             Unauthorized to CREATE a",
+            " because its internal topics cannot be created; check the application's `replication.factor` \
+             and topic settings. Creation ?failed; x",
             "",
         ]
     );

@@ -39,7 +39,7 @@ pub(super) async fn handle(
             Ok(Ok(group)) => describe_group(&context, group),
             Ok(Err(error)) => DescribedGroup {
                 error_code: errors::from_group_error(&error),
-                error_message: Some(format!("group {group_id} is not a consumer group: {error}")),
+                error_message: Some(errors::group_message(&error, &group_id, "consumer")),
                 ..DescribedGroup::default()
             },
             Err(error) => DescribedGroup {

@@ -34,10 +34,14 @@ pub(super) async fn handle(
     if let Err(reason) = check(&context, &request) {
         return reject(ErrorCode::INVALID_REQUEST, Some(reason.to_owned()));
     }
+    let group_id = request.group_id.clone();
     let reply = context.server.groups.consumer_heartbeat(context.requester(), heartbeat(&context, request));
     match context.client.stop.or(reply).await.unwrap_or(Err(CoordinatorError::NotCoordinator)) {
         Ok(Ok(update)) => respond(update),
-        Ok(Err(error)) => reject(errors::from_group_error(&error), Some(error.to_string())),
+        Ok(Err(error)) => reject(
+            errors::from_group_error(&error),
+            Some(errors::group_message(&error, &group_id, "consumer")),
+        ),
         Err(error) => reject(errors::from_coordinator_error(error), None),
     }
 }

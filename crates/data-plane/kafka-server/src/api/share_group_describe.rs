@@ -28,7 +28,7 @@ pub(super) async fn handle(
             Ok(Ok(group)) => describe_group(&context, group),
             Ok(Err(error)) => DescribedGroup {
                 error_code: errors::from_group_error(&error),
-                error_message: Some(format!("group {group_id} is not a share group: {error}")),
+                error_message: Some(errors::group_message(&error, &group_id, "share")),
                 ..DescribedGroup::default()
             },
             Err(error) => DescribedGroup {

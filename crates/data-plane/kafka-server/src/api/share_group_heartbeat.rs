@@ -39,7 +39,9 @@ pub(super) async fn handle(
             // The member retries the heartbeat, and its epoch is still valid.
             Err(_) => reject(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, None),
         },
-        Ok(Err(error)) => reject(errors::from_group_error(&error), Some(error.to_string())),
+        Ok(Err(error)) => {
+            reject(errors::from_group_error(&error), Some(errors::group_message(&error, &group_id, "share")))
+        }
         Err(error) => reject(errors::from_coordinator_error(error), None),
     }
 }
