@@ -7,6 +7,7 @@
     reason = "a panic here is a failed test"
 )]
 
+mod assignor_change;
 mod eviction;
 mod heartbeat_interval;
 mod hidden_topics;

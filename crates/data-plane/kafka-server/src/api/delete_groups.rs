@@ -25,18 +25,22 @@ pub(super) async fn handle(
         let (error_code, message) = delete(&context, &group_id).await.err().unzip();
         let error_code = error_code.unwrap_or(ErrorCode::NONE);
         audited.finish(error_code);
-        results.push(DeletableGroupResult { group_id, error_code, error_message: message });
+        results.push(DeletableGroupResult { group_id, error_code, error_message: message.flatten() });
     }
     DeleteGroupsResponse { results, ..DeleteGroupsResponse::default() }
 }
 
-async fn delete(context: &RequestContext, group_id: &str) -> Result<(), (ErrorCode, String)> {
-    delete_share_states(context, group_id).await?;
+async fn delete(context: &RequestContext, group_id: &str) -> Result<(), (ErrorCode, Option<String>)> {
+    delete_share_states(context, group_id).await.map_err(|(code, message)| (code, Some(message)))?;
     match context.call_coordinator(group_id, DeleteGroup { group_id: group_id.into() }).await {
-        Ok(deleted) => deleted.map_err(|error| (errors::from_group_error(&error), error.to_string())),
+        // As in Kafka, a group that has members or does not exist gets only a code.
+        Ok(deleted) => deleted.map_err(|error| match errors::from_group_error(&error) {
+            code @ (ErrorCode::NON_EMPTY_GROUP | ErrorCode::GROUP_ID_NOT_FOUND) => (code, None),
+            code => (code, Some(error.to_string())),
+        }),
         Err(error) => {
             let message = error.to_string();
-            Err((errors::from_coordinator_error(error), message))
+            Err((errors::from_coordinator_error(error), Some(message)))
         }
     }
 }

@@ -76,13 +76,13 @@ async fn fetch(
     require_stable: bool,
 ) -> OffsetFetchResponseGroup {
     let by_id = context.version() >= TOPIC_IDS_SINCE;
-    let mut responses = Vec::new();
+    let mut unknown = Vec::new();
     let topics = group.topics.map(|topics| {
         let mut known = Vec::with_capacity(topics.len());
         for topic in topics {
             match topic_name(context, by_id, &topic) {
                 Ok(name) => known.push(OffsetFetchTopic { name, partitions: topic.partition_indexes }),
-                Err(code) => responses.push(failed(&topic, code)),
+                Err(code) => unknown.push(failed(&topic, code)),
             }
         }
         known
@@ -96,9 +96,14 @@ async fn fetch(
     };
     let error_code = match context.call_coordinator(&group.group_id, fetch).await {
         Ok(Ok(topics)) => {
-            responses.extend(topics.into_iter().filter_map(|topic| response(context, by_id, topic)));
-            let group_id = group.group_id;
-            return OffsetFetchResponseGroup { group_id, topics: responses, error_code: ErrorCode::NONE };
+            // As in Kafka, the unknown topics come last.
+            let known = topics.into_iter().filter_map(|topic| response(context, by_id, topic));
+            let topics = known.chain(unknown).collect();
+            return OffsetFetchResponseGroup {
+                group_id: group.group_id,
+                topics,
+                error_code: ErrorCode::NONE,
+            };
         }
         Ok(Err(error)) => errors::from_group_error(&error),
         Err(error) => errors::from_coordinator_error(error),

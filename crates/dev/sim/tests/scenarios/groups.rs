@@ -178,7 +178,7 @@ fn members_join_get_assignments_commit_and_leave() {
         let delete = DeleteGroupsRequest { groups_names: vec!["g".into()] };
         assert_eq!(first.call(2, &delete).await.results[0].error_code, ErrorCode::NON_EMPTY_GROUP);
         let refused = first.call(3, &delete).await.results.remove(0);
-        assert_eq!(refused.error_message.as_deref(), Some("the group has members"));
+        assert_eq!((refused.error_code, refused.error_message), (ErrorCode::NON_EMPTY_GROUP, None));
         let leaving = |member_id: &str| MemberIdentity { member_id: member_id.into(), ..Default::default() };
         let members = vec![leaving(&first_id), leaving(&second_id), leaving("missing")];
         let leave = LeaveGroupRequest { group_id: "g".into(), members, ..LeaveGroupRequest::default() };

@@ -82,9 +82,15 @@ impl ConsumerGroup {
         };
         let owned = request.topic_partitions.as_deref().map(Assignment::from);
         self.find_or_add(ctx, &request, &member_id, owned.as_ref())?;
+        // Counting the preferences visits all members, so it is done only if one of them changes.
+        let is_new_preference = self.members.get(&member_id).is_some_and(|member| {
+            request.server_assignor.is_some() && request.server_assignor != member.metadata.server_assignor
+        });
+        let assignor = is_new_preference.then(|| self.preferred_assignor());
         let is_new_subscription = self.update(ctx, &member_id, |metadata| describe(metadata, &request))?;
+        let is_new_assignor = assignor.is_some_and(|before| before != self.preferred_assignor());
         let has_new_matches = request.matches.is_some_and(|it| self.store_matches(ctx, &member_id, *it));
-        if is_new_subscription || has_new_matches || self.needs_new_target {
+        if is_new_subscription || is_new_assignor || has_new_matches || self.needs_new_target {
             self.members_changed(ctx);
         }
         let is_new_assignment = self.reconcile(ctx, &member_id, owned.as_ref());
