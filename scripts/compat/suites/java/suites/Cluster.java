@@ -45,7 +45,7 @@ import org.apache.kafka.common.config.ConfigResource;
 public final class Cluster implements AutoCloseable {
     /** Settings that are the same for all brokers. The controllers store them. */
     private static final Predicate<String> IS_CLUSTER_WIDE = Pattern.compile(
-        "min.insync.replicas|unclean.leader.election.enable|group\\.\\w+\\.(min|max)\\.(heartbeat.interval|session.timeout).ms").asMatchPredicate();
+        "min.insync.replicas|unclean.leader.election.enable|log.deletion.retention.ms|group\\.\\w+\\.(min|max)\\.(heartbeat.interval|session.timeout).ms").asMatchPredicate();
 
     /** Settings for the address and identity of a broker, which this class chooses. */
     private static final Set<String> CHOSEN_HERE = Set.of("node.id", "broker.id", "advertised.listeners", "log.dirs", "broker.rack");

@@ -65,6 +65,10 @@ public class RaftClusterInvocationContext implements TestTemplateInvocationConte
                     throw new IllegalStateException("the command exited with status %d: %s".formatted(status, message));
                 });
             }
+            // These tests expect that offsets end with their topic. By default, both can be restored for a day.
+            if (context.getRequiredTestClass().getSimpleName().equals("OffsetFetchRequestTest")) {
+                instance.defaults.put("log.deletion.retention.ms", "0");
+            }
             if (config.isAutoStart()) {
                 instance.start();
             }
@@ -82,6 +86,7 @@ public class RaftClusterInvocationContext implements TestTemplateInvocationConte
     private static final class DmqCluster implements ClusterInstance {
         private final ClusterConfig config;
         private final Map<Integer, KafkaBroker> brokers = new TreeMap<>();
+        private final Map<String, String> defaults = new HashMap<>();
         private Cluster cluster;
         private long requestsBefore;
         private boolean stopped;
@@ -94,7 +99,8 @@ public class RaftClusterInvocationContext implements TestTemplateInvocationConte
         public void start() {
             Map<Integer, Map<String, String>> all = new TreeMap<>();
             IntStream.range(0, config.numBrokers()).forEach(id -> {
-                Map<String, String> settings = new HashMap<>(config.serverProperties());
+                Map<String, String> settings = new HashMap<>(defaults);
+                settings.putAll(config.serverProperties());
                 settings.putAll(config.perServerOverrideProperties().getOrDefault(id, Map.of()));
                 all.put(id, settings);
             });
