@@ -18,9 +18,12 @@ use crate::{
     support::metadata::{PUSH_MS, find_topic},
 };
 
+/// This broker refuses the controller's anonymous pushes, so it pulls after its next heartbeat.
+const PULL_MS: u64 = 500 + PUSH_MS;
+
 async fn allow(cluster: &SimCluster, operation: Operation, topic: &str) {
     alter_acls(cluster, vec![rule("*", operation, ResourceType::Topic, topic)], None).await;
-    sleep_ms(PUSH_MS).await;
+    sleep_ms(PULL_MS).await;
 }
 
 #[test]
@@ -71,7 +74,7 @@ fn a_hidden_topic_hides_the_group_from_members_and_descriptions() {
         assert_eq!(describe(&broker, "ci").await.members.len(), 1);
 
         alter_acls(cluster, Vec::new(), Some(Operation::Describe)).await;
-        sleep_ms(PUSH_MS).await;
+        sleep_ms(PULL_MS).await;
         assert_eq!(member.heartbeat(&broker).await, empty);
         let group = DescribedGroup { error_message: None, ..describe(&broker, "ci").await };
         assert_eq!(
