@@ -30,7 +30,9 @@ use kafka_wire::Request;
 use metadata_core::State;
 use uuid::Uuid;
 
-pub(crate) use self::{named_topic::NamedTopic, produce::check_write_permission, streams_groups::check_topology};
+pub(crate) use self::{
+    named_topic::NamedTopic, produce::check_write_permission, streams_groups::check_topology,
+};
 use crate::api::RequestContext;
 
 /// A request whose permissions are checked.
