@@ -41,6 +41,10 @@ pub(crate) const DIFFERENCE_MAX_MS: i64 = 120_000;
 /// The time between two checks of the local clocks.
 const TICK: Duration = Duration::from_secs(1);
 
+/// The first pause between queries after the start. It grows to a tick while no majority responds.
+/// Brokers often start with the controllers, and accept all timestamps until then.
+const FIRST_PAUSE: Duration = Duration::from_millis(20);
+
 /// The number of ticks between queries to the controllers while the clocks agree.
 const TICKS_CONFIRMED: u32 = 30;
 
@@ -304,7 +308,7 @@ impl WallClock {
         let mut ticks = u32::MAX;
         loop {
             let interval = if self.state().is_confirmed() { TICKS_CONFIRMED } else { TICKS_UNCONFIRMED };
-            if ticks >= interval {
+            if ticks >= interval || !has_responses {
                 ticks = 0;
                 let Some(offsets_ms) = stop.or(self.ask(http, nodes)).await else { return };
                 has_responses |= self.update(&offsets_ms, nodes.len());
@@ -317,6 +321,10 @@ impl WallClock {
                     Some(PeerTime::Absent | PeerTime::Unavailable) => Some(TrustedTime::new(None)),
                     None => return,
                 };
+                // The wait for the first metadata has probably outlasted the first election.
+                if trusted.is_some() && !has_responses {
+                    continue;
+                }
             }
             if let Some(trusted) = &mut trusted {
                 self.update_trust(trusted, pause);
@@ -331,7 +339,8 @@ impl WallClock {
             {
                 file.update(trusted_ms, Some(pause)).await;
             }
-            if stop.or(tokio::time::sleep(TICK)).await.is_none() {
+            let tick = if has_responses { TICK } else { (started.elapsed() / 16).clamp(FIRST_PAUSE, TICK) };
+            if stop.or(tokio::time::sleep(tick)).await.is_none() {
                 return;
             }
             ticks = ticks.saturating_add(1);

@@ -1,14 +1,18 @@
 //! Safeguards that keep retention and compaction from removing records.
 
+use common::Offset;
 use http_api::{CreateTopicRequest, broker_configs::AlterBrokerConfigsRequest, topics::RestoreTopicRequest};
+use kafka_wire::ErrorCode;
 use metadata_client::{HttpClient, HttpRequest, api};
+use record_batch::BatchBuilder;
 use serde_json::{Value, json};
 use sim::{SimCluster, Stopwatch, eventually, scenario, sleep_ms};
 
 use crate::support::{
     BrokerFixture,
     groups::post_to_group,
-    metadata::{create_topic, delete_topic, reassign},
+    kafka::{Client, produce_batch},
+    metadata::{PUSH_MS, create_topic, delete_topic, reassign},
 };
 
 const FREQUENT_CHECKS: [&str; 2] = ["log.retention.check.interval.ms=500", "log.cleaner.backoff.ms=500"];
@@ -212,6 +216,23 @@ async fn move_clocks(cluster: &SimCluster, days: i64) {
     for server in [1, 101] {
         cluster.move_clock(server, days * 86_400_000).await;
     }
+}
+
+#[test]
+fn a_broker_that_started_before_the_controllers_checks_the_timestamps_of_its_first_records() {
+    scenario(async |cluster| {
+        cluster.crash(1).await;
+        let broker = BrokerFixture::launch(cluster, cluster.broker_settings(101, &[])).await;
+        sleep_ms(200).await;
+        cluster.start(1).await;
+        cluster.wait_until_ready(101).await;
+        create_topic(cluster, "orders", 1, &[101]).await;
+        sleep_ms(PUSH_MS).await;
+        let tomorrow_ms = runtime::clock::timestamp_ms() + 86_400_000;
+        let batch = BatchBuilder::default().record(tomorrow_ms, None, None).build(Offset(0)).unwrap();
+        let response = produce_batch(&mut Client::new(&broker).await, batch.into()).await;
+        assert_eq!(response.error_code, ErrorCode::INVALID_TIMESTAMP);
+    });
 }
 
 #[test]
