@@ -90,6 +90,7 @@ public final class Cluster implements AutoCloseable {
     private final Thread atExit = new Thread(this::killAll);
     private Process metadata;
     private Admin connected;
+    private long requestsOfEndedProcesses;
 
     /** Prepares a cluster with these brokers and their settings. */
     public Cluster(Map<Integer, Map<String, String>> brokers) {
@@ -125,7 +126,7 @@ public final class Cluster implements AutoCloseable {
         Runtime.getRuntime().addShutdownHook(atExit);
         security.ifPresent(it -> it.create(Stream.concat(Stream.of("metadata-" + METADATA_NODE), ports.keySet().stream().map(id -> "broker-" + id)).toList()));
         metadata = run("metadata-node", List.of("metadata-node", "--id", "" + METADATA_NODE), Map.of());
-        // A broker that cannot compare its clock at its start checks no timestamps for some seconds.
+        // Brokers would otherwise pause before they search for the controller again.
         await("the metadata node accepts connections", () -> isListening(metadataPort));
         ports.keySet().forEach(this::launch);
         awaitAll();
@@ -145,6 +146,9 @@ public final class Cluster implements AutoCloseable {
 
     /** Stops a broker with SIGTERM and waits for its end. Does nothing if it is not running. */
     public void stopBroker(int id) {
+        if (isAlive(id)) {
+            requestsOfEndedProcesses += handledRequests(id);
+        }
         Process process = processes.remove(id);
         if (process != null) {
             end(process);
@@ -228,11 +232,9 @@ public final class Cluster implements AutoCloseable {
             .collect(Collectors.toMap(listing -> listing.name(), listing -> listing.topicId())));
     }
 
-    /**
-     * Returns the number of Kafka requests that the running brokers have handled since their start.
-     */
+    /** Returns the number of Kafka requests that the brokers have handled, also before restarts. */
     public long handledRequests() {
-        return processes.keySet().stream().filter(this::isAlive).mapToLong(this::handledRequests).sum();
+        return requestsOfEndedProcesses + processes.keySet().stream().filter(this::isAlive).mapToLong(this::handledRequests).sum();
     }
 
     private long handledRequests(int id) {
