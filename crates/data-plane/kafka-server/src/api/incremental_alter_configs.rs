@@ -20,6 +20,9 @@ use super::shared::{
     request_items::{duplicate_item, find_duplicates},
 };
 
+/// `AlterConfigOp.OpType` that resets a setting to its default.
+const DELETE: i8 = 1;
+
 pub(super) async fn handle(
     context: Arc<RequestContext>,
     request: IncrementalAlterConfigsRequest,
@@ -57,6 +60,10 @@ async fn alter(
         context.server.resource_to_alter(resource.resource_type, &resource.resource_name, settings)?;
     let mut configs = context.server.own_configs(&target);
     for change in &resource.configs {
+        // As in Kafka, deleting is idempotent. Tools also delete settings that only Kafka has.
+        if change.config_operation == DELETE && !target.has_setting(&change.name) {
+            continue;
+        }
         apply(&mut configs, target.setting(&change.name)?, change)?;
     }
     let is_named = |name: &str| resource.configs.iter().any(|change| change.name.as_str() == name);
@@ -67,7 +74,7 @@ async fn alter(
 fn apply(configs: &mut Configs, setting: &Setting, change: &AlterableConfig) -> Result<(), Refusal> {
     let name = change.name.as_str();
     let operation = change.config_operation;
-    if operation == 1 {
+    if operation == DELETE {
         configs.remove(name);
         return Ok(());
     }

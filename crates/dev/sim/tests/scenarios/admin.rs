@@ -184,6 +184,20 @@ fn the_most_specific_value_of_a_setting_applies_and_all_are_listed() {
 }
 
 #[test]
+fn deleting_an_unknown_setting_succeeds_but_setting_it_does_not() {
+    scenario(async |cluster| {
+        let cluster = TestCluster::new(cluster, &[]).await;
+        for (kind, name) in [(TOPIC, "orders"), (BROKER, ""), (BROKER, "101"), (GROUP, "billing")] {
+            assert_eq!(
+                cluster.alter_configs(kind, name, &[("unknown", DELETE, "")]).await.0,
+                ErrorCode::NONE
+            );
+            assert_ne!(cluster.alter_configs(kind, name, &[("unknown", SET, "1")]).await.0, ErrorCode::NONE);
+        }
+    });
+}
+
+#[test]
 fn changed_broker_settings_apply_immediately() {
     scenario(async |cluster| {
         let cluster = TestCluster::new(cluster, &[]).await;

@@ -144,6 +144,15 @@ impl ConfigResource {
         }
     }
 
+    /// Whether resources of this type have a setting with this name.
+    pub(crate) fn has_setting(&self, name: &str) -> bool {
+        match self {
+            Self::Topic(_) => topic_config::setting(name).is_some(),
+            Self::Brokers(_) => broker_config::setting(name).is_some(),
+            Self::Group(_) => group_config::setting(name).is_ok(),
+        }
+    }
+
     /// Checks whether the resource can have these settings in the current cluster.
     fn validate(&self, configs: &Configs, state: &State) -> Result<(), Refusal> {
         match self {
