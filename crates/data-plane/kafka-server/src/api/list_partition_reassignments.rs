@@ -47,7 +47,8 @@ fn ongoing(partition: &Partition) -> Option<OngoingPartitionReassignment> {
     let ids = |brokers: &[common::BrokerId]| brokers.iter().map(|id| id.0).collect();
     Some(OngoingPartitionReassignment {
         partition_index: partition.id.0,
-        replicas: ids(&partition.replicas),
+        // Clients derive the target, and so its preferred leader, from Kafka's order.
+        replicas: ids(&[moving.target.as_slice(), &moving.removing].concat()),
         adding_replicas: ids(&moving.adding),
         removing_replicas: ids(&moving.removing),
     })

@@ -12,8 +12,8 @@ use kafka_wire::{
         CreateAclsRequest, CreatePartitionsRequest, CreateTopicsRequest, DeleteAclsRequest,
         DeleteTopicsRequest, DescribeAclsRequest, DescribeClusterRequest, DescribeConfigsRequest,
         DescribeLogDirsRequest, DescribeProducersRequest, ElectLeadersRequest, FetchRequest,
-        IncrementalAlterConfigsRequest, ListConfigResourcesRequest, MetadataRequest, ProduceRequest,
-        UnregisterBrokerRequest, UpdateFeaturesRequest,
+        IncrementalAlterConfigsRequest, ListConfigResourcesRequest, ListPartitionReassignmentsRequest,
+        MetadataRequest, ProduceRequest, UnregisterBrokerRequest, UpdateFeaturesRequest,
         alter_partition_reassignments::{ReassignablePartition, ReassignableTopic},
         alter_replica_log_dirs::{AlterReplicaLogDir, AlterReplicaLogDirTopic},
         create_acls::AclCreation,
@@ -741,6 +741,21 @@ fn a_reassignment_keeps_the_replication_factor_unless_allowed() {
         assert!(!response.allow_replication_factor_change && response.error_code.is_none(), "{response:?}");
         let codes: Vec<_> = response.responses.iter().map(|topic| topic.partitions[0].error_code).collect();
         assert_eq!(codes, [ErrorCode::INVALID_REPLICATION_FACTOR, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION]);
+    });
+}
+
+#[test]
+fn a_listed_reassignment_begins_with_its_target() {
+    scenario(async |cluster| {
+        cluster.start_brokers(&[101, 102, 103], &[]).await;
+        create_topic(cluster, "orders", 1, &[101, 102]).await;
+        cluster.pause(103, 2_000).await;
+        let broker = BrokerFixture::of(cluster, 101);
+        let partitions = vec![ReassignablePartition { partition_index: 0, replicas: Some(vec![103, 101]) }];
+        let topics = vec![ReassignableTopic { name: "orders".to_owned(), partitions }];
+        broker.call(1, &AlterPartitionReassignmentsRequest { topics, ..Default::default() }).await;
+        let listed = broker.call(0, &ListPartitionReassignmentsRequest::default()).await;
+        assert_eq!(listed.topics[0].partitions[0].replicas, [103, 101, 102]);
     });
 }
 
