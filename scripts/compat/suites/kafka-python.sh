@@ -27,13 +27,13 @@ fetch() {
 }
 
 # run NAME ARGUMENT...: runs pytest and writes the results to $out/NAME.xml. With KAFKA_URI, the
-# tests do not start Apache Kafka.
+# tests do not start Apache Kafka. KAFKA_VERSION is the newest release that the client knows.
 run() {
     local name=$1
     shift
     cp "$here"/kafka-python/*.py "$source/test/"
     mkdir -p "$build/no-kafka"
-    (cd "$source" && KAFKA_VERSION=4.2.0 KAFKA_ROOT=$build/no-kafka \
+    (cd "$source" && KAFKA_VERSION=4.3.0 KAFKA_ROOT=$build/no-kafka \
         "$build/venv/bin/python" -m pytest -o addopts= -o log_level=WARNING --quiet --tb=short --timeout 60 \
         --junitxml "$out/$name.xml" "$@" >"$out/$name.log" 2>&1) || true
 }

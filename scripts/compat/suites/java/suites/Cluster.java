@@ -1,5 +1,7 @@
 package suites;
 
+import java.io.DataInputStream;
+import java.io.DataOutputStream;
 import java.io.File;
 import java.io.IOException;
 import java.io.InputStream;
@@ -9,6 +11,7 @@ import java.net.ServerSocket;
 import java.net.Socket;
 import java.net.URI;
 import java.net.URLConnection;
+import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -37,6 +40,11 @@ import org.apache.kafka.clients.admin.ConfigEntry;
 import org.apache.kafka.clients.admin.DescribeClusterOptions;
 import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.config.ConfigResource;
+import org.apache.kafka.common.requests.AbstractRequest;
+import org.apache.kafka.common.requests.AbstractResponse;
+import org.apache.kafka.common.requests.MetadataRequest;
+import org.apache.kafka.common.requests.MetadataResponse;
+import org.apache.kafka.common.requests.RequestHeader;
 
 /**
  * A cluster with one metadata node, in its own directory. The processes run the binary in the
@@ -144,7 +152,10 @@ public final class Cluster implements AutoCloseable {
         awaitAll();
     }
 
-    /** Stops a broker with SIGTERM and waits for its end. Does nothing if it is not running. */
+    /**
+     * Stops a broker with SIGTERM, and waits until the others know that it has ended. Kafka's tests
+     * rely on its shutdown taking that long. Does nothing if the broker is not running.
+     */
     public void stopBroker(int id) {
         if (isAlive(id)) {
             requestsOfEndedProcesses += handledRequests(id);
@@ -152,7 +163,12 @@ public final class Cluster implements AutoCloseable {
         Process process = processes.remove(id);
         if (process != null) {
             end(process);
+            await("the other brokers omit broker " + id, () -> processes.keySet().stream().filter(this::isAlive).noneMatch(other -> lists(other, id)));
         }
+    }
+
+    private boolean lists(int broker, int listed) {
+        return ((MetadataResponse) send(broker, new MetadataRequest.Builder(List.of(), false).build())).brokersById().containsKey(listed);
     }
 
     /** Returns the addresses for clients. */
@@ -193,8 +209,24 @@ public final class Cluster implements AutoCloseable {
         security.ifPresent(it -> it.addTo(trustStore));
     }
 
+    /** Sends a request of the administrator to a broker. */
+    AbstractResponse send(int id, AbstractRequest request) {
+        RequestHeader header = new RequestHeader(request.apiKey(), request.version(), "suite", 0);
+        try (Socket socket = connect(id)) {
+            ByteBuffer bytes = request.serializeWithHeader(header);
+            DataOutputStream out = new DataOutputStream(socket.getOutputStream());
+            out.writeInt(bytes.remaining());
+            out.write(bytes.array(), bytes.arrayOffset() + bytes.position(), bytes.remaining());
+            DataInputStream in = new DataInputStream(socket.getInputStream());
+            ByteBuffer response = ByteBuffer.wrap(in.readNBytes(in.readInt()));
+            return AbstractResponse.parseResponse(response, header);
+        } catch (IOException error) {
+            throw new UncheckedIOException(error);
+        }
+    }
+
     /** Opens a connection of the administrator to the Kafka port of a broker. */
-    Socket connect(int id) throws IOException {
+    private Socket connect(int id) throws IOException {
         return security.isEmpty() ? new Socket("localhost", port(id)) : security.get().context().getSocketFactory().createSocket("localhost", port(id));
     }
 

@@ -1,11 +1,5 @@
 package suites;
 
-import java.io.DataInputStream;
-import java.io.DataOutputStream;
-import java.io.IOException;
-import java.io.UncheckedIOException;
-import java.net.Socket;
-import java.nio.ByteBuffer;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
@@ -19,13 +13,10 @@ import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.message.FetchResponseData;
 import org.apache.kafka.common.message.MetadataResponseData.MetadataResponsePartition;
 import org.apache.kafka.common.message.MetadataResponseData.MetadataResponseTopic;
-import org.apache.kafka.common.requests.AbstractRequest;
-import org.apache.kafka.common.requests.AbstractResponse;
 import org.apache.kafka.common.requests.FetchRequest;
 import org.apache.kafka.common.requests.FetchResponse;
 import org.apache.kafka.common.requests.MetadataRequest;
 import org.apache.kafka.common.requests.MetadataResponse;
-import org.apache.kafka.common.requests.RequestHeader;
 import org.apache.kafka.storage.internals.log.ProducerStateEntry;
 import org.apache.kafka.storage.internals.log.ProducerStateManager;
 import org.apache.kafka.storage.internals.log.UnifiedLog;
@@ -136,7 +127,7 @@ public final class ReplicaMocks {
     private Optional<FetchResponseData.PartitionData> fetch(TopicPartition partition, long offset) {
         var partitions = Map.of(partition, new FetchRequest.PartitionData(Uuid.ZERO_UUID, offset, FetchRequest.INVALID_LOG_START_OFFSET, 1, Optional.empty()));
         FetchRequest request = FetchRequest.Builder.forConsumer(NAMES_TOPICS, 0, 0, partitions).rackId("suite").build();
-        FetchResponse response = (FetchResponse) send(request);
+        FetchResponse response = (FetchResponse) cluster.send(id, request);
         return response.data().responses().stream().flatMap(topic -> topic.partitions().stream()).filter(info -> info.errorCode() == 0).findFirst();
     }
 
@@ -162,22 +153,7 @@ public final class ReplicaMocks {
         if (!cluster.isAlive(id)) {
             return Optional.empty();
         }
-        MetadataResponse response = (MetadataResponse) send(new MetadataRequest.Builder(List.of(topic), false).build());
+        MetadataResponse response = (MetadataResponse) cluster.send(id, new MetadataRequest.Builder(List.of(topic), false).build());
         return response.data().topics().stream().filter(info -> info.errorCode() == 0).findFirst();
-    }
-
-    private AbstractResponse send(AbstractRequest request) {
-        RequestHeader header = new RequestHeader(request.apiKey(), request.version(), "suite", 0);
-        try (Socket socket = cluster.connect(id)) {
-            ByteBuffer bytes = request.serializeWithHeader(header);
-            DataOutputStream out = new DataOutputStream(socket.getOutputStream());
-            out.writeInt(bytes.remaining());
-            out.write(bytes.array(), bytes.arrayOffset() + bytes.position(), bytes.remaining());
-            DataInputStream in = new DataInputStream(socket.getInputStream());
-            ByteBuffer response = ByteBuffer.wrap(in.readNBytes(in.readInt()));
-            return AbstractResponse.parseResponse(response, header);
-        } catch (IOException error) {
-            throw new UncheckedIOException(error);
-        }
     }
 }

@@ -69,6 +69,10 @@ public class RaftClusterInvocationContext implements TestTemplateInvocationConte
             if (context.getRequiredTestClass().getSimpleName().equals("OffsetFetchRequestTest")) {
                 instance.defaults.put("log.deletion.retention.ms", "0");
             }
+            // These tests commit offsets while one of two replicas is down, which Kafka's default allows.
+            if (context.getRequiredTestMethod().getName().matches("testDescribeConsumerGroupWithoutLeaders|testResetOffsetsWithOfflinePartitionNotInResetTarget")) {
+                instance.defaults.put("min.insync.replicas", "1");
+            }
             if (config.isAutoStart()) {
                 instance.start();
             }
