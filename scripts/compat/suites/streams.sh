@@ -14,7 +14,7 @@
 # KILLS is the number of killed brokers, and that of killed instances: 30 by default. A quick run takes
 # about 2 minutes and does not change the report:
 #
-#   KILLS=2 scripts/compat/suites/streams.sh ExactlyOnce::streams
+#   KILLS=3 scripts/compat/suites/streams.sh ExactlyOnce::streams
 source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 needs java javac mvn
 jars=$("$here/../kafka-tools.sh" jars)
@@ -27,10 +27,10 @@ program() {
         "-Dlog4j2.configurationFile=$jars/log4j2.properties" "$@"
 }
 
-# exactly_once PROTOCOL KILLED_INSTANCES
+# exactly_once PROTOCOL KILLED_INSTANCES. Each drill kills three brokers in turn, and then all at once.
 exactly_once() {
-    program ExactlyOnce "$bootstrap" "$1" "$cluster_dir/states" "$2" \
-        "$DMQ" drill run kill-random-brokers --data-dir "$cluster_dir" --times "${KILLS:-30}"
+    program ExactlyOnce "$bootstrap" "$1" "$cluster_dir/states" "$2" $(((${KILLS:-30} + 2) / 3)) \
+        "$DMQ" drill run kill-random-brokers --data-dir "$cluster_dir" --times 3
 }
 
 run_test() {

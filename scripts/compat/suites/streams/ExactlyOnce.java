@@ -8,7 +8,7 @@ import org.apache.kafka.clients.producer.*;
  * instances are killed, and again without these faults. Fails if the outputs differ, or if an
  * instance ends by itself.
  *
- * <p>usage: java ExactlyOnce BOOTSTRAP PROTOCOL STATE_DIR KILLED_INSTANCES COMMAND...
+ * <p>usage: java ExactlyOnce BOOTSTRAP PROTOCOL STATE_DIR KILLED_INSTANCES RUNS COMMAND...
  */
 public class ExactlyOnce {
     static final int INSTANCES = 2;
@@ -20,31 +20,42 @@ public class ExactlyOnce {
         boolean continuesWith(long number, List<Instance> instances) throws Exception;
     }
 
-    /** Continues until all faults have happened. They start when all instances process records. */
+    /**
+     * Continues until all faults have happened. They start when all instances process records. The
+     * runs of the command are spread over the kills, so that both kinds of faults overlap.
+     */
     static class Faults implements Input {
         final List<String> command;
         final int kills;
+        final int runs;
         final Random random = new Random();
         Process process;
         int killed;
+        int started;
         long deadline = System.nanoTime() + Application.TIMEOUT_NANOS;
 
-        Faults(List<String> command, int kills) {
+        Faults(List<String> command, int kills, int runs) {
             this.command = command;
             this.kills = kills;
+            this.runs = runs;
         }
 
         @Override
         public boolean continuesWith(long number, List<Instance> instances) throws Exception {
             Thread.sleep(2);
-            if (process != null && killed == kills) return process.isAlive();
+            boolean isRunning = process != null && process.isAlive();
+            Application.check(isRunning || process == null || process.exitValue() == 0, "the command fails");
+            if (started == runs && killed == kills) return isRunning;
             // An instance without tasks has no transaction that a kill could interrupt.
             if (!instances.stream().allMatch(Instance::hasProcessed)) {
                 Application.check(System.nanoTime() < deadline, "an instance processes no records");
                 return true;
             }
             deadline = System.nanoTime() + Application.TIMEOUT_NANOS;
-            if (process == null) process = new ProcessBuilder(command).inheritIO().start();
+            if (!isRunning && started < runs && killed * runs >= started * kills) {
+                process = new ProcessBuilder(command).inheritIO().start();
+                started++;
+            }
             if (killed < kills && random.nextInt(INPUTS_PER_KILL) == 0) {
                 instances.get(random.nextInt(instances.size())).killAndRestart();
                 System.out.println("killed " + ++killed + " of " + kills + " instances, after " + number + " inputs");
@@ -91,13 +102,13 @@ public class ExactlyOnce {
     }
 
     public static void main(String[] args) {
-        Faults faults = new Faults(List.of(args).subList(4, args.length), Integer.parseInt(args[3]));
+        Faults faults = new Faults(
+                List.of(args).subList(5, args.length), Integer.parseInt(args[3]), Integer.parseInt(args[4]));
         int status = 1;
         try {
             Path states = Path.of(args[2]);
             Result disturbed = process(new Application(args[0], "disturbed", args[1], states), faults);
             System.out.println("the disturbed run has " + disturbed.inputs() + " outputs");
-            Application.check(faults.process.exitValue() == 0, "the command fails");
             Result undisturbed = process(
                     new Application(args[0], "undisturbed", args[1], states),
                     (number, instances) -> number < disturbed.inputs());
