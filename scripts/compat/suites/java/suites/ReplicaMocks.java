@@ -98,6 +98,7 @@ public final class ReplicaMocks {
         cluster.with(admin -> admin.describeProducers(List.of(partition), here).partitionResult(partition).get()).activeProducers().forEach(producer -> {
             ProducerStateEntry entry = BrokerMock.withResult(ProducerStateEntry.class, "producerEpoch", (short) producer.producerEpoch());
             Mockito.doReturn(producer.producerId()).when(entry).producerId();
+            Mockito.doReturn(producer.toString()).when(entry).toString();
             entries.put(producer.producerId(), entry);
         });
         ProducerStateManager manager = Mockito.mock(ProducerStateManager.class, BrokerMock::unsupported);
