@@ -102,11 +102,14 @@ def assigned_partitions(consumer):
 def test_consumed_records_equal_produced_ones(codec, acks):
     async def case(clients):
         topic = await clients.topic()
+        consumer = await clients.consumer(topic)
+        # This waits for the leader. Before it knows the partition, records without acknowledgements are lost.
+        await consumer.end_offsets([TopicPartition(topic, 0)])
         producer = await clients.producer(compression_type=codec, acks=acks)
         values = [b"a" * 3000, b"", None]
         for value in values:
             await producer.send_and_wait(topic, value, key=b"k", headers=[("h", b"1"), ("h", b"2")], timestamp_ms=TIME)
-        records = await read(await clients.consumer(topic), len(values))
+        records = await read(consumer, len(values))
         assert [record.value for record in records] == values
         assert {(record.key, tuple(record.headers), record.timestamp) for record in records} == {(b"k", (("h", b"1"), ("h", b"2")), TIME)}
 

@@ -26,6 +26,8 @@ async function waitUntil(description, condition) {
 async function create(settings = {}) {
   const topic = `kafkajs-${randomUUID()}`;
   assert(await admin.createTopics({ topics: [{ topic, numPartitions: 3, replicationFactor: 3, ...settings }] }));
+  // A leader can learn of its partition later, and producers without acknowledgements or retries would fail.
+  await waitUntil("the leaders respond", () => admin.fetchTopicOffsets(topic).catch(() => false));
   return topic;
 }
 
