@@ -6,8 +6,8 @@ use crate::{
     api::{ConsumerGroupHeartbeat, ConsumerGroupHeartbeatReply, TopicFilter, TopicSearch},
     context::Context,
     group::{
-        ClassicGroup, ConsumerGroup, Group, can_downgrade, can_upgrade, check_heartbeat, downgrade,
-        streams_to_classic, upgrade,
+        ClassicGroup, ConsumerGroup, Group, can_downgrade, can_upgrade, check_heartbeat, complete_join,
+        downgrade, streams_to_classic, upgrade,
     },
 };
 
@@ -15,9 +15,10 @@ impl Coordinator {
     pub(super) fn consumer_group_heartbeat(
         &mut self,
         decision: &mut Decision,
-        request: ConsumerGroupHeartbeat,
+        mut request: ConsumerGroupHeartbeat,
         now: Now,
     ) -> ConsumerGroupHeartbeatReply {
+        complete_join(&mut request);
         check_heartbeat(&request, &self.config)?;
         if let Some((expression, filter)) = self.needed_search(&request, now) {
             let search = TopicSearch { heartbeat: request, expression, filter };

@@ -16,6 +16,7 @@ mod memory;
 mod random;
 mod random_consumer;
 mod rebalance_time;
+mod rejoin;
 mod repeated_commits;
 mod streams;
 mod support;

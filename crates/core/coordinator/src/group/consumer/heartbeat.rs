@@ -16,6 +16,21 @@ use crate::{
     sizes,
 };
 
+/// The default of `max.poll.interval.ms`, which clients send as their rebalance timeout.
+const DEFAULT_REBALANCE_TIMEOUT_MS: i32 = 300_000;
+
+/// Adds the missing fields to a join that contains only a subscription.
+///
+/// librdkafka 2.12 sends such a join if it subscribes again right after it has left during a
+/// rebalance. Kafka refuses it, which ends the consumer. Short rebalances make this case common.
+pub(crate) fn complete_join(request: &mut ConsumerGroupHeartbeat) {
+    let is_rejoining = request.member_epoch == 0 && !request.member_id.is_empty();
+    if is_rejoining && request.rebalance_timeout_ms.is_none() && request.topic_partitions.is_none() {
+        request.rebalance_timeout_ms = Some(DEFAULT_REBALANCE_TIMEOUT_MS);
+        request.topic_partitions = Some(Vec::new());
+    }
+}
+
 /// Checks the fields of a heartbeat that do not depend on the group. This happens before a classic
 /// group is converted, so an invalid heartbeat does not convert it.
 pub(crate) fn check(request: &ConsumerGroupHeartbeat, config: &CoordinatorConfig) -> Result<(), GroupError> {

@@ -35,5 +35,5 @@ mod target;
 mod timeouts;
 
 pub(crate) use group::ConsumerGroup;
-pub(crate) use heartbeat::{check as check_heartbeat, memory_of_consumer};
+pub(crate) use heartbeat::{check as check_heartbeat, complete_join, memory_of_consumer};
 pub(super) use member::CurrentAssignment;
