@@ -59,7 +59,7 @@ runner_tests() {
 }
 
 # all: prints the names without the scenarios.
-all() { tests | cut -d' ' -f1; }
+all() { tests | cut -d' ' -f1 | grep -vxFf <(python3 "$here/judge.py" skipped "$here/allow/librdkafka-$protocol.txt"); }
 
 # parts: prints the parts that also run separately, for example 0081_admin/do_test_ListOffsets.
 parts() {
