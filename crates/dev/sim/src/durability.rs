@@ -148,6 +148,9 @@ impl SyncedRecords {
             return Err(format!("{}, but too few brokers had synced it: {all:?}", record()));
         };
         let intact = kept().filter(|copy| !copy.is_exempt && !copies.damaged_brokers.contains(&copy.broker));
+        // After a failed append, recovery can sync the incomplete batch and remove it in one step.
+        let intact =
+            intact.filter(|copy| copy.synced_ms <= at_ms || copy.truncated_ms != Some(copy.synced_ms));
         let mut same = intact.filter(|copy| copy.batch == committed.batch);
         match same.find_map(|copy| Some((copy.broker, copy.truncated_ms?))) {
             Some((broker, ms)) => Err(format!("{}, but broker {broker} truncated it at {ms} ms", record())),
