@@ -54,6 +54,8 @@ enum Command {
     },
     /// Check the rules of the source tree: layers, purity, sizes, tasks, language, links, commits.
     Tidy,
+    /// Build the documentation into a site with search in target/site/html, and check its links.
+    Site,
     /// Generate the Rust messages of kafka-wire from the schemas in the kafka-clients jar (needs
     /// mvn and unzip).
     KafkaMessages {
@@ -74,6 +76,7 @@ fn main() -> ExitCode {
         Command::Fuzz { args } => suite::run_program("fuzz", &args),
         Command::Sim { args } => suite::run_program("sim", &args),
         Command::Tidy => run_tidy(),
+        Command::Site => suite::build_site(),
         Command::KafkaMessages { check } => {
             Workspace::load().and_then(|workspace| kafka_messages::run(&workspace.root, check))
         }

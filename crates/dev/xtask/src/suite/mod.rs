@@ -105,6 +105,17 @@ pub fn build() -> Result<(), String> {
     Build::run().map(drop)
 }
 
+/// Installs mdBook, and builds the documentation site.
+///
+/// # Errors
+/// Returns an error if the installation or [`crate::site::build`] fails.
+pub fn build_site() -> Result<(), String> {
+    let root = process::root();
+    let site = crate::site::build(&tools::MDBOOK.install()?, root, &root.join("target/site"))?;
+    println!("Open {} in a browser.", site.join("index.html").display());
+    Ok(())
+}
+
 /// Builds and runs the program `fuzz` or `sim`.
 ///
 /// # Errors

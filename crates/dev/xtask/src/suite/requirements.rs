@@ -137,6 +137,13 @@ const REQUIREMENTS: &[Requirement] = &[
         prepare: || tools::ACTIONLINT.install().map(drop),
     },
     Requirement {
+        name: "mdBook",
+        tier: Tier::Full,
+        tests: "test(/_with_mdbook$/)",
+        packages: &[],
+        prepare: || tools::MDBOOK.install().map(drop),
+    },
+    Requirement {
         name: "Helm",
         tier: Tier::Full,
         tests: "test(/_with_helm$/)",
@@ -258,7 +265,7 @@ pub(super) fn missing(packages: impl IntoIterator<Item = &'static Package>) -> V
 
 /// Returns `PATH` with the programs that were installed for the scripts.
 pub(super) fn path() -> std::ffi::OsString {
-    let tools = [tools::GO, tools::GORELEASER, tools::ACTIONLINT, tools::HELM, tools::COMPOSE];
+    let tools = [tools::GO, tools::GORELEASER, tools::ACTIONLINT, tools::HELM, tools::COMPOSE, tools::MDBOOK];
     process::path_with(tools.map(|tool| tool.directory()))
 }
 

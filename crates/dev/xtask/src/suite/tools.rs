@@ -23,6 +23,7 @@ pub(super) struct Tool {
 pub(super) const NEXTEST: Tool = Tool::of_crate("cargo-nextest", "0.9.132");
 pub(super) const DENY: Tool = Tool::of_crate("cargo-deny", "0.19.0");
 pub(super) const MACHETE: Tool = Tool::of_crate("cargo-machete", "0.9.1");
+pub(super) const MDBOOK: Tool = Tool::of_crate("mdbook", "0.5.2");
 
 /// The S3 server. `testkit` knows its directory.
 pub(super) const MINIO: Tool = Tool::of_conda("minio", "minio-server", "2025.01.20.14.49.07");

@@ -115,7 +115,7 @@ impl Tree {
 }
 
 /// The targets of all links in a line.
-fn targets(line: &str) -> impl Iterator<Item = &str> {
+pub(crate) fn targets(line: &str) -> impl Iterator<Item = &str> {
     line.split("](").skip(1).filter_map(|rest| rest.split_once(')')).map(|(target, _)| target)
 }
 
@@ -128,7 +128,7 @@ fn anchor(line: &str) -> Option<String> {
 }
 
 /// Removes `.` and `..` from a path.
-fn resolved(path: &Path) -> PathBuf {
+pub(crate) fn resolved(path: &Path) -> PathBuf {
     let mut resolved = PathBuf::new();
     for component in path.components() {
         match component {

@@ -9,7 +9,7 @@ mod durations;
 mod environment;
 mod language;
 mod layers;
-mod links;
+pub(crate) mod links;
 mod principals;
 mod purity;
 mod tasks;
