@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use super::Finding;
+use super::{Finding, user_pages};
 use crate::workspace::Workspace;
 
 /// Maximum columns of a comment line.
@@ -40,6 +40,7 @@ pub(super) fn check(workspace: &Workspace) -> Vec<Finding> {
             for page in pages {
                 let text = fs::read_to_string(workspace.root.join(&page)).unwrap_or_default();
                 findings.extend(in_text(&page, &text, false));
+                findings.extend(user_pages::check(&page, &text));
             }
         }
         Err(error) => findings.push(Finding { path: "docs".into(), line: 0, message: error.to_string() }),
@@ -101,7 +102,7 @@ fn comment_of(line: &str) -> Option<&str> {
 
 /// All Markdown pages, relative to the root.
 fn pages(root: &Path) -> io::Result<Vec<PathBuf>> {
-    let mut pages = vec![PathBuf::from("README.md")];
+    let mut pages = ["CHANGELOG.md", "README.md", "SECURITY.md"].map(PathBuf::from).to_vec();
     let mut left = ["crates", "deploy", "docs", "scripts"].map(PathBuf::from).to_vec();
     while let Some(directory) = left.pop() {
         for entry in fs::read_dir(root.join(&directory))? {

@@ -13,6 +13,7 @@ pub(crate) mod links;
 mod principals;
 mod purity;
 mod tasks;
+mod user_pages;
 mod wording;
 
 use std::{fmt, path::PathBuf};
