@@ -7,6 +7,7 @@ mod comments;
 mod commits;
 mod durations;
 mod environment;
+mod evidence;
 mod language;
 mod layers;
 pub(crate) mod links;
@@ -52,6 +53,7 @@ pub fn check(workspace: &Workspace) -> Vec<Finding> {
     findings.extend(links::check(&workspace.root));
     findings.extend(commits::check(&workspace.root));
     findings.extend(language::check(workspace));
+    findings.extend(evidence::check(workspace));
     for (crate_name, file) in workspace.files() {
         if purity::is_pure(&file.path) {
             findings.extend(purity::check(file));
