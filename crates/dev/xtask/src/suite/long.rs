@@ -42,6 +42,8 @@ pub enum Part {
     StreamsJudge,
     /// The migration from a secured Apache Kafka, and back
     Migration,
+    /// The guides for Kafka Connect with Debezium and for Flink
+    Guides,
     /// `cargo install` and all Linux packages
     Package,
     /// The image, the Compose files and Testcontainers on a Docker engine; needs root
@@ -67,7 +69,15 @@ impl Part {
 pub fn run(parts: &[Part]) -> Result<(), String> {
     let parts = if parts.is_empty() { Part::value_variants() } else { parts };
     let needs_clients = parts.iter().any(|part| {
-        matches!(part, Part::S3 | Part::Suites | Part::SchemaFormats | Part::StreamsJudge | Part::Migration)
+        matches!(
+            part,
+            Part::S3
+                | Part::Suites
+                | Part::SchemaFormats
+                | Part::StreamsJudge
+                | Part::Migration
+                | Part::Guides
+        )
     });
     Summary::run(is_ci(), |summary| {
         // A lab needs only `dmq`, so these parts do not wait for the build of all tests.
@@ -125,6 +135,7 @@ fn run_part(part: Part, summary: &Summary, nextest: &Nextest, unmet: &[Unmet]) {
                     .env("DMQ", build.directory.join("dmq")),
             )
         }),
+        Part::Guides => nextest.run(summary, "guides", requirements::LONG_GUIDES, unmet, |command| command),
         Part::Package => summary.check("packages", test_packages),
         Part::Containers => lab::CONTAINERS.run(summary, &build.directory.join("dmq")),
         Part::Kubernetes => lab::KUBERNETES.run(summary, &build.directory.join("dmq")),

@@ -24,7 +24,7 @@ impl Tier {
         let later = REQUIREMENTS.iter().filter(|requirement| requirement.tier > self);
         let excluded: Vec<&str> = later.map(|requirement| requirement.tests).collect();
         let system_tests = if self == Self::Quick { "package(=system-tests)" } else { "none()" };
-        format!("not ({})", [&[system_tests], excluded.as_slice()].concat().join(" | "))
+        format!("not ({})", [&[system_tests, LONG_GUIDES], excluded.as_slice()].concat().join(" | "))
     }
 }
 
@@ -55,6 +55,9 @@ pub(super) enum Probe {
 
 use Probe::{Dpkg, Function, Program};
 
+/// The guides that download Kafka Connect and Flink. They belong to the long tier only.
+pub(super) const LONG_GUIDES: &str = "test(/^pages::programs::.*_with_java$/)";
+
 pub(super) const S3_TESTS: &str = "test(/_on_s3$/)";
 
 const REQUIREMENTS: &[Requirement] = &[
@@ -68,7 +71,7 @@ const REQUIREMENTS: &[Requirement] = &[
     Requirement {
         name: "the commands of the documentation",
         tier: Tier::Standard,
-        tests: "package(=system-tests) & test(/^(up|pages|scripts|encryption|moves|packages)::/)",
+        tests: "package(=system-tests) & test(/^(up|pages|scripts|encryption|moves|packages|releases)::/)",
         packages: &[
             ("curl", Program("curl")),
             ("jq", Program("jq")),
@@ -200,7 +203,7 @@ const REQUIREMENTS: &[Requirement] = &[
     Requirement {
         name: "Kafka clients in five languages",
         tier: Tier::Full,
-        tests: "binary_id(=system-tests::scenarios) & test(/^clients::/)",
+        tests: "binary_id(=system-tests::scenarios) & test(/^clients::|_with_clients$/)",
         packages: &[
             ("kcat", Program("kcat")),
             ("python3-venv", Function(has_venv)),
@@ -327,6 +330,6 @@ mod tests {
         let standard = Tier::Standard.filterset();
         assert!(REQUIREMENTS.iter().all(|requirement| quick.contains(requirement.tests)), "{quick}");
         assert!(standard.contains("_on_s3") && !standard.contains("postgres"), "{standard}");
-        assert_eq!(Tier::Full.filterset(), "not (none())");
+        assert_eq!(Tier::Full.filterset(), format!("not (none() | {LONG_GUIDES})"));
     }
 }

@@ -50,7 +50,7 @@ pub fn verify() -> Result<(), String> {
             scope.spawn(|| check_docs_and_dependencies(summary));
             let standard = Tier::Standard.filterset();
             nextest.run(summary, "tests of `cargo xtask test`", &standard, &unmet, |command| command);
-            let others = format!("not ({standard})");
+            let others = format!("({}) & not ({standard})", Tier::Full.filterset());
             nextest.run(summary, "Kafka clients, browser and S3", &others, &unmet, |command| command);
             long::test_on_s3(summary, &nextest, S3_SHORT, &unmet);
             let mut fuzz = nextest.build.command("fuzz");
