@@ -20,6 +20,7 @@
 //! | `browser` | the web console in Chromium |
 //! | `pages` | every command of the README, the tour, and the pages about keys, groups and jobs |
 //! | `packages` | the Debian package and the checks of a release |
+//! | `releases` | the data and the names of each release remain valid |
 //! | `chart` | the Helm chart renders a valid cluster, and refuses unsafe values |
 //! | `lost_cluster` | a lost cluster is restored from a backup |
 //! | `backups` | a deleted topic and lost metadata are restored |
@@ -106,6 +107,7 @@ mod quorum;
 mod quotas;
 mod records;
 mod recovery;
+mod releases;
 mod replication;
 mod rest;
 mod restores;
