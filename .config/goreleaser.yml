@@ -36,7 +36,7 @@ builds:
 
 archives:
   - name_template: "dmq_{{ .Version }}_{{ .Os }}_{{ .Arch }}"
-    files: [LICENSE]
+    files: [LICENSE, CHANGELOG.md]
 
 nfpms:
   - formats: [deb]
@@ -63,6 +63,8 @@ nfpms:
         dst: /usr/share/doc/dmq/examples/three-machines.json
       - src: LICENSE
         dst: /usr/share/doc/dmq/copyright
+      - src: CHANGELOG.md
+        dst: /usr/share/doc/dmq/CHANGELOG.md
     scripts:
       postinstall: deploy/package/postinst
       preremove: deploy/package/prerm
@@ -113,9 +115,6 @@ signs:
 docker_signs:
   - artifacts: manifests
     args: [sign, --yes, "${artifact}@${digest}"]
-
-changelog:
-  sort: asc
 
 release:
   # The workflow publishes the draft after it has pushed the chart.

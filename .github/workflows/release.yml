@@ -28,6 +28,8 @@ jobs:
       - name: Compare the tag with Cargo.toml
         if: github.event_name == 'push'
         run: deploy/package/version.sh "$GITHUB_REF_NAME"
+      - name: Find the version in the changelog
+        run: deploy/package/notes.sh
 
   ci:
     needs: version
@@ -74,7 +76,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
-          # For the list of changes.
+          # GoReleaser reads the tags.
           fetch-depth: 0
           persist-credentials: false
       - uses: actions/download-artifact@v5
@@ -108,7 +110,8 @@ jobs:
           # Helm and cosign use this login too.
           docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GITHUB_TOKEN"
           export GORELEASER_CURRENT_TAG=$GITHUB_REF_NAME
-          goreleaser release --config .config/goreleaser.yml --clean
+          deploy/package/notes.sh >"$RUNNER_TEMP/notes.md"
+          goreleaser release --config .config/goreleaser.yml --clean --release-notes "$RUNNER_TEMP/notes.md"
           helm push "target/chart/dmq-$DMQ_VERSION.tgz" "oci://$DMQ_IMAGE/charts" 2>&1 | tee "$RUNNER_TEMP/push"
           cosign sign --yes "$DMQ_IMAGE/charts/dmq@$(sed -n 's/^Digest: //p' "$RUNNER_TEMP/push")"
           gh release edit "$GITHUB_REF_NAME" --draft=false

@@ -73,6 +73,12 @@ fn a_release_refuses_a_binary_that_does_not_run_everywhere() {
 }
 
 #[test]
+fn the_changelog_describes_this_version() {
+    let notes = run(&mut Command::new(package_file("notes.sh")));
+    assert!(!notes.trim().is_empty() && !notes.contains("# Changelog"), "{notes}");
+}
+
+#[test]
 fn a_tag_must_have_the_version_of_the_program() {
     let version = env!("CARGO_PKG_VERSION");
     assert_eq!(run(Command::new(package_file("version.sh")).arg(format!("v{version}"))).trim(), version);
