@@ -6,7 +6,9 @@ use std::{cmp::Reverse, time::Duration};
 use common::NodeId;
 use explain::{ObservedGroups, ObservedNode, groups::is_behind, streams::is_not_ready};
 use futures_util::future::{BoxFuture, join_all};
-use http_api::{ErrorCode, Readiness, groups::GroupListEntry, paths, raft::RaftStatus};
+use http_api::{
+    ErrorCode, Readiness, broker_configs::StartupSettings, groups::GroupListEntry, paths, raft::RaftStatus,
+};
 
 use crate::{Call, CallError, HttpClient, HttpError, HttpRequest, HttpResponse, api, call::interpret};
 
@@ -113,6 +115,15 @@ pub async fn readiness(client: &dyn SurveyClient, url: &str, limit: Duration) ->
     let response = response.unwrap_or_else(|_| Err(HttpError::timeout(url.to_owned(), limit)));
     // A process that is not ready responds with status 503, but still returns its checks.
     response.map_err(|error| error.to_string())?.json().map_err(|error| error.to_string())
+}
+
+/// Requests the start options of a broker. Returns `None` without a valid response within `limit`.
+pub async fn startup_settings(
+    client: &dyn SurveyClient,
+    url: &str,
+    limit: Duration,
+) -> Option<StartupSettings> {
+    tokio::time::timeout(limit, client.get(url, paths::STORAGE_SETTINGS)).await.ok()?.ok()?.json().ok()
 }
 
 /// Sorts `groups` by descending lag. Requests the details of those furthest behind, and then of

@@ -11,6 +11,7 @@ pub mod effective_settings;
 mod explanation;
 pub mod groups;
 pub mod history;
+mod internal_topics;
 mod observation;
 mod partitions;
 mod problem;
@@ -24,6 +25,7 @@ mod workers;
 
 pub use answer::{Answer, answer};
 pub use explanation::Explanation;
+pub use internal_topics::broker_for_settings;
 pub use observation::{ClusterObservation, ObservedGroups, ObservedNode};
 pub use problem::{Problem, ProblemKind, Severity};
 pub use quorum::separate_quorums;
@@ -34,7 +36,7 @@ pub use text::{start_broker, start_node};
 /// Returns the cluster's problems. Errors come first, and client-visible symptoms come before their
 /// causes.
 pub fn problems(cluster: &ClusterObservation<'_>) -> Vec<Problem> {
-    let ClusterObservation { now_ms, nodes, image, readiness, groups } = *cluster;
+    let ClusterObservation { now_ms, nodes, image, readiness, startup_settings, groups } = *cluster;
     let mut problems = quorum::problems(nodes);
     problems.extend(partitions::refused_writes(image));
     problems.extend(partitions::without_leader(image, &image.topics));
@@ -42,6 +44,7 @@ pub fn problems(cluster: &ClusterObservation<'_>) -> Vec<Problem> {
         problems.extend(brokers::problems(&image.brokers, readiness, now_ms));
     }
     problems.extend(partitions::under_replicated(image, &image.topics, |_| true));
+    problems.extend(internal_topics::too_few_replicas(image, startup_settings));
     problems.extend(groups::problems(groups, now_ms));
     problems.sort_by_key(|problem| problem.severity);
     problems

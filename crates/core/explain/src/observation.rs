@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use common::{BrokerId, NodeId};
 use http_api::{ClusterImage, RaftStatus, Readiness, groups::GroupInfo};
+use settings::Configs;
 
 /// The state of a cluster at one moment, as seen from one machine.
 #[derive(Debug, Clone, Copy)]
@@ -17,6 +18,9 @@ pub struct ClusterObservation<'a> {
     pub image: &'a ClusterImage,
     /// The readiness of at least the ONLINE brokers, or the error if the request failed.
     pub readiness: &'a BTreeMap<BrokerId, Result<Readiness, String>>,
+    /// The start options of the broker that [`broker_for_settings`](crate::broker_for_settings)
+    /// selects. Empty if they are unknown.
+    pub startup_settings: &'a Configs,
     /// The consumer groups that are behind.
     pub groups: &'a ObservedGroups,
 }

@@ -63,6 +63,9 @@ pub enum ProblemKind {
     CertificateExpires,
     /// Replicas are not in sync. Value: the number of partitions.
     UnderReplicated,
+    /// Internal topics have fewer replicas than the brokers allow. Value and limit: the smallest
+    /// number of replicas, and the expected number.
+    TooFewReplicas,
     /// A consumer group is behind. Value and limit: the age of the first unread record in ms.
     GroupBehind,
     /// A streams group assigns no tasks, because topics are missing or wrongly partitioned.
@@ -77,8 +80,8 @@ pub enum ProblemKind {
 pub enum Severity {
     /// Part of the cluster is not working, or the cluster could not tolerate another failure.
     Error,
-    /// The cluster is healthy, but clients or the observer have a problem, or a certificate
-    /// expires soon.
+    /// The cluster is healthy, but clients or the observer have a problem, a certificate expires
+    /// soon, or internal topics should have more replicas.
     Warning,
 }
 

@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use super::*;
 
 mod advice;
+mod internal_topics;
 mod streams;
 mod workers;
 
@@ -27,6 +28,7 @@ struct TestCluster {
     topics: Vec<Value>,
     cluster_configs: Value,
     readiness: BTreeMap<BrokerId, Result<Readiness, String>>,
+    startup_settings: BTreeMap<String, String>,
     groups: ObservedGroups,
 }
 
@@ -40,6 +42,7 @@ impl TestCluster {
             topics: vec![topic("orders", json!({}), &[partition(0, Some(101), &[101, 102, 103])])],
             cluster_configs: json!({}),
             readiness: (101..=103).map(|id| (BrokerId(id), Ok(ready.clone()))).collect(),
+            startup_settings: BTreeMap::new(),
             groups: ObservedGroups::default(),
         }
     }
@@ -80,6 +83,7 @@ impl TestCluster {
             nodes: &nodes,
             image: &image,
             readiness: &self.readiness,
+            startup_settings: &self.startup_settings,
             groups: &self.groups,
         })
     }

@@ -100,6 +100,8 @@ pub enum MoveReason {
     Load,
     /// The broker is the preferred leader of more partitions than others.
     Leaders,
+    /// The topic gets a higher replication factor.
+    Replication,
 }
 
 /// The reason why a broker cannot be drained.
@@ -151,6 +153,29 @@ pub fn drain(
         }
     }
     Ok(planner.into_moves())
+}
+
+/// Plans the new replicas that give each partition of a topic at least `factor` replicas. The
+/// existing replicas and the preferred leaders do not change.
+///
+/// Returns `None` if too few live brokers have space for them.
+pub fn replicate(
+    brokers: &[BrokerCapacity],
+    partitions: &[PartitionSize],
+    topic: &TopicName,
+    factor: usize,
+) -> Option<Vec<PlannedMove>> {
+    let mut planner = Planner::new(brokers, partitions);
+    for (index, partition) in partitions.iter().enumerate().filter(|(_, it)| it.topic_name == *topic) {
+        for _ in partition.replicas.len()..factor {
+            let candidates = planner.brokers.keys().copied().filter(|to| planner.can_hold(index, *to));
+            let to = candidates
+                .min_by_key(|to| (planner.shares_rack(index, *to, *to), planner.load(*to).total(), *to))?;
+            planner.replicas.get_mut(index)?.push(to);
+            planner.count_new_replica(index, to, MoveReason::Replication);
+        }
+    }
+    Some(planner.into_moves())
 }
 
 /// Plans moves that spread replicas over racks, and balance data, replicas and leaders over all
@@ -327,21 +352,27 @@ impl<'a> Planner<'a> {
     /// Replaces a replica in place, so that the new broker also becomes the preferred leader if the
     /// old one was.
     fn replace(&mut self, index: usize, from: BrokerId, to: BrokerId, reason: MoveReason) {
-        let (moved, bytes) = (self.load_of_replica(index), self.bytes(index));
+        let moved = self.load_of_replica(index);
         let replicas = self.replicas.get_mut(index);
         let Some(replica) = replicas.and_then(|replicas| replicas.iter_mut().find(|id| **id == from)) else {
             return;
         };
         *replica = to;
         self.topic_replicas.add(index, from, -1);
-        self.topic_replicas.add(index, to, 1);
         if let Some(broker) = self.brokers.get_mut(&from) {
             broker.load.replicas -= moved.replicas;
             broker.load.bytes -= moved.bytes;
         }
+        self.count_new_replica(index, to, reason);
+    }
+
+    /// Adds a new replica to the load of its broker, and marks the partition as changed.
+    fn count_new_replica(&mut self, index: usize, to: BrokerId, reason: MoveReason) {
+        let (added, bytes) = (self.load_of_replica(index), self.bytes(index));
+        self.topic_replicas.add(index, to, 1);
         if let Some(broker) = self.brokers.get_mut(&to) {
-            broker.load.replicas += moved.replicas;
-            broker.load.bytes += moved.bytes;
+            broker.load.replicas += added.replicas;
+            broker.load.bytes += added.bytes;
             broker.free_bytes = broker.free_bytes.saturating_sub(bytes);
         }
         self.changed.push((index, reason));

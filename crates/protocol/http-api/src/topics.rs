@@ -91,6 +91,15 @@ pub struct TopicInfo {
     pub partitions: Vec<Partition>,
 }
 
+impl TopicInfo {
+    /// Returns the smallest number of replicas among the partitions. It differs from
+    /// `replication_factor` after replicas were added or removed.
+    pub fn current_replication_factor(&self) -> i16 {
+        let replicas = self.partitions.iter().map(Partition::settled_replicas).min();
+        replicas.and_then(|replicas| i16::try_from(replicas).ok()).unwrap_or(self.replication_factor)
+    }
+}
+
 impl From<Topic> for TopicInfo {
     fn from(topic: Topic) -> Self {
         Self {

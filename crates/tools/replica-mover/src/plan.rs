@@ -16,6 +16,8 @@ pub enum Goal<'a> {
     Drain(&'a [BrokerId]),
     /// Balance all brokers.
     Rebalance,
+    /// Add replicas until each partition of the topic has this number.
+    Replicate(&'a TopicName, usize),
 }
 
 /// A topic and a partition.
@@ -82,10 +84,33 @@ impl ClusterSnapshot {
         explain_racks(&self.brokers, &self.partitions).into_iter().chain(cordoned).collect()
     }
 
+    /// Plans a higher replication factor. A lower one is refused, because it deletes replicas.
+    fn plan_replicas(&self, topic: &TopicName, factor: usize) -> Result<Vec<PlannedMove>, MoveError> {
+        let mut partitions = self.partitions.iter().filter(|it| it.topic_name == *topic);
+        if let Some(larger) = partitions.find(|it| it.replicas.len() > factor) {
+            return Err(MoveError::Impossible {
+                reason: format!(
+                    "{topic}:{} already has {} replicas",
+                    larger.partition,
+                    larger.replicas.len()
+                ),
+                advice: "to delete replicas, use `dmq topic reassign --force TOPIC:PARTITION=IDS`",
+            });
+        }
+        balance::replicate(&self.brokers, &self.partitions, topic, factor).ok_or_else(|| {
+            MoveError::Impossible {
+                reason: format!(
+                    "`{topic}` cannot have {factor} replicas: too few live brokers have space and no cordon"
+                ),
+                advice: "start another broker first, uncordon one, or free some space",
+            }
+        })
+    }
+
     /// Plans the moves for `goal`.
     ///
     /// # Errors
-    /// Returns an error if a drained broker does not exist, or the other brokers cannot take its
+    /// Returns an error if a drained broker does not exist, or the brokers cannot take the new
     /// replicas.
     pub(crate) fn plan(self, goal: Goal<'_>) -> Result<MovePlan, MoveError> {
         let moves = match goal {
@@ -94,6 +119,7 @@ impl ClusterSnapshot {
                 cordon::check_registered(&self.image, ids)?;
                 balance::drain(&self.brokers, &self.partitions, ids).map_err(|error| refusal(ids, &error))?
             }
+            Goal::Replicate(topic, factor) => self.plan_replicas(topic, factor)?,
         };
         let planned: BTreeSet<PartitionKey> =
             moves.iter().map(|it| (it.topic_name.clone(), it.partition)).collect();

@@ -15,7 +15,7 @@ use http_api::{BrokerInfo, ClusterImage, RaftStatus, Readiness};
 use metadata_client::{HttpClient, api, survey};
 use runtime::clock;
 use serde::Serialize;
-use settings::services_json::SecurityMode;
+use settings::{Configs, services_json::SecurityMode};
 use transport::client_url;
 
 use crate::{
@@ -89,6 +89,7 @@ pub(crate) struct CollectedCluster {
     nodes: QuorumView,
     image: ClusterImage,
     readiness: BTreeMap<BrokerId, Result<Readiness, String>>,
+    startup_settings: Configs,
     groups: ObservedGroups,
     /// The highest feature level supported by the most up-to-date metadata node.
     max_feature_level: Option<u16>,
@@ -131,7 +132,12 @@ impl CollectedCluster {
             image = read_image().await?;
         }
         let max_feature_level = features.ok().map(|features| features.max_level);
-        Ok(Self { nodes, image, readiness, groups, max_feature_level })
+        let startup = match explain::broker_for_settings(&image) {
+            Some(broker) => survey::startup_settings(&http, &broker.url(), READINESS_TIMEOUT).await,
+            None => None,
+        };
+        let startup_settings = startup.map(|startup| startup.configs).unwrap_or_default();
+        Ok(Self { nodes, image, readiness, startup_settings, groups, max_feature_level })
     }
 
     pub(crate) fn brokers(&self) -> &[BrokerInfo] {
@@ -161,6 +167,7 @@ impl CollectedCluster {
             nodes: &self.nodes.observed(),
             image: &self.image,
             readiness: &self.readiness,
+            startup_settings: &self.startup_settings,
             groups: &self.groups,
         })
     }

@@ -45,6 +45,11 @@ pub(crate) struct MoveArgs {
 }
 
 impl MoveArgs {
+    /// Executes the plan with this limit in bytes per second.
+    pub(crate) fn with_throttle(throttle: u64) -> Self {
+        Self { execution: DryRunArgs::default(), throttle }
+    }
+
     /// Shows the plan and carries it out. After Ctrl-C, the moves in progress continue.
     pub(crate) async fn run(self, goal: Goal<'_>, connection: &ConnectionArgs) -> Result<(), Failure> {
         let client = connection.client()?;

@@ -33,7 +33,7 @@ impl ExecutionArgs {
 }
 
 /// The flags of commands that execute their plan by default.
-#[derive(Debug, Clone, Copy, Args)]
+#[derive(Debug, Clone, Copy, Default, Args)]
 pub(crate) struct DryRunArgs {
     /// Show the plan without executing it [default: execute it immediately]
     #[arg(long, conflicts_with = "execute")]

@@ -79,7 +79,9 @@ impl Screen {
     fn has_problem(self, kind: &str) -> bool {
         match self {
             Self::Overview => true,
-            Self::Topics => matches!(kind, "WRITES_REFUSED" | "NO_LEADER" | "UNDER_REPLICATED"),
+            Self::Topics => {
+                matches!(kind, "WRITES_REFUSED" | "NO_LEADER" | "UNDER_REPLICATED" | "TOO_FEW_REPLICAS")
+            }
             Self::Groups => kind.starts_with("GROUP"),
             Self::Brokers => {
                 kind.starts_with("BROKER")

@@ -27,7 +27,7 @@ use settings::{
 use super::{
     copy::CopyArgs,
     deleted::{self, DeleteArgs, RestoreArgs},
-    replicas::{ReplicaCommand, describe_move},
+    replicas::{ReplicaCommand, ReplicationArgs, add_replicas, describe_move},
     trim::TrimArgs,
 };
 use crate::{
@@ -77,7 +77,7 @@ pub(crate) enum TopicCommand {
     },
     /// List the clients that have written to a topic in the last minute
     Producers(ProducersArgs),
-    /// Add partitions or change settings
+    /// Add partitions or replicas, or change settings
     Alter {
         /// Name of the topic
         name: String,
@@ -96,6 +96,8 @@ pub(crate) enum TopicCommand {
         /// Setting to reset to its default; can be repeated
         #[arg(long = "reset", value_name = "NAME")]
         resets: Vec<String>,
+        #[command(flatten)]
+        replication: ReplicationArgs,
     },
     /// Show the effective settings of a topic and their sources, or change its settings
     Config {
@@ -193,7 +195,12 @@ impl TopicCommand {
                 watch.emit(connection.output, fetch).await
             }
             Self::Describe { name } => connection.output.emit(&describe_topic(&client()?, &name).await?),
-            Self::Alter { name, mut partitions, add_partitions, retention, configs, resets } => {
+            Self::Alter {
+                name,
+                replication: ReplicationArgs { replication_factor: Some(factor), throttle },
+                ..
+            } => Box::pin(add_replicas(&name, factor, throttle, connection)).await,
+            Self::Alter { name, mut partitions, add_partitions, retention, configs, resets, .. } => {
                 if let Some(added) = add_partitions {
                     let existing = client()?.call(&api::topic(&name)).await?.partitions.len();
                     partitions = i64::try_from(existing + usize::from(added)).ok();
@@ -336,7 +343,9 @@ fn alter_request(
 ) -> Result<AlterTopicRequest, Failure> {
     let changes = merge_changes(SettingFamily::Topic, configs, resets)?;
     if num_partitions.is_none() && changes.is_empty() {
-        return Err(Failure::usage("nothing to change: use --partitions, --retention, --config or --reset"));
+        return Err(Failure::usage(
+            "nothing to change: use --partitions, --replication-factor, --retention, --config or --reset",
+        ));
     }
     Ok(AlterTopicRequest { num_partitions, configs: changes, assignments: None })
 }
@@ -423,7 +432,7 @@ pub(crate) fn topics_table(topics: &[TopicInfo]) -> Table<6> {
         table.row([
             topic.topic_name.to_string(),
             topic.num_partitions.to_string(),
-            topic.replication_factor.to_string(),
+            topic.current_replication_factor().to_string(),
             offline.to_string(),
             under.to_string(),
             settings(&topic.configs),
@@ -554,7 +563,7 @@ impl Render for TopicInfo {
             self.topic_name,
             self.topic_id,
             self.num_partitions,
-            self.replication_factor,
+            self.current_replication_factor(),
             settings(&self.configs)
         )?;
         let mut table = Table::new([

@@ -15,9 +15,12 @@ use http_api::{
     reassignments::{ReassignRequest, ReassignResponse, ReassignmentInfo, ReassignmentRequest},
 };
 use metadata_client::{MetadataClient, api};
+use replica_mover::{DEFAULT_THROTTLE, THROTTLE_MAX};
 use serde::Serialize;
+use settings::Quantity;
 
 use crate::{
+    commands::shared::balance::{Goal, MoveArgs},
     connection::ConnectionArgs,
     exit::{Exit, Failure},
     output::{Render, Table, comma_separated, count, or_dash, say},
@@ -61,6 +64,20 @@ pub(crate) struct ElectArgs {
     /// Elect any online replica where no leader exists. This can lose acknowledged records
     #[arg(long)]
     unclean: bool,
+}
+
+/// The flags of `dmq topic alter` that add replicas.
+#[derive(Debug, Args)]
+pub(crate) struct ReplicationArgs {
+    /// New number of replicas per partition; it can only increase. Waits until they are in sync
+    #[arg(long, short, aliases = ["replicas", "replication"])]
+    #[arg(value_parser = clap::value_parser!(u16).range(1..))]
+    #[arg(conflicts_with_all = ["partitions", "add_partitions", "retention", "configs", "resets"])]
+    pub(super) replication_factor: Option<u16>,
+    /// Maximum rate at which each broker copies the new replicas; 0 means unlimited
+    #[arg(long, value_name = "RATE", default_value = DEFAULT_THROTTLE, requires = "replication_factor")]
+    #[arg(value_parser = Quantity::MebibytesPerSecond.parser::<u64>(0..=THROTTLE_MAX))]
+    pub(super) throttle: u64,
 }
 
 /// A topic or one of its partitions.
@@ -152,6 +169,17 @@ impl ElectArgs {
         say!("{} got a new leader", count(elected.elected, "partition"));
         connection.output.emit(&ElectionView(elected))
     }
+}
+
+/// Raises the replication factor of a topic. `throttle` is in bytes per second.
+pub(super) async fn add_replicas(
+    name: &str,
+    factor: u16,
+    throttle: u64,
+    connection: &ConnectionArgs,
+) -> Result<(), Failure> {
+    let topic = connection.client()?.call(&api::topic(name)).await?;
+    MoveArgs::with_throttle(throttle).run(Goal::Replicate(&topic.topic_name, factor.into()), connection).await
 }
 
 /// Refuses moves that reduce the number of replicas. The list replaces all of them, which is easy

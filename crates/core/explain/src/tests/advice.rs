@@ -6,13 +6,14 @@ use std::collections::HashSet;
 use http_api::{Check, queues::QueueInfo};
 
 use super::{
+    internal_topics::single_replica,
     streams::unready_groups,
     workers::{share_group, slow_queue},
     *,
 };
 
 /// The beginnings of all commands that lose no records, offsets, jobs or votes.
-const HARMLESS: [&str; 21] = [
+const HARMLESS: [&str; 22] = [
     "curl -s ",
     "dmq broker --id ",
     "dmq broker describe ",
@@ -30,6 +31,7 @@ const HARMLESS: [&str; 21] = [
     "dmq raft members add ",
     "dmq raft status",
     "dmq tier check ",
+    "dmq topic alter __jobs --replication-factor ",
     "dmq topic alter orders -c min.insync.replicas=2",
     "dmq topic create ",
     "dmq topic list",
@@ -119,7 +121,8 @@ fn advice_about_the_cluster_is_destructive_only_with_proof() {
             for (leader, isr) in PARTITIONS {
                 let mut cluster = TestCluster::healthy();
                 let configs = json!({"min.insync.replicas": "3"});
-                cluster.topics = vec![topic("orders", configs, &[partition(0, leader, isr)])];
+                let jobs = topic("__jobs", json!({}), &[single_replica()]);
+                cluster.topics = vec![topic("orders", configs, &[partition(0, leader, isr)]), jobs];
                 cluster.groups = ObservedGroups { others: 1, error: Some("?".into()), ..Default::default() };
                 change_quorum(&mut cluster);
                 change_brokers(&mut cluster);
@@ -133,7 +136,7 @@ fn advice_about_the_cluster_is_destructive_only_with_proof() {
             }
         }
     }
-    assert_eq!(kinds.len(), 18, "each kind of problem needs a situation: {kinds:?}");
+    assert_eq!(kinds.len(), 19, "each kind of problem needs a situation: {kinds:?}");
     assert_eq!(destructive.len(), 3, "{destructive:?}");
 }
 

@@ -54,6 +54,19 @@ fn counts(partitions: &[PartitionSize]) -> BTreeMap<i32, (usize, usize)> {
 }
 
 #[test]
+fn added_replicas_go_to_other_racks_with_enough_space() {
+    let mut brokers = brokers(&[(1, Some("a")), (2, Some("a")), (3, Some("b")), (4, Some("b"))]);
+    let partitions = partitions(&[(GIB, &[1]), (GIB, &[1]), (GIB, &[1, 2])]);
+    let topic = &partitions[0].topic_name;
+    let moves = replicate(&brokers, &partitions, topic, 2).unwrap();
+    let replicas: Vec<&[BrokerId]> = moves.iter().map(|it| it.replicas.as_slice()).collect();
+    assert_eq!(replicas, [[1, 3].map(BrokerId), [1, 4].map(BrokerId)]);
+    assert!(replicate(&brokers, &partitions, topic, 4).is_some());
+    brokers[3].free_bytes = 2 * GIB;
+    assert_eq!(replicate(&brokers, &partitions, topic, 4), None);
+}
+
+#[test]
 fn a_new_broker_gets_its_part_of_the_replicas_and_leaders() {
     let rotations = [[1, 2, 3], [2, 3, 1], [3, 1, 2]];
     let described: Vec<(u64, &[i32])> =

@@ -137,6 +137,26 @@ async fn five_brokers_shrink_to_three_and_grow_again() {
     })
     .await;
     command("topic create wide -r 5", 0).await;
+
+    // A cluster that began with one broker has such partitions.
+    command("job queue mail --create", 0).await;
+    command("topic reassign __jobs:0=101 --force", 0).await;
+    let advice = "topic alter __jobs --replication-factor 3";
+    let wait_for_advice = async |is_expected: bool| {
+        eventually("the status follows the number of replicas", DEADLINE, async || {
+            let status = run(&metadata, &["cluster", "status"]).await;
+            let is_right = status.exit == 0 && status.stdout.contains(advice) == is_expected;
+            if is_right { Ok(()) } else { Err(status.stdout) }
+        })
+        .await;
+    };
+    wait_for_advice(true).await;
+    command(advice, 0).await;
+    let topic = cluster.client().call(&api::topic("__jobs").query(&LINEARIZABLE)).await.unwrap();
+    assert_eq!(topic.partitions.iter().map(|it| it.isr.len()).collect::<Vec<_>>(), [3; 12]);
+    wait_for_advice(false).await;
+    assert!(command("topic alter wide -r 3", 1).await.stderr.contains("wide:0 already has 5 replicas"));
+    assert!(command("topic alter wide -r 6", 1).await.stderr.contains("cannot have 6 replicas"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -5,9 +5,10 @@ use std::{collections::BTreeMap, mem, sync::Arc, time::Duration};
 use axum::http::{HeaderValue, StatusCode};
 use common::{BrokerId, BrokerStatus, ClusterId};
 use explain::{ClusterObservation, ObservedNode};
-use http_api::{BrokerInfo, ClusterImage, ErrorCode, TopicInfo, paths};
+use http_api::{BrokerInfo, ClusterImage, ErrorCode, TopicInfo, broker_configs::StartupSettings, paths};
 use metadata_client::survey::{NodeView, newest};
 use runtime::{Tasks, clock};
+use settings::Configs;
 use tokio::time::Instant;
 
 use super::{
@@ -57,6 +58,9 @@ pub(super) struct Collector {
     own_readings: BrokerReadings,
     /// When the metadata was last read even if that takes several requests.
     fully_read_at: Option<Instant>,
+    /// The start options of one broker, if the findings depend on them.
+    startup_settings: Configs,
+    settings_read_at: Option<Instant>,
     findings: Option<(FindingsBasis, Arc<Findings>)>,
 }
 
@@ -100,6 +104,8 @@ impl Collector {
             shared_readings,
             own_readings: BrokerReadings::new(tasks),
             fully_read_at: None,
+            startup_settings: Configs::new(),
+            settings_read_at: None,
             findings: None,
         }
     }
@@ -122,6 +128,7 @@ impl Collector {
             missing.push(format!("cannot read topics and brokers: {error}"));
         }
         let image = self.image.clone().unwrap_or_else(|| Arc::new(empty_image()));
+        self.read_startup_settings(&image).await;
         let online = online_brokers(&image);
         let may_describe = nodes.iter().any(|node| node.response.is_ok());
         let patience = if is_urgent { Duration::ZERO } else { BROKER_PATIENCE };
@@ -160,6 +167,7 @@ impl Collector {
             nodes: &observed_nodes,
             image: &image,
             readiness: &readiness,
+            startup_settings: &self.startup_settings,
             groups: &groups.observed,
         };
         let basis = FindingsBasis::new(&image, &groups.all, nodes);
@@ -211,6 +219,20 @@ impl Collector {
     fn broker_rates(&self) -> Vec<(String, f64)> {
         let samples = self.samples.iter();
         samples.filter_map(|(id, samples)| Some((id.to_string(), samples.rates()?.records_in))).collect()
+    }
+
+    /// Reads them rarely, because they change only with a restart and the request may be denied.
+    async fn read_startup_settings(&mut self, image: &ClusterImage) {
+        if self.settings_read_at.is_some_and(|time| time.elapsed() < REFUSAL_PAUSE) {
+            return;
+        }
+        let Some(url) = explain::broker_for_settings(image).map(BrokerInfo::url) else { return };
+        self.settings_read_at = Some(Instant::now());
+        let path = paths::STORAGE_SETTINGS;
+        if let Ok(startup) = self.upstream.get::<StartupSettings>(&self.login, &url, path, READ_TIMEOUT).await
+        {
+            self.startup_settings = startup.configs;
+        }
     }
 
     async fn read_quorum(&mut self) -> Vec<NodeView> {

@@ -120,7 +120,7 @@ impl TopicRow {
             topic_name: topic.topic_name.clone(),
             is_internal: topic.topic_name.is_internal(),
             partitions: topic.partitions.len(),
-            replication_factor: topic.replication_factor,
+            replication_factor: topic.current_replication_factor(),
             under_replicated: partitions().filter(|it| it.isr.len() < it.settled_replicas()).count(),
             offline: partitions().filter(|it| it.leader.is_none()).count(),
             is_partial: false,
