@@ -17,12 +17,12 @@ use common::{
 };
 use futures_util::{FutureExt, StreamExt, stream::FuturesUnordered};
 use http_api::{
-    ClusterMetadata, MetadataPush, RegisterBrokerRequest, RegisterBrokerResponse,
+    ClusterMetadata, MetadataPush, RegisterBrokerRequest, RegisterBrokerResponse, UpdateType,
     suspicions::{Reporter, SuspicionRequest},
 };
 use metadata_client::{CallError, ControllerDiscovery, HttpClient, api};
 use metadata_core::State;
-use runtime::{TaskKind, Tasks, blocking, lock::abort_if_poisoned};
+use runtime::{TaskKind, Tasks, WarningLimit, blocking, lock::abort_if_poisoned};
 use tokio::{
     sync::{Notify, watch},
     time::Instant,
@@ -45,6 +45,10 @@ const PULL_TIMEOUT: Duration = Duration::from_secs(30);
 /// The pause between attempts to register a new directory stamp.
 const STAMP_RETRY_PAUSE: Duration = Duration::from_secs(1);
 
+/// The number of CONTROLLER_CHANGED pushes that are logged in one interval of a [`WarningLimit`].
+/// Any client can send them, but elections can also follow each other quickly.
+const LOGGED_PUSHES_MAX: usize = 5;
+
 /// A running broker's link to the controller. Clones share the same link.
 #[derive(Debug, Clone)]
 pub struct ControllerLink {
@@ -62,6 +66,7 @@ struct Shared {
     is_waiting_to_leave: watch::Sender<bool>,
     origin: Instant,
     metrics: LinkMetrics,
+    push_log_limits: [WarningLimit; LOGGED_PUSHES_MAX],
     /// The directory stamp that replaced the stamps from startup.
     new_stamp: Mutex<Option<DirectoryStamp>>,
     /// The last such stamp that the controllers have stored.
@@ -82,6 +87,7 @@ impl ControllerLink {
             is_waiting_to_leave: watch::Sender::new(false),
             origin: Instant::now(),
             metrics,
+            push_log_limits: Default::default(),
             new_stamp: Mutex::default(),
             registered_stamp: watch::Sender::new(None),
             quorum_id: OnceLock::new(),
@@ -110,6 +116,15 @@ impl ControllerLink {
     /// Handles a push from the controller as a hint. Returns whether it causes the broker to query
     /// the controllers.
     pub fn push(&self, push: &MetadataPush) -> bool {
+        if push.update_type == UpdateType::ControllerChanged
+            && self.shared.push_log_limits.iter().any(WarningLimit::try_acquire)
+        {
+            tracing::info!(
+                event = "link.controller_changed",
+                controller_id = %push.controller_id, term = %push.controller_term,
+                "received CONTROLLER_CHANGED",
+            );
+        }
         let applied = self.machine().push(push);
         self.shared.metrics.push(applied);
         if applied {

@@ -1,8 +1,9 @@
 //! Scenario 2: a starting broker finds the controller, also while one or two nodes are down. The
 //! tests of `metadata-client` show that such nodes delay it by at most 50 ms.
 
-use common::{BrokerId, BrokerStatus, NodeId};
-use metadata_client::{ControllerDiscovery, HttpClient, api};
+use common::{BrokerId, BrokerStatus, MetadataVersion, NodeId, Term};
+use http_api::{MetadataPush, UpdateType, paths};
+use metadata_client::{ControllerDiscovery, HttpClient, HttpRequest, api};
 use testkit::{Cluster, Leadership, Observer, Storage, cluster, eventually, within_one_term};
 
 use crate::dmq;
@@ -29,6 +30,33 @@ async fn a_starting_broker_finds_the_controller() {
     cluster.restart(&cluster::broker_name(BROKER)).await;
     wait_for_online(&cluster, &leader, true).await;
     cluster.resume(&cluster::node_name(others[1]));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_broker_logs_controller_changed_but_not_a_flood() {
+    const PUSHES: usize = 100;
+    let cluster = Cluster::start(dmq(), Storage::Sqlite, |spec| {
+        spec.nodes = 1;
+        spec.brokers = 1;
+    })
+    .await;
+    let (http, url) = (cluster.client().http(), &cluster.config().brokers[0].url);
+    let push = MetadataPush {
+        update_type: UpdateType::ControllerChanged,
+        version: MetadataVersion(0),
+        controller_id: NodeId(66),
+        controller_url: url.clone(),
+        controller_term: Term(0),
+        timestamp: 0,
+    };
+    for _ in 0..PUSHES {
+        let request = HttpRequest::post_json(format!("{url}{}", paths::STORAGE_METADATA), &push);
+        assert!(http.send(request).await.unwrap().status.is_success());
+    }
+    let request = HttpRequest::get(format!("{url}{}?event=link.controller_changed", paths::LOGS));
+    let lines: Vec<serde_json::Value> = http.send(request).await.unwrap().json().unwrap();
+    let logged = lines.iter().filter(|line| line["fields"]["controller_id"] == "66").count();
+    assert!((1..PUSHES / 2).contains(&logged), "{lines:?}");
 }
 
 /// Searches for the controller with new connections, like a starting broker.
