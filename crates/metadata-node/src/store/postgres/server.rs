@@ -13,7 +13,7 @@ use super::describe;
 #[derive(Debug, Error)]
 pub enum PostgresServerError {
     /// The server does not accept the connection.
-    #[error("cannot connect to {url}: {}", describe(.source))]
+    #[error("cannot connect to {url}: {}{}", describe(.source), connect_advice(.source))]
     Connect {
         /// The URL without secrets.
         url: String,
@@ -29,9 +29,26 @@ pub enum PostgresServerError {
     },
 }
 
+/// Postgres' error code `invalid_catalog_name`.
+const UNKNOWN_DATABASE: &str = "3D000";
+
+/// Postgres' error code `insufficient_privilege`.
+const INSUFFICIENT_PRIVILEGE: &str = "42501";
+
+fn has_code(error: &sqlx::Error, code: &str) -> bool {
+    error.as_database_error().is_some_and(|it| it.code().as_deref() == Some(code))
+}
+
+fn connect_advice(error: &sqlx::Error) -> &'static str {
+    if has_code(error, UNKNOWN_DATABASE) {
+        "; name an existing database in the URL, such as `/postgres`: it is only used to create the others"
+    } else {
+        ""
+    }
+}
+
 fn advice(error: &sqlx::Error) -> &'static str {
-    let lacks_privilege = error.as_database_error().is_some_and(|it| it.code().as_deref() == Some("42501"));
-    if lacks_privilege {
+    if has_code(error, INSUFFICIENT_PRIVILEGE) {
         "; the role must own the database, or be allowed to create it: `ALTER ROLE name CREATEDB`"
     } else {
         ""

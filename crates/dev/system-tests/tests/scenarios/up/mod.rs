@@ -2,6 +2,7 @@
 
 mod background;
 mod earlier_options;
+mod postgres_errors;
 mod security;
 
 use std::{
