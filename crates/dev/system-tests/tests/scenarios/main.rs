@@ -18,7 +18,7 @@
 //! | `scripts` | the `curl` examples in `scripts/` |
 //! | `clients` | Kafka clients in five languages, and parts of their own test suites |
 //! | `browser` | the web console in Chromium |
-//! | `pages` | every command of the README, the tour, and the pages about keys, groups and jobs |
+//! | `pages` | the commands of the README, the tour and the guides print what the pages show |
 //! | `packages` | the Debian package and the checks of a release |
 //! | `releases` | the data and the names of each release remain valid |
 //! | `chart` | the Helm chart renders a valid cluster, and refuses unsafe values |
