@@ -199,7 +199,7 @@ impl Render for AddedUser {
             Some(Password(password)) => {
                 writeln!(out, "Password of {} (shown only once): {password}", self.name)
             }
-            None => writeln!(out, "User {} has the new password.", self.name),
+            None => writeln!(out, "User {} can log in with this password.", self.name),
         }
     }
 }
