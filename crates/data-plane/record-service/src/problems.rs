@@ -143,7 +143,7 @@ pub fn from_partition_error(error: &PartitionError, topic: &str, partition: Part
         | PartitionError::UnknownLeaderEpoch { .. }
         | PartitionError::OffsetNotAvailable => ErrorCode::LeaderNotAvailable,
         PartitionError::ReadOnly | PartitionError::NotReadOnly => ErrorCode::ReadOnlyTopic,
-        PartitionError::DeletionDisabled => ErrorCode::TopicDeletionDisabled,
+        PartitionError::DeletionDisabled | PartitionError::OnlyCompacted => ErrorCode::TopicDeletionDisabled,
         PartitionError::NotEnoughReplicas { .. } => ErrorCode::NotEnoughReplicas,
         PartitionError::NotEnoughReplicasAfterAppend | PartitionError::TimedOut => ErrorCode::CommitUnknown,
         PartitionError::Refused(_) | PartitionError::InvalidRecords(_) => ErrorCode::InvalidRecord,

@@ -52,6 +52,26 @@ pub(crate) struct TrimArgs {
 type Offsets = BTreeMap<TopicPartition, Option<Offset>>;
 
 impl TrimArgs {
+    /// Refuses what the brokers would refuse, so that a dry run does not show a plan.
+    fn check_settings(&self, config: &TopicConfig) -> Result<(), Failure> {
+        let name = &self.name;
+        let problem = if config.deletion_protection {
+            format!(
+                "topic `{name}` has `deletion.protection=true`, so its records cannot be deleted\n     \
+                 `dmq topic alter {name} --config deletion.protection=false` removes the protection"
+            )
+        } else if config.cleanup_policy.compact && !config.cleanup_policy.delete {
+            format!(
+                "topic `{name}` is compacted, so its oldest records can be the current values of keys\n     \
+                 `dmq topic alter {name} --config cleanup.policy=compact,delete --retention forever` \
+                 allows their deletion"
+            )
+        } else {
+            return Ok(());
+        };
+        Err(Failure::failed(with_cluster(&problem)))
+    }
+
     /// Shows or executes the plan.
     pub(crate) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         if let Some(time_ms) = self.before.filter(|time_ms| *time_ms > clock::timestamp_ms()) {
@@ -67,13 +87,7 @@ impl TrimArgs {
                 self.name
             )));
         }
-        if TopicConfig::new(&topic.configs).deletion_protection {
-            return Err(Failure::failed(with_cluster(&format!(
-                "topic `{0}` has `deletion.protection=true`, so its records cannot be deleted\n     \
-                 `dmq topic alter {0} --config deletion.protection=false` removes the protection",
-                self.name
-            ))));
-        }
+        self.check_settings(&TopicConfig::new(&topic.configs))?;
         let partitions = self.find_partitions(&topic)?;
         let cluster = connect(connection).await?;
         let mut plan = self.plan(&cluster, partitions).await?;

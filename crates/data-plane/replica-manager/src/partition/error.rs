@@ -43,6 +43,9 @@ pub enum PartitionError {
     /// The records of a topic with `deletion.protection=true` cannot be deleted.
     #[error("the topic has `deletion.protection=true`; set it to `false` to delete records")]
     DeletionDisabled,
+    /// The oldest records of a compacted topic can be the current values of keys.
+    #[error("the topic has `cleanup.policy=compact`; set it to `compact,delete` to delete records")]
+    OnlyCompacted,
     /// The topic has `read.only=true`.
     #[error("the topic is read-only (`read.only=true`)")]
     ReadOnly,

@@ -15,7 +15,7 @@ impl PartitionError {
             Self::UnknownLeaderEpoch { .. } => ErrorCode::UNKNOWN_LEADER_EPOCH,
             Self::StaleBrokerEpoch => ErrorCode::STALE_BROKER_EPOCH,
             Self::OffsetOutOfRange { .. } => ErrorCode::OFFSET_OUT_OF_RANGE,
-            Self::ReadOnly | Self::NotReadOnly => ErrorCode::POLICY_VIOLATION,
+            Self::ReadOnly | Self::NotReadOnly | Self::OnlyCompacted => ErrorCode::POLICY_VIOLATION,
             Self::DeletionDisabled => ErrorCode::TOPIC_DELETION_DISABLED,
             Self::OffsetNotAvailable => ErrorCode::OFFSET_NOT_AVAILABLE,
             Self::NotEnoughReplicas { .. } => ErrorCode::NOT_ENOUGH_REPLICAS,

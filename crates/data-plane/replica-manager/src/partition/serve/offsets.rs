@@ -206,6 +206,10 @@ impl Partition {
         if state.desired.config.deletion_protection {
             return Err(PartitionError::DeletionDisabled);
         }
+        let policy = &state.desired.config.cleanup_policy;
+        if policy.compact && !policy.delete {
+            return Err(PartitionError::OnlyCompacted);
+        }
         let tier = TierRange::of(&state.desired).with_storage(self.services.tier_reader().is_some());
         let is_start_unknown = self.awaits_tier_search(&mut state);
         let running = state.running()?;

@@ -17,7 +17,7 @@ use tiered_storage::TierReader;
 use uuid::Uuid;
 
 use crate::partition::{
-    Partition, Reader,
+    Partition, PartitionError, Reader,
     state::DesiredState,
     testing::{ME, leader, partition},
     tier::copy::TierProgress,
@@ -127,6 +127,19 @@ fn every_setting_has_an_effect() {
         });
         assert_ne!(one, other, "{setting} has the same effect with {values:?}");
         assert_eq!(one, probe(&settings(values[0])), "{setting}={} has the same effect each time", values[0]);
+    }
+}
+
+#[test]
+fn records_of_a_compacted_topic_can_be_deleted_only_with_both_policies() {
+    for (policy, error, start) in
+        [("compact", Some(PartitionError::OnlyCompacted), 0), ("compact,delete", None, 1)]
+    {
+        let partition = leader_with_configs(&[("cleanup.policy".into(), policy.into())].into());
+        partition.produce(record(1_000, b"key", Some(b"value")), Acks::All).unwrap();
+        sync(&partition);
+        assert_eq!(partition.delete_records(None).err(), error);
+        assert_eq!(log_start(&partition), Offset(start));
     }
 }
 
