@@ -3,7 +3,7 @@
 use std::{path::PathBuf, time::Duration};
 
 use common::{ClusterId, NodeId, endpoint::is_loopback};
-use settings::services_json::SecurityMode;
+use settings::services_json::{SecurityMode, redact_url};
 use sqlx::postgres::{PgConnectOptions, PgSslMode};
 
 use super::OpenError;
@@ -89,7 +89,7 @@ pub(super) struct SqliteUrl {
 impl DatabaseUrl {
     /// Parses a URL. Error messages never contain the password.
     pub(super) fn parse(url: &str) -> Result<Self, OpenError> {
-        let bad = |reason: String| OpenError::BadUrl { url: without_password(url), reason };
+        let bad = |reason: String| OpenError::BadUrl { url: redact_url(url), reason };
         if let Some(rest) = url.strip_prefix("sqlite:") {
             return SqliteUrl::parse(rest).map(Self::Sqlite).map_err(bad);
         }
@@ -149,7 +149,7 @@ pub fn check_encryption(url: &str, mode: SecurityMode) -> Result<(), OpenError> 
     if is_local(&options) || matches!(options.get_ssl_mode(), PgSslMode::VerifyFull) {
         return Ok(());
     }
-    Err(OpenError::Unverified { url: without_password(url) })
+    Err(OpenError::Unverified { url: redact_url(url) })
 }
 
 /// Whether the connection stays on this machine.
@@ -158,38 +158,9 @@ fn is_local(options: &PgConnectOptions) -> bool {
     options.get_socket().is_some() || host.starts_with('/') || is_loopback(host)
 }
 
-/// Returns the URL with its password replaced by asterisks.
-pub(super) fn without_password(url: &str) -> String {
-    let mut shown = url.to_owned();
-    if let Some(start) = shown.find("://").map(|at| at + 3) {
-        let end = shown.get(start..).and_then(|rest| rest.find('@')).map(|at| at + start);
-        let colon = end.and_then(|end| shown.get(start..end)?.find(':').map(|at| (at + start, end)));
-        if let Some((colon, end)) = colon {
-            shown.replace_range(colon + 1..end, "***");
-        }
-    }
-    if let Some(at) = shown.find("password=").map(|at| at + "password=".len()) {
-        let end = shown.get(at..).and_then(|rest| rest.find('&')).map_or(shown.len(), |end| at + end);
-        shown.replace_range(at..end, "***");
-    }
-    shown
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn passwords_are_not_shown() {
-        for (url, shown) in [
-            ("postgres://u:secret@h:5/d", "postgres://u:***@h:5/d"),
-            ("postgres://u@h/d?password=secret&x=y", "postgres://u@h/d?password=***&x=y"),
-            ("postgres://h/d", "postgres://h/d"),
-            ("sqlite:a/b.db", "sqlite:a/b.db"),
-        ] {
-            assert_eq!(shown, without_password(url));
-        }
-    }
 
     #[test]
     fn remote_databases_need_a_verified_connection() {
@@ -216,9 +187,15 @@ mod tests {
 
     #[test]
     fn invalid_urls_are_refused_with_the_valid_forms() {
-        for url in
-            ["", "mysql://x/y", "sqlite:", "sqlite::memory:", "sqlite:x?mode=ro", "postgres://u:secret@h"]
-        {
+        for url in [
+            "",
+            "mysql://x/y",
+            "sqlite:",
+            "sqlite::memory:",
+            "sqlite:x?mode=ro",
+            "postgres://u:secret@h",
+            "postgres://u:a@secret@h",
+        ] {
             let error = match DatabaseUrl::parse(url) {
                 Ok(_) => panic!("`{url}` was accepted"),
                 Err(error) => error.to_string(),

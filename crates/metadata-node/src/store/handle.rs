@@ -9,6 +9,7 @@ use std::{
     time::Duration,
 };
 
+use settings::services_json::redact_url;
 use tokio::sync::{Mutex, mpsc, watch};
 use uuid::Uuid;
 
@@ -16,7 +17,7 @@ use super::{
     AppliedEntry, Backend, HistoryEntry, HistoryQuery, LogPosition, LogRow, OpenError, StoreConfig,
     StoreError, StoreGauges, StoreObserver, VoteRecord,
     batch::WriteOp,
-    config::{DatabaseUrl, without_password},
+    config::DatabaseUrl,
     database::{Database, DatabaseError, DurableState, Reader},
     postgres, sqlite,
     writer::{Writer, WriterParts},
@@ -131,7 +132,7 @@ impl Store {
                 Self::start(parts, config, observer).await
             }
             DatabaseUrl::Postgres(connect) => {
-                let url = without_password(&config.database);
+                let url = redact_url(&config.database);
                 let parts = postgres::open(&config, *connect, &url).await?;
                 Self::start(parts, config, observer).await
             }
@@ -144,7 +145,7 @@ impl Store {
         config: StoreConfig,
         observer: Arc<dyn StoreObserver>,
     ) -> Result<(Self, StoreWriter, OpenedDatabase), OpenError> {
-        let url = without_password(&config.database);
+        let url = redact_url(&config.database);
         let damaged = |reason: String| OpenError::Damaged { url: url.clone(), reason };
         let storage_id = parts.storage_id.parse();
         let storage_id = storage_id.map_err(|_| {

@@ -149,6 +149,9 @@ pub fn redact_url(url: &str) -> String {
     let Some((scheme, rest)) = url.split_once("://") else {
         return url.split('?').next().unwrap_or_default().to_owned();
     };
+    // The value of a parameter can also contain `@`.
+    let parameter = rest.find("password=").filter(|at| rest.find('?').is_some_and(|query| query < *at));
+    let rest = parameter.and_then(|at| rest.get(..at)).unwrap_or(rest);
     // The last `@` ends the user part, because an unescaped password can contain `@`, `/` and `?`.
     let (user, host) = rest.rsplit_once('@').map_or((None, rest), |(user, host)| (Some(user), host));
     let host = host.split(['?', '#']).next().unwrap_or_default();
@@ -233,6 +236,7 @@ mod tests {
             ("postgres://dmq:secret@db:5432/raft?password=x", "postgres://dmq:***@db:5432/raft"),
             ("postgres://dmq:a@b/c@db/raft", "postgres://dmq:***@db/raft"),
             ("postgres://dmq:a?b@db/raft", "postgres://dmq:***@db/raft"),
+            ("postgres://dmq@db/raft?sslpassword=a@b&password=c@d", "postgres://dmq@db/raft"),
             ("postgres://dmq@db/raft", "postgres://dmq@db/raft"),
             ("postgres:///raft?host=/run&password=x", "postgres:///raft"),
             ("sqlite:data/raft.db?key=x", "sqlite:data/raft.db"),
