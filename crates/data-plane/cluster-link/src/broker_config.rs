@@ -144,14 +144,24 @@ impl LiveConfig {
     }
 
     pub fn get<T: SettingValue>(&self, key: SettingKey<T>) -> T {
-        let name = key.name();
+        self.read(key.name(), |value| key.read(value))
+    }
+
+    /// Whether a topic has `message.timestamp.type=LogAppendTime`, also if it inherits the value.
+    /// Unlike [`of_topic`](Self::of_topic), this is cheap enough for each record.
+    pub fn has_log_append_time(&self, topic: &Topic) -> bool {
+        let own = topic.configs.get("message.timestamp.type").map(String::as_str);
+        self.read("log.message.timestamp.type", |inherited| own.or(inherited) == Some("LogAppendTime"))
+    }
+
+    fn read<T>(&self, name: &str, parse: impl FnOnce(Option<&str>) -> T) -> T {
         self.image.read(|state| {
             let stored = state.broker_configs();
             let of_broker = stored.broker(self.broker_id).and_then(|configs| configs.get(name));
             let value = of_broker
                 .or_else(|| stored.cluster_wide().get(name))
                 .or_else(|| self.startup.values.get(name));
-            key.read(value.map(String::as_str))
+            parse(value.map(String::as_str))
         })
     }
 

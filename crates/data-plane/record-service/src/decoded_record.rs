@@ -8,6 +8,8 @@ use http_api::{
 };
 use kafka_client::{RecordHeader, producer::partition_of_key};
 
+use crate::RecordService;
+
 /// A record whose key, value and headers are decoded to bytes.
 pub struct DecodedRecord<'a> {
     /// The partition specified by the record, or the one derived from its key.
@@ -53,10 +55,8 @@ impl<'a> DecodedRecord<'a> {
     }
 
     /// Returns the timestamp that consumers will see. `None` if the partition leader sets it.
-    pub fn visible_timestamp(&self, topic: &Topic) -> Option<i64> {
-        let is_log_append_time =
-            topic.configs.get("message.timestamp.type").is_some_and(|it| it == "LogAppendTime");
-        (!is_log_append_time).then_some(self.timestamp_ms)
+    pub fn visible_timestamp(&self, topic: &Topic, service: &RecordService) -> Option<i64> {
+        (!service.partitions.services().config().has_log_append_time(topic)).then_some(self.timestamp_ms)
     }
 }
 

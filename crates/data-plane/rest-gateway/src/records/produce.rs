@@ -202,7 +202,7 @@ impl PendingRecord {
         let delivery = admissions.producer(acks)?.send(name, Some(partition), &record).await;
         let delivery = delivery.map_err(|error| problems::from_produce_error(&error))?;
         delivery.hold(memory);
-        Ok(Self { delivery, leader, timestamp: decoded.visible_timestamp(topic) })
+        Ok(Self { delivery, leader, timestamp: decoded.visible_timestamp(topic, gateway) })
     }
 
     /// Waits for the acknowledgement and returns the result.

@@ -150,7 +150,7 @@ async fn send(
             let record = decoded.with_headers(&headers);
             let delivery = producer.send(topic.topic_name.as_str(), Some(partition), &record).await;
             let delivery = delivery.map_err(|error| not_committed(&error))?;
-            pending.push(PendingRecord { delivery, timestamp: decoded.visible_timestamp(topic) });
+            pending.push(PendingRecord { delivery, timestamp: decoded.visible_timestamp(topic, gateway) });
         }
         sent.push(pending);
     }

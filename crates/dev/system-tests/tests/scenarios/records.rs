@@ -7,9 +7,13 @@ use futures_util::StreamExt as _;
 use metadata_client::api;
 use reqwest::{Response, StatusCode};
 use serde_json::{Value, json};
-use testkit::{Cluster, Storage};
+use testkit::{Cluster, DEADLINE, Storage, wait_until};
 
-use crate::{dmq, topic};
+use crate::{
+    dmq,
+    shell::{Shell, run},
+    topic,
+};
 
 const LINES: &str = "application/x-ndjson";
 
@@ -404,4 +408,20 @@ async fn a_stream_resumes_at_the_last_event(cluster: &mut Cluster, rest: &Rest) 
         add(&events.next().await.unwrap());
     }
     assert_eq!(received, written, "no record is lost, repeated or reordered within a partition");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_response_has_no_timestamp_that_the_leader_replaces() {
+    let (mut cluster, rest) = Rest::start(&["stamped"]).await;
+    let body = json!({"records": [{"value": 1, "timestamp": 5}]});
+    let timestamp = async || {
+        let (status, written) = rest.post(0, "stamped", body.clone()).await;
+        (status == StatusCode::OK).then(|| written[0]["timestamp"].clone())
+    };
+    let is_reported = async || timestamp().await == Some(json!(5));
+    wait_until("the response has the timestamp", DEADLINE, is_reported).await;
+    let shell = Shell::new(&mut cluster);
+    run(&shell, &["cluster", "config", "-c", "log.message.timestamp.type=LogAppendTime"]).await;
+    let is_omitted = async || timestamp().await == Some(Value::Null);
+    wait_until("the topic inherits the setting", DEADLINE, is_omitted).await;
 }
