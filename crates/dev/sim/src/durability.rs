@@ -23,6 +23,8 @@ struct Copies {
     by_offset: BTreeMap<(PartitionId, Offset), Vec<SyncedCopy>>,
     /// The brokers with bit rot. They may truncate at the damage and fetch the rest again.
     damaged_brokers: BTreeSet<u16>,
+    /// The replicas whose logs could not be written at some time.
+    failed_appends: BTreeSet<(u16, PartitionId)>,
 }
 
 /// A record on the disk of a broker.
@@ -70,12 +72,20 @@ impl SyncedRecords {
     pub(crate) fn truncate(&self, broker: u16, partition: PartitionId, header: &BatchHeader) {
         let mut copies = self.lock();
         let (batch, now_ms) = ((header.leader_epoch, header.crc), copies.now_ms);
+        let has_failed = copies.failed_appends.contains(&(broker, partition));
         for offset in offsets(header) {
             let all = copies.by_offset.get_mut(&(partition, offset)).into_iter().flatten();
             for copy in all.filter(|copy| copy.broker == broker && copy.batch == batch) {
                 copy.truncated_ms.get_or_insert(now_ms);
+                copy.is_exempt |= has_failed && copy.synced_ms == now_ms;
             }
         }
+    }
+
+    /// Records that a write to a segment or its index has failed. Recovery may then sync the
+    /// incomplete batch and remove it in the same millisecond.
+    pub(crate) fn fail_append(&self, broker: u16, partition: PartitionId) {
+        self.lock().failed_appends.insert((broker, partition));
     }
 
     /// Records that a broker has lost power, or could not sync a file. A flush syncs several
@@ -148,9 +158,6 @@ impl SyncedRecords {
             return Err(format!("{}, but too few brokers had synced it: {all:?}", record()));
         };
         let intact = kept().filter(|copy| !copy.is_exempt && !copies.damaged_brokers.contains(&copy.broker));
-        // After a failed append, recovery can sync the incomplete batch and remove it in one step.
-        let intact =
-            intact.filter(|copy| copy.synced_ms <= at_ms || copy.truncated_ms != Some(copy.synced_ms));
         let mut same = intact.filter(|copy| copy.batch == committed.batch);
         match same.find_map(|copy| Some((copy.broker, copy.truncated_ms?))) {
             Some((broker, ms)) => Err(format!("{}, but broker {broker} truncated it at {ms} ms", record())),
@@ -212,6 +219,22 @@ mod tests {
             synced.add(103, PARTITION, &batch(1));
             synced.set_time(power_cut_ms);
             synced.interrupt_flushes(103);
+            synced.truncate(103, PARTITION, &batch(1));
+            assert_eq!(synced.check(PARTITION, Offset(5), 10).is_ok(), is_allowed);
+        }
+    }
+
+    #[test]
+    fn after_a_failed_append_only_the_batches_that_recovery_syncs_may_be_truncated() {
+        for (failed_broker, truncated_ms, is_allowed) in [(103, 20, true), (103, 21, false), (102, 20, false)]
+        {
+            let synced = SyncedRecords::default();
+            synced.add(101, PARTITION, &batch(1));
+            synced.add(102, PARTITION, &batch(1));
+            synced.fail_append(failed_broker, PARTITION);
+            synced.set_time(20);
+            synced.add(103, PARTITION, &batch(1));
+            synced.set_time(truncated_ms);
             synced.truncate(103, PARTITION, &batch(1));
             assert_eq!(synced.check(PARTITION, Offset(5), 10).is_ok(), is_allowed);
         }

@@ -285,7 +285,9 @@ impl DiskFile for ObservedSegment {
     }
 
     fn append(&self, parts: &mut [IoSlice<'_>]) -> io::Result<()> {
-        self.file.append(parts)
+        let note_failure =
+            |_: &io::Error| self.observer.synced.fail_append(self.observer.broker, self.partition);
+        self.file.append(parts).inspect_err(note_failure)
     }
 
     fn write_at(&self, bytes: &[u8], position: u64) -> io::Result<()> {
