@@ -11,6 +11,7 @@ import time
 from pathlib import Path
 
 import report
+import summary
 from clusters import SCRIPTS, TARGET, Dmq, Kafka, run
 from workloads import LOAD, WORKLOADS, grow_journal
 
@@ -24,6 +25,9 @@ def parse_options():
                         help="how long to repeat a run while Kafka's JVMs are cold (default: 900)")
     parser.add_argument("--no-kafka", action="store_true", help="measure only DistributedMQ")
     parser.add_argument("--no-plots", action="store_true", help="do not draw the results")
+    parser.add_argument("--targets", action="store_true", help="also compare the results with the project's targets")
+    parser.add_argument("--from", type=Path, dest="earlier_runs", metavar="FILE",
+                        help="measure nothing, and report the runs in this runs.jsonl")
     parser.add_argument("--out", type=Path, default=TARGET / "bench-vs-kafka", metavar="DIR",
                         help="directory for the results (default: target/bench-vs-kafka)")
     options = parser.parse_args()
@@ -63,7 +67,8 @@ def compare(kafka, name, options, failures):
 
 
 def publish(results, options):
-    text = report.markdown(results)
+    text = report.markdown(results) + (report.targets(results) if options.targets else "")
+    (options.out / "summary.md").write_text(summary.markdown(results))
     (options.out / "report.md").write_text(text)
     print(f"\n{text}\nThe results are in {options.out}.")
     if not options.no_plots:
@@ -75,11 +80,14 @@ def publish(results, options):
 
 def main():
     options = parse_options()
+    options.out.mkdir(parents=True, exist_ok=True)
+    if options.earlier_runs:
+        lines = options.earlier_runs.read_text().splitlines()
+        return publish(report.Results([json.loads(line) for line in lines]), options)
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     if "DMQ" not in os.environ:
         run("cargo", "build", "--quiet", "--release")
     run("go", "build", "-C", SCRIPTS / "kafka-load", "-o", LOAD)
-    options.out.mkdir(parents=True, exist_ok=True)
     runs, failures = [], []
     with contextlib.ExitStack() as stack:
         stack.callback(publish, report.Results(runs), options)

@@ -21,6 +21,33 @@ BY_PARTITIONS = {
     "restartSeconds": "restart until in sync, s",
 }
 
+# The picture of the README: workload, field and title.
+OVERVIEW = [
+    ("steady", P99, "Latency p99, ms (lower is better)\n6 partitions, 5,000 records/s"),
+    ("keyed", P99, "Latency p99, ms (lower is better)\n300 partitions with keys, 5,000 records/s"),
+    ("steady", "largestRssMiB", "Largest process, MiB (lower is better)\n6 partitions, 5,000 records/s"),
+    ("bulk", "recordsPerSecond", "Records/s (higher is better)\n6 partitions, full speed"),
+    ("keyed-max", "recordsPerSecond", "Records/s (higher is better)\n300 partitions with keys, full speed"),
+    ("steady", "diskWritesPerSecond", "Disk writes/s (lower is better)\n6 partitions, 5,000 records/s"),
+]
+
+
+def overview(results):
+    figure = Figure(figsize=(10, 3.4), layout="constrained")
+    for axes, (workload, field, title) in zip(figure.subplots(2, 3).flat, OVERVIEW):
+        for row, (system, (label, color)) in enumerate(SYSTEMS.items()):
+            if values := results.values(system, workload, field):
+                median = results.median(system, workload, field)
+                axes.barh(row, median, height=0.75, color=color, label=label)
+                axes.plot([min(values), max(values)], [row, row], color="black", linewidth=1, marker="|")
+                axes.annotate(number(median), (max(values), row), (6, 0), textcoords="offset points", va="center")
+        axes.set_title(title, fontsize=9.5, loc="left")
+        axes.set_ylim(1.9, -0.5)
+        axes.margins(x=0.35)
+        axes.axis("off")
+    figure.legend(*figure.axes[0].get_legend_handles_labels(), loc="outside lower center", ncols=2, frameon=False)
+    return figure
+
 
 def bars(axes, results, names, field):
     for index, (system, (label, color)) in enumerate(SYSTEMS.items()):
@@ -46,6 +73,10 @@ def curves(axes, results, names, field):
 
 def draw(results, directory):
     matplotlib.rcParams["svg.fonttype"] = "none"
+    matplotlib.rcParams["svg.hashsalt"] = "the same ids in each run"
+    metadata = {"Date": None, "Creator": None}
+    if all(results.values("dmq", workload, field) for workload, field, _ in OVERVIEW):
+        overview(results).savefig(directory / "overview.svg", metadata=metadata)
     having = lambda field: [name for name in results.workloads() if results.values("dmq", name, field)]
     pictures = [("workloads", bars, BY_WORKLOAD, "recordsPerSecond"), ("partitions", curves, BY_PARTITIONS, "partitions")]
     for file, plot, fields, required in pictures:
@@ -56,4 +87,4 @@ def draw(results, directory):
             plot(axes, results, names, field)
             axes.set_title(title, fontsize=10)
         figure.legend(*figure.axes[2].get_legend_handles_labels(), loc="outside lower center", ncols=2)
-        figure.savefig(directory / f"{file}.svg", metadata={"Date": None, "Creator": None})
+        figure.savefig(directory / f"{file}.svg", metadata=metadata)

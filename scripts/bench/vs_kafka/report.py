@@ -114,8 +114,11 @@ def workload_lines(results, workload):
 
 
 def markdown(results):
-    lines = [line for workload in results.workloads() for line in workload_lines(results, workload)]
-    lines.append("## Targets\n\n| workload | field | target | result | |\n|---|---|---|---|---|")
+    return "".join(f"{line}\n" for workload in results.workloads() for line in workload_lines(results, workload))
+
+
+def targets(results):
+    lines = ["## Targets\n\n| workload | field | target | result | |\n|---|---|---|---|---|"]
     for target in TARGETS:
         bound = f"{target.sign} {target.bound}" + (f" of {' '.join(target.of[:2])}" if target.of else "")
         bound += f", plus {target.plus}" if target.plus else ""
