@@ -49,6 +49,7 @@ mod ids;
 mod memory;
 mod now;
 mod offsets;
+mod re2_syntax;
 mod regular_expression;
 mod routing;
 mod shared_total;

@@ -11,6 +11,8 @@ use regex_syntax::ast::{
 };
 use thiserror::Error;
 
+use crate::re2_syntax;
+
 /// The maximum length of a regular expression, in bytes.
 const EXPRESSION_BYTES_MAX: usize = 2_048;
 /// The maximum number of characters, classes and operators, with all repetitions expanded.
@@ -30,14 +32,16 @@ pub struct InvalidRegularExpression {
     pub reason: String,
 }
 
-/// Compiles a regular expression that has to match a whole name.
+/// Compiles a regular expression in RE2 syntax that has to match a whole name.
 ///
 /// # Errors
 /// Rejects expressions that are invalid or too large.
 pub fn compile(expression: &str) -> Result<Regex, InvalidRegularExpression> {
-    let compiled = Rewriter::run(expression).and_then(|rewritten| {
-        let pattern = format!(r"\A(?:{})\z", rewritten.output);
-        RegexBuilder::new(&pattern).size_limit(COMPILED_BYTES_MAX).build().map_err(|error| error.to_string())
+    let compiled = rewrite(expression).and_then(|(rewritten, _)| {
+        let pattern = format!(r"\A(?:{rewritten})\z");
+        let compiled = RegexBuilder::new(&pattern).size_limit(COMPILED_BYTES_MAX).build();
+        // The lines before the last one show the rewritten expression.
+        compiled.map_err(|error| error.to_string().rsplit("error: ").next().unwrap_or_default().to_owned())
     });
     compiled.map_err(|reason| {
         let shown = if expression.len() > EXPRESSION_BYTES_MAX { 64 } else { usize::MAX };
@@ -47,7 +51,16 @@ pub fn compile(expression: &str) -> Result<Regex, InvalidRegularExpression> {
 
 /// Estimates the size of a compiled expression. The work to compile and match it grows with it.
 pub(crate) fn compiled_bytes(expression: &str) -> usize {
-    Rewriter::run(expression).map_or(0, |rewritten| rewritten.elements * ELEMENT_BYTES)
+    rewrite(expression).map_or(0, |(_, elements)| elements * ELEMENT_BYTES)
+}
+
+/// Returns the expression for `regex`, and the number of its elements.
+fn rewrite(expression: &str) -> Result<(String, usize), String> {
+    if expression.len() > EXPRESSION_BYTES_MAX {
+        return Err(format!("it is {} bytes long; the maximum is {EXPRESSION_BYTES_MAX}", expression.len()));
+    }
+    let translated = re2_syntax::translate(expression)?;
+    Rewriter::run(&translated).map(|rewritten| (rewritten.output, rewritten.elements))
 }
 
 /// The properties that a group or a repetition gives to its content.
@@ -71,9 +84,6 @@ struct Rewriter<'a> {
 
 impl<'a> Rewriter<'a> {
     fn run(source: &'a str) -> Result<Self, String> {
-        if source.len() > EXPRESSION_BYTES_MAX {
-            return Err(format!("it is {} bytes long; the maximum is {EXPRESSION_BYTES_MAX}", source.len()));
-        }
         let parsed = ParserBuilder::new().nest_limit(NESTING_MAX).build().parse(source);
         let rewriter = Self {
             source,
@@ -83,7 +93,7 @@ impl<'a> Rewriter<'a> {
             scope: Scope { ignores_case: false, copies: 1 },
             outer_scopes: Vec::new(),
         };
-        ast::visit(&parsed.map_err(|error| error.to_string())?, rewriter)
+        ast::visit(&parsed.map_err(|error| error.kind().to_string())?, rewriter)
     }
 
     fn replace(&mut self, start: usize, end: usize, text: &str) {
@@ -110,13 +120,8 @@ impl<'a> Rewriter<'a> {
         Ok(())
     }
 
-    fn set_flags(&mut self, flags: &Flags) -> Result<(), String> {
-        // A comment could hide the end of the surrounding group.
-        if flags.flag_state(Flag::IgnoreWhitespace).is_some() {
-            return Err("RE2 has no flag `x`; remove it".to_owned());
-        }
+    fn set_flags(&mut self, flags: &Flags) {
         self.scope.ignores_case = flags.flag_state(Flag::CaseInsensitive).unwrap_or(self.scope.ignores_case);
-        Ok(())
     }
 
     /// Adds the other case of the ASCII letters in a range to its class.
@@ -146,16 +151,11 @@ impl ast::Visitor for Rewriter<'_> {
         let start = node.span().start.offset;
         match node {
             Ast::Concat(_) => return Ok(()),
-            Ast::Flags(set) => self.set_flags(&set.flags)?,
+            Ast::Flags(set) => self.set_flags(&set.flags),
             Ast::Group(group) => {
                 self.outer_scopes.push(self.scope);
-                // A search needs memory for each capture in each state.
-                match &group.kind {
-                    GroupKind::CaptureIndex(_) => self.replace(start, start + 1, "(?:"),
-                    GroupKind::CaptureName { name, .. } => {
-                        self.replace(start, name.span.end.offset + 1, "(?:")
-                    }
-                    GroupKind::NonCapturing(flags) => self.set_flags(flags)?,
+                if let GroupKind::NonCapturing(flags) = &group.kind {
+                    self.set_flags(flags);
                 }
                 return Ok(());
             }
@@ -238,7 +238,7 @@ mod tests {
     fn rewritten_expressions_keep_their_meaning() {
         let expressions = r"\w+ \W \d+|\s \D\S [\w.-]+ [^\W\d]+ [a-] [-a] []a] [^a-c]+ [X-b]+ [a-c-9]+ [b]
             [[:upper:]]+ [[:^lower:]] (a|)(?P<n>b)(?<m>c)? ((?i)[a])[b] (?i:[a])[b] [a](?i)[b]|[c] (?-i)[a]
-            [a-z&&[^b]] [aä]{2} . ä \bab\b [\x41]{1,3}";
+            [aä]{2} . ä \bab\b [\x41]{1,3}";
         let names =
             ["a", "A", "b", "B", "C", "y", "ab", "Ab", "aB", "AB", "abc", "9", "-", "]", "_", "a.b-1"];
         for expression in expressions.split_whitespace() {
@@ -250,6 +250,37 @@ mod tests {
             }
         }
         assert!(matches("(?i)[a-zäö]+-Ü.", "Aä-üß"));
+    }
+
+    /// RE2/J 1.8, which Kafka uses, gives the same results.
+    #[test]
+    fn the_syntax_is_that_of_re2() {
+        let cases = [
+            (r"\Qa.b\E\d", "a.b1", "a-b1"),
+            (r"\Qa.\E+", "a..", "a.a."),
+            (r"\Qa|b", "a|b", "a"),
+            (r"[\w-.]+", "a-b.c", "a/b"),
+            (r"[a-c&&x]+", "ax&", "d"),
+            (r"[+--]|[~~]", ",", "."),
+            (r"[[a]]", "a]", "a"),
+            (r"[^]a-]", "b", "-"),
+            (r"[[:^alpha:]x]+", "1x", "a"),
+            (r"\157\0?\x6f\x{6F}", "ooo", "157"),
+            (r"\<a\>\_", "<a>_", "a_"),
+            (r"a{,2}|b{02}|{", "a{,2}", "bb"),
+            (r"a\b{end}", "a{end}", "a"),
+            (r"(?P<1>a)(?)(?ii)b(?i-i:c)", "aBc", "aBC"),
+            (r"\pL\p{^Lu}\P{^N}", "Aa1", "AA1"),
+        ];
+        for (expression, matching, other) in cases {
+            assert!(matches(expression, matching), "{expression} {matching}");
+            assert!(!matches(expression, other), "{expression} {other}");
+        }
+        for invalid in
+            r"\1 \8 \E \u0041 \x4 \x{+41} [\b] [a [a-\d] [[:a:]] (?=a) (?<=a)b> (?i-) \p{A \".split(' ')
+        {
+            assert!(compile(invalid).is_err(), "{invalid}");
+        }
     }
 
     #[test]
