@@ -14,6 +14,7 @@
 //! | [`limits`] | the limits of a cluster |
 //! | [`back_off`] | the growing pause between retries |
 //! | [`error_text`] | an error with its causes |
+//! | [`text`] | numbers with their nouns, for messages |
 //! | [`CowMap`] | an ordered map that is cheap to clone |
 //! | [`JsonTree`] | untrusted JSON of any shape |
 //! | [`node_name`] | the identity of a process in its certificate |
@@ -47,6 +48,7 @@ pub mod principal;
 pub mod process_secret;
 pub mod schemas;
 mod split_mix64;
+pub mod text;
 pub mod topic_name;
 
 pub use back_off::BackOff;

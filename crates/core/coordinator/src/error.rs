@@ -1,6 +1,6 @@
 //! The errors of group requests.
 
-use common::limits::GROUP_ID_BYTES_MAX;
+use common::{limits::GROUP_ID_BYTES_MAX, text::count};
 use thiserror::Error;
 
 use crate::{
@@ -45,7 +45,7 @@ pub enum GroupError {
     #[error("another member has taken over this group.instance.id")]
     FencedInstanceId,
     /// GROUP_MAX_SIZE_REACHED (81).
-    #[error("the group is full; the maximum is {max} members")]
+    #[error("the group is full; the maximum is {}", count(.max, "member"))]
     GroupMaxSizeReached { max: usize },
     /// GROUP_MAX_SIZE_REACHED (81): the closest error that no client retries immediately.
     #[error(

@@ -2,27 +2,12 @@
 
 use std::fmt::Display;
 
+pub use common::text::count;
+pub(crate) use common::text::with_commas;
 use common::{BrokerId, NodeId};
 
 /// The maximum number of names in a sentence.
 pub(crate) const NAMES_MAX: usize = 3;
-
-/// Formats a number with its noun: `1 partition`, `17,468 records`, `2 processes`.
-pub fn count(number: impl Display, noun: &str) -> String {
-    let number = number.to_string();
-    let ending = match noun {
-        _ if number == "1" => "",
-        noun if noun.ends_with('s') => "es",
-        _ => "s",
-    };
-    format!("{} {noun}{ending}", with_commas(&number))
-}
-
-/// Inserts thousands separators.
-pub(crate) fn with_commas(digits: &str) -> String {
-    let groups: Vec<_> = digits.as_bytes().rchunks(3).rev().map(String::from_utf8_lossy).collect();
-    groups.join(",")
-}
 
 /// Returns "is" or "are" to agree with this number.
 pub(crate) fn are(number: usize) -> &'static str {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use common::{
-    Broker, BrokerEpoch, BrokerId, MetadataVersion, Partition, PartitionId, Topic, TopicId, TopicName,
+    Broker, BrokerEpoch, BrokerId, MetadataVersion, Partition, PartitionId, Topic, TopicId, TopicName, text,
 };
 use serde::{Deserialize, Serialize};
 use settings::{
@@ -140,7 +140,7 @@ pub enum Rejection {
     #[error("broker {broker_id}: epoch {given} is not the current epoch {current}")]
     StaleBrokerEpoch { broker_id: BrokerId, given: BrokerEpoch, current: BrokerEpoch },
     /// The broker has replicas and cannot be removed.
-    #[error("broker {broker_id} still has {replicas} replicas; move them to other brokers first")]
+    #[error("broker {broker_id} still has {}; drain it first", text::count(.replicas, "replica"))]
     BrokerHoldsReplicas { broker_id: BrokerId, replicas: usize },
     /// A deleted topic cannot be restored without the broker.
     #[error(

@@ -1,6 +1,6 @@
 //! Converts errors to problems of the REST API.
 
-use common::{BrokerId, PartitionId};
+use common::{BrokerId, PartitionId, text::count};
 use http_api::{ErrorCode, Problem};
 use kafka_client::{ClusterError, ErrorCode as KafkaCode, ProduceError};
 use metadata_client::HttpError;
@@ -20,8 +20,8 @@ pub fn unknown_topic(topic: &str) -> Problem {
 
 /// `partitions` is the number that the topic has.
 pub fn unknown_partition(topic: &str, partition: PartitionId, partitions: usize) -> Problem {
-    let detail =
-        format!("topic `{topic}` does not have partition {partition}; it has {partitions} partitions");
+    let existing = count(partitions, "partition");
+    let detail = format!("topic `{topic}` does not have partition {partition}; it has {existing}");
     Problem::new(ErrorCode::UnknownPartition, detail)
         .with("topicName", topic)
         .with("partition", partition.0)

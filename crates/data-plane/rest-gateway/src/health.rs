@@ -15,7 +15,7 @@ use axum::{
 };
 use cluster_link::{startup_sync::SyncProgress, state_machine::LinkStatus, wall_clock::ClockState};
 use common::{
-    BrokerStatus, PartitionId,
+    BrokerStatus, PartitionId, text,
     topic_name::{
         CONSUMER_OFFSETS_TOPIC, JOBS_TOPIC, SCHEMA_REGISTRY_TOPIC, SHARE_GROUP_STATE_TOPIC,
         TRANSACTION_STATE_TOPIC,
@@ -195,7 +195,8 @@ fn in_sync(progress: SyncProgress) -> Check {
     let detail = match progress {
         SyncProgress::Unregistered => "the metadata does not list this process yet".to_owned(),
         SyncProgress::CatchingUp { replicas, example } => {
-            format!("{replicas} replicas have not joined their ISR since the start, for example {example}")
+            let replicas = text::count(replicas, "replica");
+            format!("{replicas} not in sync since the start, for example {example}")
         }
         SyncProgress::Complete => "all replicas with a leader joined their ISR after the start".to_owned(),
     };
@@ -203,7 +204,7 @@ fn in_sync(progress: SyncProgress) -> Check {
 }
 
 fn replicas(directories: &DirectoryStatus) -> Check {
-    let count = format!("{} replicas on disk", directories.replicas);
+    let count = format!("{} on disk", text::count(directories.replicas, "replica"));
     match &directories.error {
         Some(error) => check("replicas", false, format!("cannot update the replica directories: {error}")),
         None if !directories.is_reconciled => {
@@ -286,10 +287,10 @@ fn transactions(transactions: &Transactions, partitions: &Partitions) -> Check {
     let late: Vec<_> = partitions.active().iter().filter_map(late).collect();
     let Some((name, first)) = late.iter().min() else { return check };
     let detail = format!(
-        "{}; {} partitions have a long-running open transaction, for example {name} since offset {first}; \
+        "{}; {} with a long-running open transaction, for example {name} since offset {first}; \
          `read_committed` consumers wait for it; see `dmq transaction find-hanging`",
         check.detail,
-        late.len()
+        text::count(late.len(), "partition")
     );
     Check { degraded: true, detail, ..check }
 }
@@ -314,7 +315,7 @@ fn coordinators(
     coordinated: usize,
     load_errors: &BTreeMap<PartitionId, String>,
 ) -> Check {
-    let count = format!("coordinates {coordinated} partitions of {topic}");
+    let count = format!("coordinates {} of {topic}", text::count(coordinated, "partition"));
     match load_errors.first_key_value() {
         Some((partition, error)) => {
             let failed = load_errors.len();
@@ -327,7 +328,7 @@ fn coordinators(
 
 fn clients(context: &Context) -> Check {
     if context.activity.is_open.load(Ordering::Acquire) {
-        check("clients", true, format!("{} Kafka connections are open", context.activity.pool.count()))
+        check("clients", true, text::count(context.activity.pool.count(), "open Kafka connection"))
     } else {
         check("clients", false, "Kafka clients cannot connect until the metadata lists this broker")
     }

@@ -1,6 +1,6 @@
 //! Errors of the cluster client.
 
-use common::{BrokerId, PartitionId};
+use common::{BrokerId, PartitionId, text::count};
 use kafka_wire::ErrorCode;
 
 use crate::connection::RequestError;
@@ -20,7 +20,7 @@ pub enum ClusterError {
     /// The topic cannot be used.
     #[error("topic `{topic}`: {code}")]
     Topic { topic: String, code: ErrorCode },
-    #[error("topic `{topic}` has no partition {partition}; it has {partitions} partitions")]
+    #[error("topic `{topic}` has no partition {partition}; it has {}", count(.partitions, "partition"))]
     UnknownPartition {
         topic: String,
         partition: PartitionId,

@@ -8,6 +8,7 @@ use std::{
 use common::{
     BrokerId, BrokerStatus, LeaderEpoch, Partition, PartitionEpoch, PartitionId, Topic, TopicId, TopicName,
     limits::{PARTITIONS_MAX, PARTITIONS_PER_TOPIC_MAX, REPLICATION_FACTOR_MAX, TOPICS_MAX},
+    text,
     topic_name::JOBS_TOPIC,
 };
 use settings::topic_config::{self, InvalidTopicConfig, TopicConfig};
@@ -155,8 +156,8 @@ fn new_partitions(
     let factor = factor.unwrap_or_else(|| usize::from(topic.replication_factor.unsigned_abs()));
     let replicas = match growth.assignments {
         Some(assignments) if assignments.len() != added => {
-            let assigned = assignments.len();
-            return invalid(format!("assignments contain {assigned} partitions, but {added} will be added"));
+            let assigned = text::count(assignments.len(), "partition");
+            return invalid(format!("assignments contain {assigned}, but {added} will be added"));
         }
         Some(assignments) => check_replicas(state, existing, assignments, factor)?,
         None if added == 0 => Vec::new(),
@@ -267,7 +268,8 @@ fn check_partitions(state: &State, requested: i32, existing: usize) -> Result<us
     };
     let Some(added) = requested.checked_sub(existing) else {
         return invalid(format!(
-            "numPartitions is {requested}, but the topic already has {existing} partitions; it cannot shrink"
+            "numPartitions is {requested}, but the topic already has {}; it cannot shrink",
+            text::count(existing, "partition")
         ));
     };
     check_limit("partitions in the cluster", state.total_partitions() + added, PARTITIONS_MAX)?;
@@ -331,7 +333,8 @@ fn check_assignments(
     check_partitions(state, partitions, 0)?;
     if new.num_partitions != -1 && new.num_partitions != partitions {
         return invalid(format!(
-            "assignments contain {partitions} partitions, but numPartitions is {}",
+            "assignments contain {}, but numPartitions is {}",
+            text::count(partitions, "partition"),
             new.num_partitions
         ));
     }
@@ -343,7 +346,8 @@ fn check_assignments(
     }
     if new.replication_factor != -1 && usize::try_from(new.replication_factor) != Ok(factor) {
         return invalid(format!(
-            "assignments have {factor} replicas, but replicationFactor is {}",
+            "assignments have {}, but replicationFactor is {}",
+            text::count(factor, "replica"),
             new.replication_factor
         ));
     }
@@ -362,10 +366,8 @@ fn check_replicas(
     let invalid = |detail| Err(Rejection::InvalidAssignment { detail });
     for (partition, replicas) in (first..).zip(assignments) {
         if replicas.len() != factor {
-            let length = replicas.len();
-            return invalid(format!(
-                "partition {partition} has {length} replicas, but partition 0 has {factor}"
-            ));
+            let found = text::count(replicas.len(), "replica");
+            return invalid(format!("partition {partition} has {found}, but partition 0 has {factor}"));
         }
         let mut seen = BTreeSet::new();
         for replica in replicas {

@@ -4,7 +4,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use common::{BrokerId, Partition, PartitionId, TopicName};
+use common::{BrokerId, Partition, PartitionId, TopicName, text};
 use http_api::reassignments::{ReassignRequest, ReassignmentRequest};
 use kafka_wire::{
     ErrorCode,
@@ -104,8 +104,9 @@ fn parse_reassignment(
         // The controller reports partitions that do not exist.
         if let Some(current) = current.filter(|current| *current != new_replicas.len()) {
             let message = format!(
-                "{topic_name}-{id} has {current} replicas, but the target has {}; the request does not \
+                "{topic_name}-{id} has {}, but the target has {}; the request does not \
                  allow changing the replication factor",
+                text::count(current, "replica"),
                 new_replicas.len()
             );
             return Err(Refusal::new(ErrorCode::INVALID_REPLICATION_FACTOR, message));

@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use common::{BrokerId, TopicName};
+use common::{BrokerId, TopicName, text};
 use http_api::AlterTopicRequest;
 use kafka_wire::{
     ErrorCode,
@@ -66,7 +66,8 @@ async fn create(
     let added = usize::try_from(topic.count).unwrap_or(0).saturating_sub(partitions);
     if added == 0 {
         let message = format!(
-            "`{name}` already has {partitions} partitions; the requested count {} must be greater",
+            "`{name}` already has {}; the requested count {} must be greater",
+            text::count(partitions, "partition"),
             topic.count
         );
         return Err(Refusal::new(ErrorCode::INVALID_PARTITIONS, message));
