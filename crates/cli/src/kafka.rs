@@ -250,7 +250,9 @@ impl From<ProduceError> for Failure {
         let exit = match error {
             ProduceError::Cluster(error) => return error.into(),
             ProduceError::Unknown { .. } => Exit::Unknown,
-            ProduceError::NotWritten { code: None, .. } => Exit::Unavailable,
+            ProduceError::NotWritten { code: None, .. } | ProduceError::NoProducerId { .. } => {
+                Exit::Unavailable
+            }
             // A broker responded, for example with NOT_ENOUGH_REPLICAS.
             ProduceError::NotWritten { code: Some(_), .. }
             | ProduceError::Refused { .. }

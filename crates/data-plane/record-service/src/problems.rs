@@ -69,6 +69,11 @@ pub fn from_produce_error(error: &ProduceError) -> Problem {
             };
             problem.with("topicName", &**topic).with("partition", partition.0)
         }
+        ProduceError::NoProducerId { topic, partition } => {
+            Problem::new(ErrorCode::QuorumUnavailable, error.to_string())
+                .with("topicName", &**topic)
+                .with("partition", partition.0)
+        }
         ProduceError::Unknown { topic, partition, .. } => {
             Problem::new(ErrorCode::CommitUnknown, error.to_string())
                 .with("topicName", &**topic)

@@ -15,7 +15,7 @@ use tokio::{
     time::Instant,
 };
 
-use super::ProduceError;
+use super::{ProduceError, error::NO_PRODUCER_ID};
 use crate::cluster::ClusterError;
 
 /// Confirms that a record was written.
@@ -232,6 +232,15 @@ impl BatchCompletion {
     pub(super) fn fail(self, error: impl Into<LastError>) {
         let error = self.produce_error(error.into());
         self.finish(Err(error));
+    }
+
+    /// Fails a batch that has waited too long for a producer id.
+    pub(super) fn fail_without_producer_id(self) {
+        if self.maybe_written {
+            return self.fail(NO_PRODUCER_ID);
+        }
+        let (topic, partition) = (self.batch.topic.clone(), self.batch.partition);
+        self.finish(Err(ProduceError::NoProducerId { topic, partition }));
     }
 
     fn produce_error(&self, LastError { reason, code }: LastError) -> ProduceError {

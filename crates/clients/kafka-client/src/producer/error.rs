@@ -7,6 +7,10 @@ use kafka_wire::ErrorCode;
 
 use crate::cluster::ClusterError;
 
+/// The reason of [`ProduceError::NoProducerId`].
+pub(super) const NO_PRODUCER_ID: &str =
+    "no broker assigned a producer id in time; brokers need a controller to get new ids";
+
 /// The record's write was not confirmed.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum ProduceError {
@@ -23,6 +27,9 @@ pub enum ProduceError {
         /// The last error.
         reason: Arc<str>,
     },
+    /// The producer did not get a producer id in time. The record was not written.
+    #[error("{topic}-{partition}: the record was not written: {}", NO_PRODUCER_ID)]
+    NoProducerId { topic: Arc<str>, partition: PartitionId },
     /// The record may or may not have been written.
     #[error("{topic}-{partition}: it is unknown whether the record was written: {reason}")]
     Unknown {

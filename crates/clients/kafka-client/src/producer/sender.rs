@@ -9,6 +9,7 @@ use std::{
 
 use common::{BrokerId, PartitionId};
 use futures_util::{FutureExt as _, StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
+use kafka_wire::ErrorCode;
 use tokio::time::{Instant, sleep_until};
 
 use super::{
@@ -157,7 +158,7 @@ impl Sender {
             plan.transaction_number = transaction.number();
         }
         for (queue_id, leader, queue) in accumulator.queues() {
-            fail_expired(&state, queue, now);
+            fail_expired(&state, queue, now, self.identifying.contains(&queue_id.topic));
             if let Some(oldest) = queue.oldest_batch_time() {
                 plan.wake_at(oldest + options.delivery_timeout);
             }
@@ -489,13 +490,20 @@ impl Sender {
     /// Fails the waiting batches of a topic, or of all topics if it is `None`.
     fn fail_waiting(&self, topic: Option<usize>, error: &ClusterError) {
         let last_error = LastError::from_cluster(error);
+        // A broker that has no ids responds to InitProducerId with this code.
+        let lacks_ids = topic.is_some()
+            && matches!(error, ClusterError::Refused { code: ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, .. });
         let now = Instant::now();
         for (queue_id, _, queue) in self.state.accumulator().queues() {
             if topic.is_some_and(|topic| topic != queue_id.topic) {
                 continue;
             }
             for batch in queue.take_expired(now) {
-                batch.completion.fail(last_error.clone());
+                if lacks_ids {
+                    batch.completion.fail_without_producer_id();
+                } else {
+                    batch.completion.fail(last_error.clone());
+                }
             }
         }
     }
@@ -503,12 +511,16 @@ impl Sender {
 
 /// Fails batches that have waited for too long, and all waiting batches of a transaction that is
 /// being aborted.
-fn fail_expired(state: &ProducerState, queue: &mut PartitionQueue, now: Instant) {
+fn fail_expired(state: &ProducerState, queue: &mut PartitionQueue, now: Instant, is_identifying: bool) {
     let is_aborting = state.transaction.as_ref().is_some_and(|transaction| transaction.is_aborting());
     let deadline = if is_aborting { Some(now) } else { now.checked_sub(state.options.delivery_timeout) };
     let reason = if is_aborting { "the transaction was aborted" } else { "no broker accepted it in time" };
     for batch in deadline.map(|deadline| queue.take_expired(deadline)).unwrap_or_default() {
-        batch.completion.fail(queue.last_error.clone().unwrap_or_else(|| reason.into()));
+        if is_identifying {
+            batch.completion.fail_without_producer_id();
+        } else {
+            batch.completion.fail(queue.last_error.clone().unwrap_or_else(|| reason.into()));
+        }
     }
 }
 

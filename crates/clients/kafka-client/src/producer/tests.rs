@@ -283,6 +283,28 @@ async fn a_producer_that_gets_no_identity_reports_the_error_code() {
 }
 
 #[test]
+fn a_record_that_expires_without_a_producer_id_reports_that() {
+    with_paused_clock(async {
+        let error_code = ErrorCode::COORDINATOR_LOAD_IN_PROGRESS;
+        let partition = Arc::new(Mutex::new(Partition::default()));
+        let for_broker = partition.clone();
+        let mock_broker = MockBroker::start(move |request| {
+            ready(match request.header.key {
+                ApiKey::InitProducerId => {
+                    request.respond(&InitProducerIdResponse { error_code, ..Default::default() })
+                }
+                _ => respond(&request, &for_broker),
+            })
+        })
+        .await;
+        let broker = Broker { mock_broker, partition };
+        let options = ProducerOptions { delivery_timeout: Duration::from_millis(50), ..small_batches() };
+        let error = send(&broker.producer(options), 1).await.remove(0).unwrap_err();
+        assert!(matches!(error, ProduceError::NoProducerId { .. }), "{error}");
+    });
+}
+
+#[test]
 fn an_expired_record_reports_whether_it_may_be_written() {
     with_paused_clock(async {
         let options = ProducerOptions { delivery_timeout: Duration::from_millis(50), ..small_batches() };

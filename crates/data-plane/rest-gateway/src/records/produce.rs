@@ -224,7 +224,9 @@ impl PendingRecord {
                     ProduceError::NotWritten { code: Some(_), .. } | ProduceError::Refused { .. } => {
                         gateway.peers.record_response(self.leader)
                     }
-                    ProduceError::TooLarge { .. } | ProduceError::Cluster(_) => {}
+                    ProduceError::NoProducerId { .. }
+                    | ProduceError::TooLarge { .. }
+                    | ProduceError::Cluster(_) => {}
                 }
                 RecordOutcome::Problem { problem: Box::new(problems::from_produce_error(&error)) }
             }
