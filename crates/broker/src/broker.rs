@@ -155,6 +155,7 @@ impl Broker {
         let routes = rest_gateway::router(context, http_server::livez(tasks, livez));
         rest.serve(tasks, listener, routes, settings.known_hosts.clone());
         data_plane.serve(tasks);
+        data_plane.services.producer_ids.start_prefetch(tasks, &image, incarnation_id);
         let directory = data_dir.identity().directory_id;
         let registration = settings.registration(port, &kafka_ports, incarnation_id, directory, stamps.all());
         let task = ControllerLinkTask {

@@ -20,6 +20,7 @@ mod many_entries;
 mod memory;
 mod own_client;
 mod permissions;
+mod producer_ids;
 mod quorum_identity;
 mod quotas;
 mod replaced_leader;
