@@ -2,7 +2,11 @@
 //! first looks up a coordinator. An administrator can create it in advance with a different
 //! partition count or replication factor.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use cluster_link::{
     broker_config::{BrokerConfig, LiveConfig},
@@ -46,8 +50,8 @@ pub struct TopicOptions {
     pub partitions: i32,
     /// The replication factor. It is capped at the number of brokers.
     pub replication_factor: i16,
-    /// `min.insync.replicas`. It is capped at the replication factor. `None`: the default for
-    /// topics applies.
+    /// `min.insync.replicas`. It is capped at the replication factor. The default for topics
+    /// applies if it is `None`, or if the cap would lower it to 1.
     pub min_insync_replicas: Option<i16>,
     /// The number of brokers in `services.json`.
     pub configured_brokers: usize,
@@ -282,7 +286,19 @@ impl CoordinatorTopic {
         replication_factor: i16,
     ) -> Result<TopicInfo, CoordinatorTopicError> {
         let Shared { creator, options, .. } = &*self.shared;
-        let min_insync_replicas = options.min_insync_replicas.map(|min| min.min(replication_factor));
+        creator
+            .create(options.name, num_partitions, replication_factor, self.configs(replication_factor))
+            .await
+    }
+
+    /// Returns the settings with which the topic is created.
+    pub fn configs(&self, replication_factor: i16) -> BTreeMap<String, String> {
+        let options = &self.shared.options;
+        // A minimum that is lowered to 1 would stay when replicas are added, but the default grows.
+        let min_insync_replicas = options
+            .min_insync_replicas
+            .filter(|min| replication_factor > 1 || *min == 1)
+            .map(|min| min.min(replication_factor));
         // These topics need clean leader elections. If a transaction's decision were lost, it could
         // commit in some partitions and abort in others. Likewise, a finished job could reappear,
         // and the id of a schema could be assigned again.
@@ -294,6 +310,6 @@ impl CoordinatorTopic {
             ("segment.bytes", Some(options.segment_bytes.to_string())),
             ("unclean.leader.election.enable", is_clean.then(|| false.to_string())),
         ];
-        creator.create(options.name, num_partitions, replication_factor, configs).await
+        configs.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect()
     }
 }

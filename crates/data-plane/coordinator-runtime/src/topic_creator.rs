@@ -1,5 +1,7 @@
 //! [`TopicCreator`]: asks the controller to create internal topics.
 
+use std::collections::BTreeMap;
+
 use cluster_link::controller_link::ControllerLink;
 use common::{BrokerId, TopicName};
 use http_api::{ErrorCode, TopicInfo, internal_topics::CreateInternalTopicRequest};
@@ -16,26 +18,25 @@ pub(crate) struct TopicCreator {
 }
 
 impl TopicCreator {
-    /// Creates a topic with these settings. Settings without a value keep their defaults.
+    /// Creates a topic with these settings.
     ///
     /// # Errors
     /// Returns [`CoordinatorTopicError`], including when the topic already exists.
-    pub(crate) async fn create<const N: usize>(
+    pub(crate) async fn create(
         &self,
         name: &'static str,
         num_partitions: i32,
         replication_factor: i16,
-        configs: [(&str, Option<String>); N],
+        configs: BTreeMap<String, String>,
     ) -> Result<TopicInfo, CoordinatorTopicError> {
         let broker_epoch = self.link.status().broker_epoch.ok_or(CoordinatorTopicError::NotRegistered)?;
-        let configs = configs.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?)));
         let request = CreateInternalTopicRequest {
             broker_id: self.broker_id,
             broker_epoch,
             topic_name: TopicName::new(name).expect("the name is valid"),
             num_partitions,
             replication_factor,
-            configs: configs.collect(),
+            configs,
         };
         let call = api::create_internal_topic(&request).sent_by(self.link.controller_proof());
         let info = self.metadata.call(&call).await?;

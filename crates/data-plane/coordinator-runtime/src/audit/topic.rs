@@ -48,9 +48,9 @@ impl AuditTopic {
     async fn create(&self) -> Result<(), CoordinatorTopicError> {
         let replicas = REPLICAS.min(self.image.replicas_max(self.configured_brokers));
         let configs = [
-            ("cleanup.policy", Some("delete".to_owned())),
-            ("retention.ms", Some(RETENTION.as_millis().to_string())),
+            ("cleanup.policy".to_owned(), "delete".to_owned()),
+            ("retention.ms".to_owned(), RETENTION.as_millis().to_string()),
         ];
-        created_or_exists(self.creator.create(AUDIT_TOPIC, 1, replicas, configs).await)
+        created_or_exists(self.creator.create(AUDIT_TOPIC, 1, replicas, configs.into()).await)
     }
 }

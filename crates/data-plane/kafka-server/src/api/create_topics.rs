@@ -128,9 +128,10 @@ struct CreatedTopic {
 
 impl CreatedTopic {
     fn into_result(self, server: &Server) -> CreatableTopicResult {
+        let own = coordinator_topic(server, &self.new_topic.name)
+            .map_or(self.new_topic.configs, |topic| topic.configs(self.replicas));
         let configs = topic_config::SETTINGS.iter().filter_map(|setting| {
-            let effective =
-                server.topic_values(&self.new_topic.configs, self.replicas, setting).into_iter().next()?;
+            let effective = server.topic_values(&own, self.replicas, setting).into_iter().next()?;
             Some(CreatableTopicConfigs {
                 name: setting.name.to_owned(),
                 value: Some(effective.value),
@@ -293,17 +294,21 @@ async fn commit(context: &RequestContext, new_topic: &NewTopic) -> Result<TopicI
         None => usize::try_from(partitions).unwrap_or(0),
     };
     context.charge_partitions(added)?;
-    let created = match new_topic.name.as_str() {
-        CONSUMER_OFFSETS_TOPIC => create_internal_topic(server.groups.topic(), partitions, replicas).await,
-        TRANSACTION_STATE_TOPIC => {
-            create_internal_topic(server.transactions.topic(), partitions, replicas).await
-        }
-        SHARE_GROUP_STATE_TOPIC => {
-            create_internal_topic(server.shares.share_states.topic(), partitions, replicas).await
-        }
-        _ => create_normal_topic(context, new_topic, partitions, replicas).await,
+    let created = match coordinator_topic(server, &new_topic.name) {
+        Some(topic) => create_internal_topic(topic, partitions, replicas).await,
+        None => create_normal_topic(context, new_topic, partitions, replicas).await,
     };
     created.inspect_err(|_| context.refund_partitions(added))
+}
+
+/// Returns the internal topic with this name, if clients can create it.
+fn coordinator_topic<'a>(server: &'a Server, name: &str) -> Option<&'a CoordinatorTopic> {
+    match name {
+        CONSUMER_OFFSETS_TOPIC => Some(server.groups.topic()),
+        TRANSACTION_STATE_TOPIC => Some(server.transactions.topic()),
+        SHARE_GROUP_STATE_TOPIC => Some(server.shares.share_states.topic()),
+        _ => None,
+    }
 }
 
 async fn create_normal_topic(

@@ -921,6 +921,10 @@ fn the_offsets_topic_can_be_created_with_another_partition_count() {
             "{:?}",
             created.error_message
         );
+        for response in [validated, created] {
+            let policy = response.configs.into_iter().flatten().find(|it| it.name == "cleanup.policy");
+            assert_eq!(policy.unwrap().value.as_deref(), Some("compact"));
+        }
         let topic = cluster.sim.call(api::topic("__consumer_offsets")).await;
         assert_eq!(topic.configs.get("cleanup.policy").map(String::as_str), Some("compact"));
         assert_eq!(create(offsets, false).await.error_code, ErrorCode::TOPIC_ALREADY_EXISTS);

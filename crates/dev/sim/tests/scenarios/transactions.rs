@@ -119,6 +119,17 @@ async fn stable_offset(broker: &BrokerFixture) -> Option<i64> {
     }
 }
 
+/// Without its own value, the topic needs two in-sync replicas as soon as it has them.
+#[test]
+fn a_transaction_log_with_one_replica_uses_the_default_min_insync_replicas() {
+    scenario(async |cluster| {
+        drop(producer(&start(cluster).await, 2, NO_TIMEOUT).await);
+        let topic = cluster.call(api::topic("__transaction_state")).await;
+        assert_eq!(topic.partitions[0].replicas.len(), 1);
+        assert_eq!(topic.configs.get("min.insync.replicas"), None);
+    });
+}
+
 #[test]
 fn consumers_read_only_committed_transactions() {
     for version in VERSIONS {
