@@ -6,7 +6,7 @@ use common::{ClusterId, NodeId, endpoint::is_loopback};
 use settings::services_json::{SecurityMode, redact_url};
 use sqlx::postgres::{PgConnectOptions, PgSslMode};
 
-use super::OpenError;
+use super::{OpenError, postgres};
 
 /// The supported kinds of databases.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -94,8 +94,7 @@ impl DatabaseUrl {
             return SqliteUrl::parse(rest).map(Self::Sqlite).map_err(bad);
         }
         if url.starts_with("postgres://") || url.starts_with("postgresql://") {
-            let options: PgConnectOptions =
-                url.parse().map_err(|error: sqlx::Error| bad(error.to_string()))?;
+            let options = postgres::parse_url(url).map_err(|error| bad(error.to_string()))?;
             if options.get_database().is_none_or(str::is_empty) {
                 return Err(bad("it does not specify a database".to_owned()));
             }

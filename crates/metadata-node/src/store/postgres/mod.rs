@@ -2,14 +2,17 @@
 //!
 //! - `session`: connecting, checks of the server's settings, and the lock against other processes.
 //! - `database`: the writing connection.
+//! - `options`: parses URLs.
 //! - `server`: creates and drops databases, for `dmq up --postgres`.
 
 mod database;
+mod options;
 mod server;
 mod session;
 
 use super::database::DatabaseError;
 
+pub(super) use options::parse_url;
 #[cfg(test)]
 pub(super) use session::MIGRATIONS;
 pub(super) use session::open;

@@ -1,13 +1,11 @@
 //! Creates and drops databases on a Postgres server, for `dmq up --postgres`.
 
-use std::str::FromStr as _;
-
 use futures_util::future::BoxFuture;
 use settings::services_json::redact_url;
 use sqlx::{AssertSqlSafe, ConnectOptions as _, Connection as _, PgConnection, postgres::PgConnectOptions};
 use thiserror::Error;
 
-use super::describe;
+use super::{describe, parse_url};
 
 /// An error that occurred while creating or dropping databases.
 #[derive(Debug, Error)]
@@ -70,7 +68,7 @@ impl PostgresServer {
     /// Parses the URL of a database on the server. Returns `None` if it is invalid.
     pub fn parse(url: &str) -> Option<Self> {
         // The parser's error message may contain the password.
-        let options = PgConnectOptions::from_str(url).ok()?;
+        let options = parse_url(url).ok()?;
         Some(Self { options, shown: redact_url(url) })
     }
 

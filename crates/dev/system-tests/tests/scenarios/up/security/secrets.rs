@@ -206,7 +206,7 @@ async fn plant(cluster: &SecureCluster, findings: &mut Findings) -> String {
         assert!(response.contains("HTTP/1.1 400 "), "{body}: {response}");
         findings.add("response to an invalid password", response);
     }
-    let database = format!("postgres://dmq:{in_url}@127.0.0.1:1/dmq?password={in_url}");
+    let database = format!("postgres://dmq:{in_url}@127.0.0.1:1/dmq?sslpassword={in_url}&password={in_url}");
     let args = ["metadata-node", "--id", "1", "--services", "data/services.running.json", "--database"];
     for database in [database.as_str(), &database.replace("postgres", "mysql"), &format!("{database}${{")] {
         let args = [&args[..], &[database, "--port", "0"]].concat();
