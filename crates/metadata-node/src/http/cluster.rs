@@ -76,11 +76,18 @@ pub(super) async fn get(
             event: if is_broker { event } else { event.without_secrets() },
         };
         let deltas: Vec<_> = changes.into_iter().map(delta).collect();
+        // A client can be ahead of a node that lags. This is not an error, but the response names
+        // only versions that this node has. Brokers ignore such a response.
+        let from_version = if deltas.is_empty() {
+            since.min(api.consensus.read(metadata_core::State::version))
+        } else {
+            since
+        };
         // Use the last delta's version, because the state may have advanced in the meantime.
-        let version = deltas.last().map_or(since, |delta| delta.version);
+        let version = deltas.last().map_or(from_version, |delta| delta.version);
         let changed_at = api.consensus.read_changes(|changes| changes.time_of(version));
         let is_large = deltas.len() > DELTAS_INLINE_MAX;
-        let answer = Json(DeltaSet { from_version: since, version, changed_at, deltas });
+        let answer = Json(DeltaSet { from_version, version, changed_at, deltas });
         let respond = move || ([(header::ETAG, etag(version))], answer).into_response();
         return Ok(if is_large { runtime::blocking::run(respond).await } else { respond() });
     }

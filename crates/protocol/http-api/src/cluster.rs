@@ -111,7 +111,8 @@ impl From<&AccessControl> for AccessImage {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct DeltaSet {
-    /// The version in the request. The changes apply only to an image of this version.
+    /// The version in the request, or the version of the node if that is lower. The changes apply
+    /// only to an image of this version.
     pub from_version: MetadataVersion,
     /// The version after all changes.
     pub version: MetadataVersion,

@@ -356,6 +356,9 @@ async fn metadata_is_returned_as_image_as_deltas_or_as_unchanged() {
         nothing,
         json!({"fromVersion": newest, "version": newest, "changedAt": deltas["changedAt"], "deltas": []})
     );
+    let ahead = node.get(&format!("/api/v1/metadata/cluster?since={}", newest + 1)).await;
+    assert_eq!(ahead.header("etag"), Some(format!("\"{newest}\"").as_str()));
+    assert_eq!(ahead.expect_status(200), nothing);
 
     let changed = Request::get("/api/v1/metadata/cluster").header("if-none-match", &etag);
     let changed = node.send(changed.body(axum::body::Body::empty()).unwrap()).await.expect_status(200);
