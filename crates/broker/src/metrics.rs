@@ -5,11 +5,7 @@
 
 use std::fmt;
 
-use cluster_link::{
-    controller_link::ControllerLink,
-    image::SharedImage,
-    wall_clock::{ClockState, WallClock},
-};
+use cluster_link::{controller_link::ControllerLink, image::SharedImage, wall_clock::WallClock};
 use common::{BrokerId, Endpoint};
 use prometheus_client::{
     collector::Collector,
@@ -100,7 +96,7 @@ impl Collector for StateCollector {
         let offline = self.log_dirs.all().iter().filter(|dir| dir.error.is_some()).count();
         let help = "Data directories whose disk has failed";
         encode_gauge(&mut encoder, "kafka_log_logmanager_offlinelogdirectorycount", help, offline)?;
-        encode_clock(self.clock.state(), &mut encoder)?;
+        encode_clock(&self.clock, &mut encoder)?;
         encode_cluster(&self.image, self.broker_id, &mut encoder)?;
         let (led, omitted) = led_partitions(&self.image, self.broker_id);
         let help = "Partitions led by this broker that have no series for their ISR because of the limit";
@@ -111,15 +107,16 @@ impl Collector for StateCollector {
 
 /// Encodes the comparison of the wall clock with the controllers' clocks. The difference is omitted
 /// if it is unknown.
-fn encode_clock(state: ClockState, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
+#[expect(clippy::cast_precision_loss, reason = "exact for differences of up to 285,000 years")]
+fn encode_clock(clock: &WallClock, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
     let help = "0 while the wall clock may be wrong, so that nothing is deleted by time; otherwise 1";
     let metric = encoder.encode_descriptor("dmq_broker_clock_confirmed", help, None, MetricType::Gauge)?;
-    ConstGauge::new(i64::from(state.is_confirmed())).encode(metric)?;
-    if let ClockState::Agrees(ms) | ClockState::Differs(ms) = state {
-        let help = "Wall clock minus the controllers' clocks, in milliseconds";
-        let name = "dmq_broker_clock_difference_ms";
+    ConstGauge::new(i64::from(clock.state().is_confirmed())).encode(metric)?;
+    if let Some(ms) = clock.difference_ms() {
+        let help = "Wall clock minus the controllers' clocks; omitted while their time is unknown";
+        let name = "dmq_broker_clock_difference_seconds";
         let metric = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
-        ConstGauge::new(ms).encode(metric)?;
+        ConstGauge::new(ms as f64 / 1_000.0).encode(metric)?;
     }
     Ok(())
 }

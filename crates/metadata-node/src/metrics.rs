@@ -116,7 +116,7 @@ struct StateGauges {
     kv_sessions: Gauge,
     proposals: Counter,
     proposals_unknown: Counter,
-    commit_micros: Counter,
+    commit_seconds: Counter<f64, AtomicU64>,
     leader_changes: Counter,
     early_elections: Counter,
     rpcs_refused: Counter,
@@ -358,7 +358,6 @@ impl StateGauges {
             |name: &str, help: &str, counter: &Counter| registry.register(name, help, counter.clone());
         counter("dmq_raft_proposals", "Proposals with an outcome", &self.proposals);
         counter("dmq_raft_proposals_unknown", "Proposals whose outcome is unknown", &self.proposals_unknown);
-        counter("dmq_raft_commit_microseconds", "Total time from proposal to outcome", &self.commit_micros);
         counter("dmq_raft_leader_changes", "Changes of the leader or its term", &self.leader_changes);
         counter(
             "dmq_raft_early_elections",
@@ -380,6 +379,11 @@ impl StateGauges {
     }
 
     fn register_times(&self, registry: &mut Registry) {
+        registry.register(
+            "dmq_raft_commit_seconds",
+            "Total time from proposal to outcome",
+            self.commit_seconds.clone(),
+        );
         registry.register(
             "dmq_raft_election_timeout_seconds",
             "Longest election timeout at present; above the configured one while the quorum is slow",
@@ -435,12 +439,14 @@ impl StateGauges {
         let count = |counter: &Counter, value| counter.inner().store(value, Ordering::Relaxed);
         count(&self.proposals, raft_metrics.proposals());
         count(&self.proposals_unknown, raft_metrics.proposals_unknown());
-        count(&self.commit_micros, raft_metrics.commit_micros());
         count(&self.leader_changes, raft_metrics.leader_changes());
         count(&self.early_elections, raft_metrics.early_elections());
         count(&self.rpcs_refused, raft_metrics.rpcs_refused());
         count(&self.snapshots_installed, raft_metrics.snapshots_installed());
         count(&self.unclean_elections, raft_metrics.unclean_elections());
+        // A counter of floats stores the bits of its value.
+        let commit_seconds = Duration::from_micros(raft_metrics.commit_micros()).as_secs_f64();
+        self.commit_seconds.inner().store(commit_seconds.to_bits(), Ordering::Relaxed);
         self.election_timeout.set(consensus.election_timeout().as_secs_f64());
         let ProposalRates { per_second, latency_avg } = raft_metrics.recent_rates();
         self.append_records_rate.set(per_second);

@@ -232,6 +232,13 @@ impl WallClock {
         }
     }
 
+    /// Returns the wall clock minus the controllers' clocks in ms, also during the pause after a
+    /// jump. `None` until a majority of the controllers has responded, and while they disagree.
+    pub fn difference_ms(&self) -> Option<i64> {
+        let controllers_ms = time_at(&self.shared.offset_ms, self.monotonic_ms())?;
+        Some(clock::timestamp_ms().saturating_sub(controllers_ms))
+    }
+
     fn update_trust(&self, trusted: &mut TrustedTime, pause: Duration) {
         let wall_ms = clock::timestamp_ms();
         let monotonic_ms = self.monotonic_ms();
@@ -478,6 +485,16 @@ mod tests {
             "records are kept too long rather than too short"
         );
         assert_eq!(likely_time(NOW, None, 0), WallTime { ms: NOW, is_confirmed: false });
+    }
+
+    #[test]
+    fn the_difference_is_known_during_the_pause_after_a_jump() {
+        let clock = WallClock::new(MonotonicClock::start());
+        assert_eq!(clock.difference_ms(), None);
+        clock.update(&[clock::timestamp_ms() - clock.monotonic_ms() - 60_000], 1);
+        clock.update_trust(&mut TrustedTime::new(Some(clock::timestamp_ms() + DAY)), Duration::MAX);
+        assert!(matches!(clock.state(), ClockState::Jumped(_)));
+        assert!(matches!(clock.difference_ms(), Some(50_000..70_000)));
     }
 
     #[test]

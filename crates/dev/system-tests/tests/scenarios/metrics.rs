@@ -191,7 +191,7 @@ async fn check_metrics_of_a_lost_replica(cluster: &mut Cluster, http: &reqwest::
     .await;
 }
 
-/// Checks that the documentation contains each metric with its help text.
+/// Checks that the documentation contains each metric with its help text, and checks the units.
 fn check_documentation(broker: &Scrape, node: &Scrape) {
     let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/reference/metrics.md");
     let page = std::fs::read_to_string(page).unwrap();
@@ -202,4 +202,8 @@ fn check_documentation(broker: &Scrape, node: &Scrape) {
         .filter(|row| !page.contains(row))
         .collect();
     assert!(missing.is_empty(), "missing in docs/reference/metrics.md:\n{}", missing.join("\n"));
+    for name in broker.help.keys().chain(node.help.keys()) {
+        let units = ["ms", "us", "millis", "micros", "milliseconds", "microseconds", "nanoseconds"];
+        assert!(!name.split('_').any(|word| units.contains(&word)), "{name} must be in seconds");
+    }
 }

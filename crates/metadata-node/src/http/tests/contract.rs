@@ -539,6 +539,9 @@ async fn readiness_has_reasons_and_metrics_have_kafkas_names() {
     ] {
         assert!(text.body.lines().any(|found| found == line), "{line} in {}", text.body);
     }
+    let commit_time = text.body.lines().find_map(|line| line.strip_prefix("dmq_raft_commit_seconds_total "));
+    let seconds: f64 = commit_time.unwrap().parse().unwrap();
+    assert!((1e-6..100.0).contains(&seconds), "{seconds}");
 }
 
 #[tokio::test]
