@@ -224,6 +224,9 @@ pub fn markdown() -> String {
     let mut table = "| request | permission |\n|---|---|\n".to_owned();
     for (method, path, right) in RIGHTS {
         let right = match right {
+            Right::Anyone if *path == paths::READYZ => {
+                format!("none; {Describe} on the cluster for `?verbose` and for the reasons of failed checks")
+            }
             Right::Anyone => "none".to_owned(),
             Right::User => "any user".to_owned(),
             Right::Node => "certificate of a node".to_owned(),
