@@ -123,6 +123,9 @@ impl ServicesFile {
         SecurityConfig {
             mode: field("mode").and_then(|mode| mode.parse().ok()).unwrap_or(default.mode),
             is_mode_set: field("mode").is_some(),
+            authorization: field("authorization")
+                .and_then(|mode| mode.parse().ok())
+                .unwrap_or(default.authorization),
             directory: field("directory").map_or(default.directory, str::to_owned),
             ..default
         }

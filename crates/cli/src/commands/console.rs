@@ -6,7 +6,7 @@ use clap::Args;
 use console::ConsoleOptions;
 use http_server::{HostPattern, KnownHosts};
 use runtime::{StartError, Tasks, telemetry::LogOptions};
-use settings::services_json::SecurityConfig;
+use settings::services_json::{AuthorizationMode, SecurityConfig};
 use transport::Tls;
 
 use crate::{
@@ -71,6 +71,7 @@ impl ConsoleCommand {
             hosts: KnownHosts::new([self.host.as_str()], &self.allowed_hosts),
             nodes: cluster.nodes,
             tls: cluster.tls,
+            checks_permissions: cluster.security.authorization != AuthorizationMode::Off,
             is_read_only: self.read_only,
             accepts_remote_logins: self.accept_remote_logins,
             drills: None,

@@ -41,6 +41,9 @@ pub struct ConsoleOptions {
     /// [anonymous](Tls::load_anonymous), because each request has only the permissions of the user
     /// who sent it.
     pub tls: Option<Arc<Tls>>,
+    /// Whether the cluster is known to check permissions. The console then sends no requests before
+    /// a browser connects, because the audit log would record them as refusals.
+    pub checks_permissions: bool,
     /// Refuse all changes.
     pub is_read_only: bool,
     /// Accept passwords from remote addresses, although the connection is not encrypted.
@@ -93,9 +96,11 @@ pub fn start(options: ConsoleOptions, tasks: &Tasks) {
         large_bodies: Budget::new("console_bodies", forward::BODIES_BYTES_MAX.min(memory_limit() / 4)),
         shutdown: tasks.shutdown().clone(),
     };
-    // Start recording history before a browser connects. This is the first observer, so the limit
-    // cannot be exceeded.
-    let _ = console.observers.of(&Login::default());
+    if !options.checks_permissions {
+        // Start recording history before a browser connects. This is the first observer, so the
+        // limit cannot be exceeded.
+        let _ = console.observers.of(&Login::default());
+    }
     if let Ok(address) = options.listener.local_addr() {
         tracing::info!(event = "console.started", %address, "the console is accepting connections");
     }

@@ -134,6 +134,7 @@ impl Fixture {
             hosts,
             nodes: vec![url],
             tls: None,
+            checks_permissions: false,
             is_read_only,
             accepts_remote_logins: false,
             drills: None,

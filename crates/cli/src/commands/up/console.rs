@@ -10,7 +10,7 @@ use drill::Drill;
 use http_server::{HostPattern, KnownHosts};
 use local_cluster::{LaunchOptions, log_files::LOGS_DIRECTORY};
 use runtime::{Tasks, listen::BindError};
-use settings::services_json::SecurityMode;
+use settings::services_json::{AuthorizationMode, SecurityMode};
 
 use crate::{
     commands::console::DEFAULT_PORT,
@@ -76,6 +76,7 @@ impl LocalConsole {
             hosts: KnownHosts::new([host], &args.allowed_hosts),
             nodes: config.metadata_nodes.iter().map(|node| node.url.clone()).collect(),
             tls,
+            checks_permissions: config.security.authorization != AuthorizationMode::Off,
             is_read_only: false,
             accepts_remote_logins: false,
             logs: (config.security.mode == SecurityMode::Off).then(|| launch.directory.join(LOGS_DIRECTORY)),

@@ -108,6 +108,9 @@ async fn the_audit_log_is_complete_after_a_restart() {
     let cluster = cluster.restart().await;
     cluster.admin(&["topic", "create", "billing", "--partitions", "1"]).await;
     let entries = wait_for_entry(&cluster, "CHANGE", "User:admin", "TOPIC_CREATED topic:billing").await;
+    // The cluster's own components, such as the console, cause no refusals.
+    let is_anonymous = |entry: &&Value| entry["actor"]["user"]["name"] == "User:ANONYMOUS";
+    assert_eq!(entries.iter().find(is_anonymous), None);
     check_changes(&cluster, &entries).await;
     cluster.stop().await;
 }
