@@ -11,6 +11,7 @@ use settings::services_json::{BrokerEntry, ClusterConfig, MetadataNodeEntry};
 
 use super::{UpCommand, earlier_options::LastRun};
 use crate::{
+    commands::console::DEFAULT_PORT,
     exit::{Exit, Failure},
     output::{self, say},
 };
@@ -88,6 +89,11 @@ pub(crate) fn built_in_broker(id: BrokerId, offset: u16) -> Option<BrokerEntry> 
 pub(crate) fn port_offset(brokers: &[BrokerEntry]) -> u16 {
     let offset = |broker: &BrokerEntry| broker.port.checked_sub(built_in_broker(broker.id, 0)?.port);
     brokers.iter().find_map(offset).unwrap_or_default()
+}
+
+/// Returns the default port of the console of a built-in cluster.
+pub(super) fn console_port(args: &UpCommand, config: &ClusterConfig) -> u16 {
+    DEFAULT_PORT.saturating_add(args.port_offset.unwrap_or_else(|| port_offset(&config.brokers)))
 }
 
 /// Returns the smallest multiple of 100 for `--port-offset` with which all ports are free.
@@ -253,6 +259,9 @@ mod tests {
         assert_eq!(broker.url, "http://localhost:8181");
         run(&config, directory.path());
         assert_eq!(built_in("", directory.path()).unwrap(), config);
+        assert_eq!(console_port(&Up::parse_from(["up"]).args, &config), 8180);
+        let args = Up::parse_from(["up", "--port-offset", "200"]).args;
+        assert_eq!(console_port(&args, &ClusterConfig::local(1, 0)), 8280);
         let largest = format!("--nodes 9 --brokers 50 --port-offset {PORT_OFFSET_MAX}");
         let largest = built_in(&largest, Path::new("/nowhere")).unwrap();
         assert_eq!(largest.check(), Ok(()));

@@ -108,8 +108,11 @@ impl UpCommand {
         plan.prepare_security()?;
         let (echo, lines) = mpsc::channel(ECHO_LINES);
         let launch = plan.launch(Some(echo));
-        let console =
-            if self.no_console { None } else { Some(LocalConsole::bind(&self.console, &launch).await?) };
+        let console = if self.no_console {
+            None
+        } else {
+            Some(LocalConsole::bind(&self.console, plan.default_console_port(&self), &launch).await?)
+        };
         let cluster = LocalCluster::launch(launch).map_err(failure_of)?;
         let formatter = if self.verbose { LineFormatter::new() } else { LineFormatter::warnings_only() };
         let mut running = Supervisor::new(cluster, control, Box::new(formatter));

@@ -13,7 +13,6 @@ use runtime::{Tasks, listen::BindError};
 use settings::services_json::{AuthorizationMode, SecurityMode};
 
 use crate::{
-    commands::console::DEFAULT_PORT,
     exit::{Exit, Failure},
     security::load_anonymous,
 };
@@ -24,7 +23,7 @@ pub(super) struct ConsoleArgs {
     /// Address on which the web console listens
     #[arg(long, value_name = "HOST", env = "DMQ_CONSOLE_HOST", default_value = "localhost", value_parser = check_host)]
     console_host: String,
-    /// Port of the web console [default: 8080, or a free one if it is in use]
+    /// Port of the web console [default: 8080 plus the port offset, or a free one if it is in use]
     #[arg(long, value_name = "PORT", env = "DMQ_CONSOLE_PORT")]
     console_port: Option<u16>,
     /// Additional host name that browsers may use for the web console; can be repeated
@@ -51,12 +50,16 @@ pub(super) struct LocalConsole {
 }
 
 impl LocalConsole {
-    /// Starts to listen. Without a given port, uses the default port, or any free port if the
-    /// default is in use.
-    pub(super) async fn bind(args: &ConsoleArgs, launch: &LaunchOptions) -> Result<Self, Failure> {
+    /// Starts to listen. Without a given port, uses `default_port`, or any free port if that is in
+    /// use.
+    pub(super) async fn bind(
+        args: &ConsoleArgs,
+        default_port: u16,
+        launch: &LaunchOptions,
+    ) -> Result<Self, Failure> {
         let (config, host, port) = (&launch.config, args.console_host.as_str(), args.console_port);
         runtime::security::check_hosts(&config.security, [host.to_owned()]).await.map_err(Failure::usage)?;
-        let listener = match runtime::listen::bind(host, port.unwrap_or(DEFAULT_PORT)).await {
+        let listener = match runtime::listen::bind(host, port.unwrap_or(default_port)).await {
             Err(BindError::InUse { .. }) if port.is_none() => runtime::listen::bind(host, 0).await,
             result => result,
         };

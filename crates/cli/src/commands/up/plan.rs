@@ -17,12 +17,13 @@ use tokio::sync::mpsc;
 
 use super::{
     UpCommand,
-    built_in::{add_earlier_brokers, built_in_cluster, find_port_offset},
+    built_in::{add_earlier_brokers, built_in_cluster, console_port, find_port_offset},
     databases::{Databases, DatabasesError},
     earlier_options::{LastRun, quorum_of_brokers},
     up_cluster::EPHEMERAL_PREFIX,
 };
 use crate::{
+    commands::console::DEFAULT_PORT,
     connection::ConnectionArgs,
     exit::{Exit, Failure},
     output::say,
@@ -118,6 +119,11 @@ impl ClusterPlan {
     /// The directory for logs and state.
     pub(super) fn directory(&self) -> &Path {
         &self.directory
+    }
+
+    /// The port of the console without `--console-port`.
+    pub(super) fn default_console_port(&self, args: &UpCommand) -> u16 {
+        if self.services.is_some() { DEFAULT_PORT } else { console_port(args, &self.config) }
     }
 
     /// Whether all data is removed at the end.
