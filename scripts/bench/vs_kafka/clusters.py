@@ -94,7 +94,8 @@ class Kafka(Cluster):
         self.env = {"KAFKA_TLS": str(self.security)}
 
     def start(self):
-        run(DMQ, "cert", "node", "broker-1", "--host", "127.0.0.1", "--ca", self.security / "ca", "--out", self.security)
+        run(DMQ, "cert", "node", "broker-1", "--cluster-id", "kafka", "--host", "127.0.0.1",
+            "--ca", self.security / "ca", "--out", self.security)
         parts = [(self.security / f"broker-1.{kind}").read_text() for kind in ("key", "crt")]
         (self.security / "keystore.pem").write_text("".join(parts))
         self.bootstrap = self.control("start", *SETTINGS)

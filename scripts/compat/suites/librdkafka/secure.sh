@@ -13,7 +13,7 @@ start_identity_provider() {
     local dir=$out/identity-provider
     mkdir -p "$dir"
     {
-        "$DMQ" cert node broker-1 --host localhost --ca "$dir" --out "$dir"
+        "$DMQ" cert node broker-1 --cluster-id identity-provider --host localhost --ca "$dir" --out "$dir"
         openssl genrsa -out "$dir/token.key" 2048
         openssl genrsa -out "$dir/client.key" 2048
         openssl rsa -in "$dir/client.key" -aes256 -passout "pass:$password" -out "$dir/encrypted.key"

@@ -16,15 +16,19 @@ use common::{CertificateHolder, CertificateName, ClusterId, PrincipalName, endpo
 use local_cluster::certificates::CA_VALIDITY;
 use serde::Serialize;
 use settings::Quantity;
-use settings::services_json::{ClusterConfig, SecurityConfig};
+use settings::services_json::SecurityConfig;
 
-use super::kubernetes::KubernetesCommand;
+use super::kubernetes::{KubernetesCommand, check_cluster_id};
 use crate::{
     connection::ConnectionArgs,
     exit::Failure,
     output::{Render, say},
     services::ServicesFile,
 };
+
+/// Nodes refuse the certificates of another cluster, so the id has no built-in default.
+const UNKNOWN_CLUSTER: &str = "a node certificate names its cluster, but no services.json with a `clusterId` \
+                               was found; specify --services or --cluster-id";
 
 /// Create and revoke certificates.
 #[derive(Debug, Subcommand)]
@@ -53,6 +57,9 @@ pub(crate) struct NodeCommand {
     /// `*.example.com`; can be repeated
     #[arg(long = "host", value_name = "HOST", required = true, value_parser = check_certificate_host)]
     hosts: Vec<String>,
+    /// ID of the cluster [default: `clusterId` in services.json]
+    #[arg(long, value_name = "ID", value_parser = check_cluster_id)]
+    cluster_id: Option<String>,
     /// Directory of the CA [default: `security.directory` in services.json, else data/security]
     #[arg(long, value_name = "DIR")]
     ca: Option<PathBuf>,
@@ -256,8 +263,8 @@ fn announce_new_authority(ca: &Path, name: &str) {
 impl NodeCommand {
     fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         let file = ServicesFile::find(connection.services.as_deref())?;
-        let cluster_id = file.as_ref().and_then(ServicesFile::cluster_id);
-        let cluster_id = cluster_id.map_or_else(|| ClusterConfig::local(0, 0).cluster_id, ClusterId);
+        let cluster_id = self.cluster_id.or_else(|| file.as_ref().and_then(ServicesFile::cluster_id));
+        let cluster_id = cluster_id.map(ClusterId).ok_or_else(|| Failure::usage(UNKNOWN_CLUSTER))?;
         let security = file.map_or_else(SecurityConfig::default, |file| file.security());
         let ca = self.ca.unwrap_or_else(|| PathBuf::from(security.directory));
         let (default_directory, file) = match self.member {

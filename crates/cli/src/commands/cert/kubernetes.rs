@@ -68,7 +68,7 @@ fn check_client(name: &str) -> Result<String, &'static str> {
 }
 
 /// The id becomes part of the URI in the certificates.
-fn check_cluster_id(id: &str) -> Result<String, &'static str> {
+pub(super) fn check_cluster_id(id: &str) -> Result<String, &'static str> {
     let is_valid =
         !id.is_empty() && id.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte));
     if is_valid { Ok(id.to_owned()) } else { Err("use letters, digits, `.`, `_` and `-`") }

@@ -81,8 +81,11 @@ fn certificate_commands_keep_existing_authorities() {
     let run = |line: &str| dmq(directory.path(), &line.split(' ').collect::<Vec<_>>());
     let path = |name: &str| directory.path().join(name);
     let read = |name: &str| std::fs::read_to_string(path(name)).unwrap();
-    let node = "cert node broker-101 --host localhost";
-    assert_eq!(run(&format!("{node} --ca old --out node")).0, 0);
+    let (exit, _, error) = run("cert node broker-101 --host localhost --ca old");
+    assert!(exit == 2 && error.contains("--cluster-id") && !path("old").exists(), "{exit}: {error}");
+    let node = "cert node broker-101 --host localhost --cluster-id prod";
+    let (exit, created, error) = run(&format!("{node} --ca old --out node"));
+    assert!(exit == 0 && created.contains("dmq://prod/broker/101"), "{exit}: {created}{error}");
     for command in [node, "cert user alice"] {
         let (exit, _, error) = run(&format!("{command} --ca new --out node"));
         assert!(exit == 2 && error.contains("correct --ca"), "{exit}: {error}");
