@@ -579,6 +579,9 @@ pub struct RedriveResponse {
     pub jobs: Vec<String>,
     /// Whether more dead jobs match. Repeat the request to redrive them.
     pub more: bool,
+    /// Requested ids whose jobs do not exist, are not dead, or do not match `errorContains`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub skipped: Vec<String>,
 }
 
 /// `PUT /api/v1/queues/{queue}/schedules/{name}`. Requires `everyMs` or `cron`.

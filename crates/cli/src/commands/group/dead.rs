@@ -154,6 +154,12 @@ impl RedriveArgs {
         } else if dry_run {
             say!("Dry run. {} would be written again:", count(letters.len(), "record"));
         }
+        // Only warn, because a repeated command names letters that are already redriven.
+        if unreadable.is_empty() {
+            for id in skipped_ids(request.ids.as_deref().unwrap_or_default(), &letters) {
+                say!("Skipped `{id}`: it does not exist, is already redriven, or does not match.");
+            }
+        }
         let has_plan = dry_run && !letters.is_empty();
         connection.output.emit(&RedriveView(letters))?;
         if has_plan {
@@ -165,6 +171,11 @@ impl RedriveArgs {
         }
         Err(Failure::failed(format!("{} remain; repeat the command later", count(problems, "dead letter"))))
     }
+}
+
+/// Returns the requested ids that the redrive has not selected.
+fn skipped_ids<'a>(requested: &'a [String], letters: &[RedrivenLetter]) -> Vec<&'a String> {
+    requested.iter().filter(|id| letters.iter().all(|letter| letter.id != **id)).collect()
 }
 
 /// The JSON text of a key or a value.
@@ -288,6 +299,13 @@ mod tests {
         let table = String::from_utf8(out).unwrap();
         assert!(table.contains("0:3") && table.contains("1 record cannot be read: too large"), "{table}");
         assert!(require_readable(&page.unreadable).is_err());
+    }
+
+    #[test]
+    fn a_redrive_names_the_ids_that_it_skips() {
+        let letter = serde_json::from_str(r#"{"id": "0:3", "topic": "orders", "partition": 0}"#).unwrap();
+        let requested = ["0:3", "0:4"].map(str::to_owned);
+        assert_eq!(skipped_ids(&requested, &[letter]), [&requested[1]]);
     }
 
     #[test]

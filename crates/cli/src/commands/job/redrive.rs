@@ -67,11 +67,18 @@ impl RedriveArgs {
         } else if is_dry_run {
             say!("Dry run. These jobs would run again:");
         }
+        let skipped: Vec<String> = redriven.skipped.iter().map(|id| format!("`{id}`")).collect();
         connection.output.emit(&RedrivenJobs(redriven))?;
         if has_plan {
             print_execution();
         }
-        Ok(())
+        if skipped.is_empty() {
+            return Ok(());
+        }
+        Err(Failure::failed(format!(
+            "no matching dead job for {}\n     `dmq job jobs {queue} --state dead` lists the dead jobs",
+            skipped.join(", ")
+        )))
     }
 }
 

@@ -1,6 +1,6 @@
 //! Redrives dead jobs: `POST /api/v1/queues/{queue}/redrive`.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use axum::{
     Json,
@@ -71,8 +71,19 @@ pub(crate) async fn redrive(
         };
         let result =
             requests::call_for(&context.jobs, work_owner(&context, &received), &queue, redrive).await?;
-        let jobs = result.jobs.iter().map(ToString::to_string).collect();
-        Ok(Json(RedriveResponse { jobs, more: result.has_more }).into_response())
+        let jobs: Vec<String> = result.jobs.iter().map(ToString::to_string).collect();
+        let skipped = skipped_ids(request.jobs.as_deref().unwrap_or_default(), &jobs);
+        Ok(Json(RedriveResponse { jobs, more: result.has_more, skipped }).into_response())
     };
     Ok(queue_request.run(local).await?)
+}
+
+/// Returns the requested ids that are not redriven. The limit of a redrive is never the reason,
+/// because a request has at most as many ids.
+fn skipped_ids(requested: &[String], redriven: &[String]) -> Vec<String> {
+    let mut skipped: BTreeSet<&String> = requested.iter().collect();
+    for id in redriven {
+        skipped.remove(id);
+    }
+    skipped.into_iter().cloned().collect()
 }

@@ -162,6 +162,9 @@ async fn take_fail_and_finish(shell: &Shell) {
     assert_eq!(plan.stdout, "a\n");
     let execution = "  dmq job redrive mail --error address --execute\n";
     assert!(plan.stderr.ends_with(execution), "{}", plan.stderr);
+    let unknown = shell.run(&["job", "redrive", "mail", "a", "typo"]).await;
+    assert_eq!(unknown.stdout, "a\n");
+    assert!(unknown.exit == 1 && unknown.stderr.contains("dead job for `typo`\n"), "{}", unknown.stderr);
     // The job is still dead.
     assert_eq!(run(shell, &[&redrive[..], &["--execute"]].concat()).await, "a\n");
     let taken = take().await;
