@@ -72,12 +72,20 @@ pub(super) async fn plan(
         let (original, name) = (&topic.original_name, &topic.name);
         let mut denials = known.denials(original, name);
         denials.extend(known.inherited_denial(original, name));
-        for AclBinding { principal, operation, .. } in &denials {
-            plan.warnings.push(format!("topic `{name}` gets the ACL `Deny {principal} {operation}`"));
-        }
+        plan.warnings.extend(denials.iter().map(warning));
         plan.denials.extend(denials);
     }
     Ok(())
+}
+
+/// Describes an ACL that a restored topic gets.
+fn warning(acl: &AclBinding) -> String {
+    let AclBinding { resource_name: name, principal, operation, .. } = acl;
+    let Some(source) = acl.source_topic() else {
+        return format!("topic `{name}` gets the ACL `Deny {principal} {operation}`");
+    };
+    let scope = if *operation == Operation::All { String::new() } else { format!(" for {operation}") };
+    format!("current and future Deny ACLs{scope} on topic `{source}` also apply to topic `{name}`")
 }
 
 impl KnownPermissions {
@@ -193,6 +201,15 @@ mod tests {
         let inherited = AclBinding { operation: Operation::All, ..deny("DeniedOn:orders", "copy") };
         assert_eq!(known.inherited_denial("orders", "copy"), Some(inherited));
         assert_eq!(known.inherited_denial("orders", "orders"), None);
+    }
+
+    #[test]
+    fn warnings_explain_inherited_denials() {
+        assert_eq!(warning(&deny("User:eve", "copy")), "topic `copy` gets the ACL `Deny User:eve Read`");
+        let read = deny("DeniedOn:pay", "copy");
+        assert!(warning(&read).contains("Deny ACLs for Read on topic `pay`"));
+        let all = warning(&AclBinding { operation: Operation::All, ..read });
+        assert_eq!(all, "current and future Deny ACLs on topic `pay` also apply to topic `copy`");
     }
 
     #[test]

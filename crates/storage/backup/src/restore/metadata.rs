@@ -107,7 +107,7 @@ impl<'a> MetadataTarget<'a> {
                 self.send(&what, &api::alter_group_configs(&group_id, &request)).await;
             }
             Record::Quotas { entity, limits } if !self.quotas.contains(&format!("{entity:?}")) => {
-                let what = format!("quotas of {entity:?}");
+                let what = format!("quotas of {}", serde_json::to_string(&entity).unwrap_or_default());
                 let limits = limits.into_iter().map(|(key, value)| (key, Some(value))).collect();
                 self.send(&what, &api::alter_quotas(&AlterQuotasRequest { entity, limits })).await;
             }
