@@ -33,7 +33,7 @@ impl Render for Report {
         timings.write(out)?;
         writeln!(
             out,
-            "\nwrites: {} acknowledged ({} of them lost), {} refused, {} unknown",
+            "\nwrites of metadata: {} acknowledged ({} of them lost), {} refused, {} unknown",
             self.writes.acknowledged,
             self.violations.lost.len(),
             self.writes.refused,
