@@ -3,7 +3,7 @@
 //! The tests whose names end in `_with_java` download these programs and type the whole guides.
 //! Only `cargo xtask long guides` runs them. The others stop before the download.
 
-use std::fs;
+use std::{fs, time::Duration};
 
 use testkit::postgres::PostgresServer;
 
@@ -22,6 +22,9 @@ const KILL: &str = "<!-- the test kills the last terminal -->";
 /// These programs are too short-lived to gain from the optimizing compiler or a large heap.
 const JAVA_OPTIONS: &str = "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Xmx512m";
 
+/// Deadline for a condition that waits for a JVM to start on a busy machine.
+const JAVA_DEADLINE: Duration = Duration::from_secs(120);
+
 /// Returns the steps before and after the program is stopped.
 fn steps_around_the_kill(name: &str) -> (Vec<Step>, Vec<Step>) {
     let text = fs::read_to_string(root().join(name)).unwrap();
@@ -31,7 +34,7 @@ fn steps_around_the_kill(name: &str) -> (Vec<Step>, Vec<Step>) {
 
 fn type_guide(reader: Reader, name: &str) {
     let (before, after) = steps_around_the_kill(name);
-    let mut reader = reader.with_variable("JAVA_TOOL_OPTIONS", JAVA_OPTIONS);
+    let mut reader = reader.with_variable("JAVA_TOOL_OPTIONS", JAVA_OPTIONS).with_deadline(JAVA_DEADLINE);
     reader.take(&before);
     reader.kill_last_terminal();
     reader.take(&after);

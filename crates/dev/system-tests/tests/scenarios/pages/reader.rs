@@ -21,7 +21,7 @@ use super::{
 use crate::dmq;
 
 /// Deadline for a condition on a busy machine.
-const DEADLINE: Duration = Duration::from_secs(120);
+const DEADLINE: Duration = Duration::from_secs(60);
 
 /// Maximum time for the commands of a block, in seconds. Also ends the terminals of a test that was
 /// killed.
@@ -45,6 +45,7 @@ pub(super) struct Reader {
     ports: BTreeMap<String, String>,
     reserved_ports: Vec<ReservedPort>,
     variables: Vec<(String, String)>,
+    deadline: Duration,
 }
 
 /// A command that runs until Ctrl-C.
@@ -100,6 +101,7 @@ impl Reader {
             ports: BTreeMap::new(),
             reserved_ports: Vec::new(),
             variables: Vec::new(),
+            deadline: DEADLINE,
         };
         let directory = reader.working_directory();
         fs::create_dir(&directory).unwrap();
@@ -145,6 +147,12 @@ impl Reader {
 
     pub(super) fn with_variable(mut self, name: &str, value: &str) -> Self {
         self.variables.push((name.to_owned(), value.to_owned()));
+        self
+    }
+
+    /// Replaces the deadline for each condition.
+    pub(super) fn with_deadline(mut self, deadline: Duration) -> Self {
+        self.deadline = deadline;
         self
     }
 
@@ -265,7 +273,7 @@ impl Reader {
     }
 
     fn wait(&mut self, condition: impl Fn(&Self) -> Result<(), String>) {
-        let deadline = Instant::now() + DEADLINE;
+        let deadline = Instant::now() + self.deadline;
         while let Err(problem) = condition(self) {
             self.check_terminals();
             if Instant::now() > deadline {
