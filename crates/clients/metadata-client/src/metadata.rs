@@ -238,6 +238,8 @@ impl MetadataClient {
                 self.try_another_node(call.target)
             }
             CallError::OutcomeUnknown { .. } => NextStep::RetryLater,
+            // The state of a partition, which the other nodes would report, too.
+            CallError::Problem(problem) if problem.code == ErrorCode::LeaderNotAvailable => NextStep::Fail,
             CallError::Problem(problem) if matches!(problem.status, 429 | 503) => {
                 match problem.code.retry() {
                     Retry::OtherNode => self.try_another_node(call.target),

@@ -209,12 +209,14 @@ pub(super) async fn delete(
 }
 
 /// Get the leader of a partition
+///
+/// Responds with 503 `LEADER_NOT_AVAILABLE` while the partition has no leader.
 #[utoipa::path(
     get, operation_id = "getPartitionLeader", path = paths::PARTITION_LEADER, tag = "topics",
     params(ReadQuery, ("name" = String, Path), ("partition" = PartitionId, Path)),
     responses(
         (status = 200, body = PartitionLeader),
-        (status = 404, description = "No such topic or partition, or the partition has no leader",
+        (status = 404, description = "No such topic or partition",
          body = Problem, content_type = "application/problem+json"),
         ReadProblems,
     )

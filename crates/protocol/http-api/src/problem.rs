@@ -145,8 +145,6 @@ error_codes! {
     UnknownJob = 404, "Unknown job", Never;
     /// The schedule does not exist.
     UnknownSchedule = 404, "Unknown schedule", Never;
-    /// The partition currently has no leader.
-    LeaderNotAvailable = 404, "Partition has no leader", Later;
     /// The path does not support this method. The `Allow` header lists the supported methods.
     MethodNotAllowed = 405, "Method not allowed", Never;
     /// The topic already exists.
@@ -230,6 +228,8 @@ error_codes! {
     NotEnoughReplicas = 503, "Not enough in-sync replicas", Later;
     /// The group's coordinator is not available or is still loading its state.
     CoordinatorNotAvailable = 503, "Group coordinator is not available", Later;
+    /// The partition currently has no leader.
+    LeaderNotAvailable = 503, "Partition has no leader", Later;
     /// The partition leader is not responding. Nothing was written.
     LeaderUnreachable = 503, "Partition leader is unreachable", Later;
     /// The node's database is not responding, or the partition leader's disk is not accepting
@@ -317,8 +317,7 @@ impl Problem {
     /// Whether the error is transient because a leader or coordinator is changing or loading its
     /// state. The request changed nothing and may succeed within seconds, on this node or another.
     pub fn is_temporary(&self) -> bool {
-        let is_unavailable = self.status == 503 || self.code == ErrorCode::LeaderNotAvailable;
-        is_unavailable
+        self.status == 503
             && matches!(self.code.retry(), Retry::Later | Retry::OtherNode)
             && !self.fields.contains_key(Self::CANNOT_BE_LOADED)
     }
@@ -347,6 +346,14 @@ mod tests {
         for code in ErrorCode::ALL {
             assert_eq!(serde_json::to_value(code).unwrap(), code.to_string());
             assert!((400..=599).contains(&code.status()), "{code}");
+        }
+    }
+
+    /// HTTP clients and proxies do not retry a 404, and programs take it as a deletion.
+    #[test]
+    fn no_temporary_error_has_the_status_404() {
+        for code in ErrorCode::ALL {
+            assert!(code.status() != 404 || code.retry() != Retry::Later, "{code}");
         }
     }
 

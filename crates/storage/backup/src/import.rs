@@ -162,10 +162,7 @@ pub async fn wait_until_writable(
 /// Whether the same request may succeed later. Retrying is safe because duplicates are skipped.
 pub(crate) fn is_temporary(error: &CallError) -> bool {
     match error {
-        CallError::Problem(problem) => {
-            problem.status >= 500
-                || matches!(problem.code, ErrorCode::LeaderNotAvailable | ErrorCode::ReadOnlyTopic)
-        }
+        CallError::Problem(problem) => problem.status >= 500 || problem.code == ErrorCode::ReadOnlyTopic,
         CallError::NoResponse(_)
         | CallError::NoLeader(_)
         | CallError::NotController { .. }

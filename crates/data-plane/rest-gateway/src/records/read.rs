@@ -55,9 +55,9 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
     ),
     responses(
         (status = 200, description = "The records and the next offset", body = RecordPage),
-        (status = 404, description = "The topic or partition does not exist, or the partition has no leader", body = Problem, content_type = "application/problem+json"),
+        (status = 404, description = "The topic or partition does not exist", body = Problem, content_type = "application/problem+json"),
         (status = 416, description = "The offset does not exist; the response contains the valid range", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "The leader does not respond", body = Problem, content_type = "application/problem+json"),
+        (status = 503, description = "The partition has no leader, or it does not respond", body = Problem, content_type = "application/problem+json"),
     ),
 )]
 pub(crate) async fn read(
@@ -214,7 +214,7 @@ pub(super) async fn forward(
         .timeout(LEADER_TIMEOUT + Duration::from_millis(max_wait_ms));
     request.headers.extend(request_headers.get(header::ACCEPT).map(|value| (header::ACCEPT, value.clone())));
     match gateway.peers.send(leader, request).await {
-        Ok(HttpResponse { status: StatusCode::NOT_FOUND, body, .. })
+        Ok(HttpResponse { status: StatusCode::SERVICE_UNAVAILABLE, body, .. })
             if serde_json::from_slice::<Problem>(&body)
                 .is_ok_and(|it| it.code == ErrorCode::LeaderNotAvailable) =>
         {

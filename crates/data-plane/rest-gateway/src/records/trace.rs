@@ -39,9 +39,9 @@ use crate::context::Context;
     ),
     responses(
         (status = 200, description = "The client that wrote the record", body = RecordTrace),
-        (status = 404, description = "The topic or partition does not exist, or the partition has no leader", body = Problem, content_type = "application/problem+json"),
+        (status = 404, description = "The topic or partition does not exist", body = Problem, content_type = "application/problem+json"),
         (status = 410, description = "The leader does not know the client", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "The leader does not respond", body = Problem, content_type = "application/problem+json"),
+        (status = 503, description = "The partition has no leader, or it does not respond", body = Problem, content_type = "application/problem+json"),
     ),
 )]
 pub(crate) async fn trace(

@@ -118,6 +118,7 @@ fn a_replaced_leader_resets_no_consumer() {
         let rest = broker.get("/api/v1/topics/orders/partitions/0/records?offset=2");
         let (kafka, rest) = tokio::join!(fetch_error(&broker, 2), rest);
         assert_eq!(kafka, ErrorCode::NOT_LEADER_OR_FOLLOWER);
+        assert_eq!(rest.status, 503);
         assert_eq!(rest.json::<Value>().unwrap()["code"], "LEADER_NOT_AVAILABLE");
     });
 }

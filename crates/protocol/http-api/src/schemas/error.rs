@@ -6,7 +6,7 @@ use common::schemas::CompatibilityReport;
 use serde::{Deserialize, Serialize};
 
 use super::{Scope, Subject};
-use crate::{ErrorCode, Problem};
+use crate::Problem;
 
 /// An HTTP status, or a status followed by two digits. Other registries have further codes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -216,7 +216,6 @@ impl From<Problem> for RegistryError {
             403 => RegistryCode::DENIED,
             413 => RegistryCode::TOO_LARGE,
             503 | 504 => RegistryCode::UNAVAILABLE,
-            _ if problem.code == ErrorCode::LeaderNotAvailable => RegistryCode::UNAVAILABLE,
             status => RegistryCode(status.into()),
         };
         Self::new(code, problem.detail)
@@ -234,6 +233,7 @@ impl std::error::Error for RegistryError {}
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::ErrorCode;
 
     #[test]
     fn a_code_determines_its_status() {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use common::Offset;
 use http_api::{
-    ErrorCode, Problem,
+    Problem,
     group_reading::{FinishedRecords, UnfinishedRange},
 };
 use kafka_client::{Cluster, ClusterError, CommittedOffset, CommittedOffsets, TopicPartition};
@@ -79,8 +79,7 @@ pub(super) async fn restore(
 /// Whether finished records were refused for lack of memory or of a leader. A resumed restore can
 /// then mark them. It cannot if consumers already use the group.
 fn is_resumable(problem: &Problem) -> bool {
-    let is_unavailable = problem.status >= 500 || problem.code == ErrorCode::LeaderNotAvailable;
-    is_unavailable && !problem.fields.contains_key(FinishedRecords::HELD_RECORDS)
+    problem.status >= 500 && !problem.fields.contains_key(FinishedRecords::HELD_RECORDS)
 }
 
 /// Sets the start offsets of a share group. An interrupted restore can have left pending dead
@@ -202,6 +201,8 @@ fn positions(plan: &RestorePlan, offsets: Vec<GroupOffset>) -> BTreeMap<(String,
 #[cfg(test)]
 mod tests {
     use common::{Offset, PartitionId};
+
+    use http_api::ErrorCode;
 
     use super::*;
     use crate::{manifest::PartitionBackup, restore::plan::PlannedTopic};

@@ -30,8 +30,7 @@ impl Api {
         eventually("the broker is available", DEADLINE, async || {
             let response = request.try_clone().unwrap().send().await.unwrap();
             let (status, body) = (response.status().as_u16(), response.json::<Value>().await.unwrap());
-            let is_repeated = status == 503 || body["code"] == "LEADER_NOT_AVAILABLE";
-            if is_repeated { Err(body) } else { Ok((status, body)) }
+            if status == 503 { Err(body) } else { Ok((status, body)) }
         })
         .await
     }
