@@ -489,8 +489,13 @@ macro_rules! common_sql {
                 .await
         }
 
-        /// Reads through a pool of a few connections.
-        pub(super) struct PoolReader(pub(super) sqlx::Pool<$sqlx_database>);
+        /// Reads through pools of a few connections.
+        pub(super) struct PoolReader {
+            /// For the log and the snapshot.
+            pub(super) raft: sqlx::Pool<$sqlx_database>,
+            /// Separate, so that slow queries of users cannot delay Raft.
+            pub(super) history: sqlx::Pool<$sqlx_database>,
+        }
 
         type EventColumns =
             (i64, i64, i64, String, Option<String>, String, String, Option<String>, Option<String>);
@@ -503,7 +508,7 @@ macro_rules! common_sql {
                     .bind(to_column(from)?)
                     .bind(to)
                     .bind(limit)
-                    .fetch_all(&self.0)
+                    .fetch_all(&self.raft)
                     .await
                     .map_err(classify)?;
                 rows.into_iter()
@@ -541,14 +546,14 @@ macro_rules! common_sql {
                         select(sql::SELECT_EVENTS_SINCE_OF).bind(subject).bind(since)
                     }
                 };
-                let rows: Vec<EventColumns> = query.fetch_all(&self.0).await.map_err(classify)?;
+                let rows: Vec<EventColumns> = query.fetch_all(&self.history).await.map_err(classify)?;
                 rows.into_iter().map(history_entry).collect()
             }
 
             async fn read_snapshot(&self) -> Result<Option<SnapshotHead>, DatabaseError> {
                 type Columns = (i64, Option<i64>, Option<i64>, String, i64, String, i64, String);
                 let row: Option<Columns> =
-                    sqlx::query_as(sql::SELECT_SNAPSHOT).fetch_optional(&self.0).await.map_err(classify)?;
+                    sqlx::query_as(sql::SELECT_SNAPSHOT).fetch_optional(&self.raft).await.map_err(classify)?;
                 let Some((id, last_idx, last_term, membership, fmt, codec, bytes, sha256)) = row else {
                     return Ok(None);
                 };
@@ -564,7 +569,7 @@ macro_rules! common_sql {
 
             async fn read_chunk(&self, id: i64, seq: i64) -> Result<Option<Vec<u8>>, DatabaseError> {
                 let query = sqlx::query_scalar(sql::SELECT_CHUNK).bind(id).bind(seq);
-                query.fetch_optional(&self.0).await.map_err(classify)
+                query.fetch_optional(&self.raft).await.map_err(classify)
             }
         }
 
@@ -618,7 +623,10 @@ macro_rules! common_sql {
             }
 
             fn close(&self) -> BoxFuture<'_, ()> {
-                Box::pin(self.0.close())
+                Box::pin(async {
+                    self.history.close().await;
+                    self.raft.close().await;
+                })
             }
         }
     };

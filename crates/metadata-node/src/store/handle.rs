@@ -9,6 +9,7 @@ use std::{
     time::Duration,
 };
 
+use futures_util::future::BoxFuture;
 use settings::services_json::redact_url;
 use tokio::sync::{Mutex, mpsc, watch};
 use uuid::Uuid;
@@ -18,8 +19,10 @@ use super::{
     StoreError, StoreGauges, StoreObserver, VoteRecord,
     batch::WriteOp,
     config::DatabaseUrl,
-    database::{Database, DatabaseError, DurableState, Reader},
-    postgres, sqlite,
+    database::{Database, DatabaseError, DurableState, Reader, open_error},
+    postgres,
+    retry::read_with_retries,
+    sqlite,
     writer::{Writer, WriterParts},
 };
 
@@ -36,6 +39,7 @@ pub(super) struct StoreInner {
     backend: Backend,
     queue: mpsc::Sender<WriteOp>,
     pub(super) reader: Box<dyn Reader>,
+    reconnect_timeout: Duration,
     gauges: Arc<StoreGauges>,
     failed: watch::Receiver<Option<StoreError>>,
     full: watch::Receiver<Option<String>>,
@@ -151,7 +155,9 @@ impl Store {
         let storage_id = storage_id.map_err(|_| {
             damaged(format!("raft_node.storage_id is not a valid UUID: `{}`", parts.storage_id))
         })?;
-        let snapshot = parts.reader.snapshot().await.map_err(|error| damaged(error.to_string()))?;
+        let (reader, reconnect_timeout) = (parts.reader, config.reconnect_timeout);
+        let snapshot = read_with_retries(reconnect_timeout, || reader.snapshot()).await;
+        let snapshot = snapshot.map_err(|error| open_error(&url, error))?;
         let snapshot_last = snapshot.and_then(|head| head.record.last);
         let index = |at: Option<LogPosition>| at.map(|at| at.index);
         let durable = parts.durable;
@@ -195,7 +201,8 @@ impl Store {
         let inner = StoreInner {
             backend,
             queue,
-            reader: parts.reader,
+            reader,
+            reconnect_timeout,
             gauges,
             failed: failed_watch,
             full: full_watch,
@@ -247,7 +254,7 @@ impl Store {
         to: u64,
         limit: usize,
     ) -> Result<Vec<LogRow>, StoreError> {
-        self.inner.reader.log(from, to, limit).await.map_err(|error| self.read_error(error))
+        self.read(|| self.inner.reader.log(from, to, limit)).await
     }
 
     /// Waits until the changes of all queued entries are durable in the projection.
@@ -294,7 +301,15 @@ impl Store {
         Ok(())
     }
 
-    pub(super) fn read_error(&self, error: DatabaseError) -> StoreError {
+    /// Runs a read that Raft needs. It waits for the database for as long as the writer does.
+    pub(super) async fn read<'a, T>(
+        &self,
+        read: impl Fn() -> BoxFuture<'a, Result<T, DatabaseError>>,
+    ) -> Result<T, StoreError> {
+        read_with_retries(self.inner.reconnect_timeout, read).await.map_err(|error| self.read_error(error))
+    }
+
+    fn read_error(&self, error: DatabaseError) -> StoreError {
         error.into_store_error(self.inner.backend)
     }
 }

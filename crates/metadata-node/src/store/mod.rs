@@ -25,6 +25,7 @@ mod postgres;
 mod projection;
 mod raft_id;
 mod records;
+mod retry;
 mod snapshot;
 mod sqlite;
 mod tail;

@@ -40,13 +40,13 @@ impl Store {
         // While the lock is held, no other snapshot replaces this one and deletes its chunks.
         let _guard = self.inner.snapshot.lock().await;
         let reader = &self.inner.reader;
-        let Some(head) = reader.snapshot().await.map_err(|error| self.read_error(error))? else {
+        let Some(head) = self.read(|| reader.snapshot()).await? else {
             return Ok(None);
         };
         let damaged = |reason: String| StoreError::Damaged { backend: self.backend(), reason };
         let mut data = BytesMut::new();
         let mut seq = 0;
-        while let Some(chunk) = reader.chunk(head.id, seq).await.map_err(|error| self.read_error(error))? {
+        while let Some(chunk) = self.read(|| reader.chunk(head.id, seq)).await? {
             data.extend_from_slice(&chunk);
             seq += 1;
         }

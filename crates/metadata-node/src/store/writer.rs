@@ -48,7 +48,8 @@ const LARGE_ROWS: usize = 10_000;
 /// The pause between two checks for space while the disk is full.
 const SPACE_PAUSE: Duration = Duration::from_millis(500);
 /// The pauses between attempts to reconnect.
-const RECONNECT_BACK_OFF: BackOff = BackOff::new(Duration::from_millis(10), Duration::from_millis(500));
+pub(super) const RECONNECT_BACK_OFF: BackOff =
+    BackOff::new(Duration::from_millis(10), Duration::from_millis(500));
 
 pub(super) struct WriterParts<D> {
     pub(super) database: D,

@@ -171,17 +171,18 @@ pub(in crate::store) async fn open(
         .fetch_one(&mut connection)
         .await
         .ok();
-    let readers = PgPoolOptions::new()
-        .max_connections(2)
-        .acquire_timeout(Duration::from_secs(3))
-        .idle_timeout(Duration::from_secs(60))
-        .connect_lazy_with(
-            connect.application_name(&name("reader")).options([("statement_timeout", "10000")]),
-        );
+    let reader = connect.application_name(&name("reader")).options([("statement_timeout", "10000")]);
+    let readers = || {
+        PgPoolOptions::new()
+            .max_connections(2)
+            .acquire_timeout(Duration::from_secs(3))
+            .idle_timeout(Duration::from_secs(60))
+            .connect_lazy_with(reader.clone())
+    };
     let session = Session { connect_options: writer, owner_epoch: node.owner_epoch, backend };
     Ok(DatabaseParts {
         database: PostgresDatabase { session, connection: Some(connection) },
-        reader: Box::new(sql::PoolReader(readers)),
+        reader: Box::new(sql::PoolReader { raft: readers(), history: readers() }),
         raft_id: node.raft_id(),
         storage_id: node.storage_id,
         is_new,

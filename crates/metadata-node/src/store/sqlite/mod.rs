@@ -42,6 +42,18 @@ fn classify(error: sqlx::Error) -> DatabaseError {
         sqlx::Error::ColumnDecode { .. } | sqlx::Error::Decode(_) => {
             DatabaseError::Damaged(error.to_string())
         }
+        // The readers were busy, or the process was paused.
+        sqlx::Error::PoolTimedOut => DatabaseError::Lost(error.to_string()),
         _ => DatabaseError::Other(error.to_string()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_wait_for_a_reader_can_be_repeated() {
+        assert!(matches!(classify(sqlx::Error::PoolTimedOut), DatabaseError::Lost(_)));
     }
 }

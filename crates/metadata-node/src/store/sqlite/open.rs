@@ -92,10 +92,12 @@ pub(in crate::store) async fn open(
             .map_err(|error| io_error("fsync", error))?;
     }
     let (durable, first_index, snapshot_id_max) = sql::load(&mut connection, text).await?;
-    let readers = SqlitePoolOptions::new()
-        .max_connections(2)
-        .acquire_timeout(Duration::from_secs(3))
-        .connect_lazy_with(connect_options(&path).read_only(true).create_if_missing(false));
+    let readers = || {
+        SqlitePoolOptions::new()
+            .max_connections(2)
+            .acquire_timeout(Duration::from_secs(3))
+            .connect_lazy_with(connect_options(&path).read_only(true).create_if_missing(false))
+    };
     Ok(DatabaseParts {
         database: SqliteDatabase {
             connection,
@@ -107,7 +109,7 @@ pub(in crate::store) async fn open(
             probe: path.with_added_extension("space"),
             _lock: lock,
         },
-        reader: Box::new(sql::PoolReader(readers)),
+        reader: Box::new(sql::PoolReader { raft: readers(), history: readers() }),
         raft_id: node.raft_id(),
         storage_id: node.storage_id,
         is_new,

@@ -10,13 +10,17 @@ use std::{
 
 use common::{ClusterId, NodeId};
 use runtime::{TaskKind, Tasks};
-use testkit::postgres::PostgresServer;
+use sqlx::{AssertSqlSafe, Connection as _, PgConnection};
+use testkit::{eventually, postgres::PostgresServer};
 
 use super::{RunningStore, TestDatabase, at, refusals::append, rows};
-use crate::store::{StoreConfig, StoreError, WriteOp};
+use crate::store::{HistoryQuery, StoreConfig, StoreError, WriteOp};
 
 const END_WRITERS: &str =
     "SELECT count(pg_terminate_backend(pid)) FROM pg_stat_activity WHERE application_name LIKE 'dmq%writer%'";
+
+const BLOCKED_READERS: &str = "FROM pg_stat_activity WHERE application_name LIKE 'dmq%reader%' \
+                               AND wait_event_type = 'Lock' AND datname = current_database()";
 
 /// Appends single entries until `stop` is set, and counts the acknowledged ones.
 async fn write_until(store: crate::store::Store, stop: Arc<AtomicBool>, acknowledged: Arc<AtomicU64>) {
@@ -73,6 +77,52 @@ async fn store_continues_after_the_server_has_restarted() {
     append(&running, 1, 6..=9).await;
     assert_eq!(1, running.store.gauges().reconnects());
     assert_eq!(9, running.store.log(1, 100).await.unwrap().len());
+    running.close().await;
+}
+
+/// Returns a connection whose open transaction blocks all reads of a table.
+async fn lock_table(database: &TestDatabase, table: &str) -> PgConnection {
+    let mut connection = PgConnection::connect(&database.url).await.unwrap();
+    sqlx::raw_sql(AssertSqlSafe(format!("BEGIN; LOCK {table}"))).execute(&mut connection).await.unwrap();
+    connection
+}
+
+async fn wait_for_blocked_readers(database: &TestDatabase, count: &str) {
+    eventually("the readers wait for the lock", Duration::from_secs(30), async || {
+        let found = database.sql(&format!("SELECT count(*) {BLOCKED_READERS}")).await;
+        if found.trim() == count { Ok(()) } else { Err(found) }
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_read_of_the_log_survives_a_broken_connection() {
+    let database = TestDatabase::postgres();
+    let running = database.open().await;
+    append(&running, 1, 1..=5).await;
+    let lock = lock_table(&database, "raft_log").await;
+    let (read, ()) = tokio::join!(running.store.log(1, 100), async {
+        wait_for_blocked_readers(&database, "1").await;
+        database.sql(&format!("SELECT pg_terminate_backend(pid, 30000) {BLOCKED_READERS}")).await;
+        lock.close().await.unwrap();
+    });
+    assert_eq!(read.unwrap().len(), 5);
+    running.close().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn slow_queries_of_the_history_do_not_delay_reads_of_the_log() {
+    let database = TestDatabase::postgres();
+    let running = database.open().await;
+    append(&running, 1, 1..=5).await;
+    let lock = lock_table(&database, "metadata_events").await;
+    let history = || running.store.history(HistoryQuery { limit: 1, ..HistoryQuery::default() });
+    let (first, second, ()) = tokio::join!(history(), history(), async {
+        wait_for_blocked_readers(&database, "2").await;
+        assert_eq!(running.store.log(1, 100).await.unwrap().len(), 5);
+        lock.close().await.unwrap();
+    });
+    assert!(first.is_ok() && second.is_ok(), "{first:?} {second:?}");
     running.close().await;
 }
 
