@@ -1,5 +1,7 @@
 package suites;
 
+import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.ObjectMapper;
 import java.io.DataInputStream;
 import java.io.DataOutputStream;
 import java.io.File;
@@ -26,6 +28,7 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.TreeMap;
+import java.util.UUID;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.TimeUnit;
 import java.util.function.BooleanSupplier;
@@ -258,10 +261,18 @@ public final class Cluster implements AutoCloseable {
         }
     }
 
-    /** Returns the ids of the topics by their names. */
+    /** Returns the ids of the topics by their names. Kafka's tests get them from the controller, because a broker can lag. */
     public Map<String, Uuid> topicIds() {
-        return with(admin -> admin.listTopics().listings().get().stream()
-            .collect(Collectors.toMap(listing -> listing.name(), listing -> listing.topicId())));
+        try {
+            Map<String, Uuid> ids = new HashMap<>();
+            for (JsonNode topic : new ObjectMapper().readTree(get("127.0.0.1", metadataPort, "/api/v1/metadata/topics"))) {
+                UUID id = UUID.fromString(topic.get("topicId").asText());
+                ids.put(topic.get("topicName").asText(), new Uuid(id.getMostSignificantBits(), id.getLeastSignificantBits()));
+            }
+            return ids;
+        } catch (IOException error) {
+            throw new UncheckedIOException(error);
+        }
     }
 
     /** Returns the number of Kafka requests that the brokers have handled, also before restarts. */
@@ -270,16 +281,22 @@ public final class Cluster implements AutoCloseable {
     }
 
     private long handledRequests(int id) {
+        return get("localhost", restPorts.get(id), "/metrics").lines()
+            .filter(line -> line.startsWith("dmq_request_duration_seconds_count{"))
+            .mapToLong(line -> (long) Double.parseDouble(line.substring(line.lastIndexOf(' ') + 1))).sum();
+    }
+
+    /** Sends a GET request as the administrator. */
+    private String get(String host, int port, String path) {
         try {
             String scheme = security.isEmpty() ? "http" : "https";
-            URLConnection metrics = URI.create("%s://localhost:%d/metrics".formatted(scheme, restPorts.get(id))).toURL().openConnection();
-            security.ifPresent(it -> ((HttpsURLConnection) metrics).setSSLSocketFactory(it.context().getSocketFactory()));
+            URLConnection request = URI.create("%s://%s:%d%s".formatted(scheme, host, port, path)).toURL().openConnection();
+            security.ifPresent(it -> ((HttpsURLConnection) request).setSSLSocketFactory(it.context().getSocketFactory()));
             // An open connection would keep a thread, and the tests check for leaked threads.
-            metrics.setRequestProperty("Connection", "close");
-            InputStream body = metrics.getInputStream();
-            return new String(body.readAllBytes(), StandardCharsets.UTF_8).lines()
-                .filter(line -> line.startsWith("dmq_request_duration_seconds_count{"))
-                .mapToLong(line -> (long) Double.parseDouble(line.substring(line.lastIndexOf(' ') + 1))).sum();
+            request.setRequestProperty("Connection", "close");
+            try (InputStream body = request.getInputStream()) {
+                return new String(body.readAllBytes(), StandardCharsets.UTF_8);
+            }
         } catch (IOException error) {
             throw new UncheckedIOException(error);
         }
