@@ -261,7 +261,10 @@ public final class Cluster implements AutoCloseable {
         }
     }
 
-    /** Returns the ids of the topics by their names. Kafka's tests get them from the controller, because a broker can lag. */
+    /**
+     * Returns the ids of the topics by their names. Kafka's tests get them from the controller, because
+     * a broker can lag. Internal topics are omitted: some tests delete all results, which only Kafka allows.
+     */
     public Map<String, Uuid> topicIds() {
         try {
             Map<String, Uuid> ids = new HashMap<>();
@@ -269,6 +272,7 @@ public final class Cluster implements AutoCloseable {
                 UUID id = UUID.fromString(topic.get("topicId").asText());
                 ids.put(topic.get("topicName").asText(), new Uuid(id.getMostSignificantBits(), id.getLeastSignificantBits()));
             }
+            ids.keySet().removeIf(name -> name.startsWith("__"));
             return ids;
         } catch (IOException error) {
             throw new UncheckedIOException(error);
