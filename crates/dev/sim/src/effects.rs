@@ -7,7 +7,7 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-/// Something that a client or the object store has observed.
+/// Something that a client, a disk or the object store has observed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum Effect {
     SettingsChanged,
@@ -34,9 +34,11 @@ pub(crate) enum Effect {
     SchemasDeleted,
     RecordsValidated,
     TasksRevoked,
+    SegmentsDamaged,
+    JournalsDamaged,
 }
 
-const ALL: [Effect; 24] = [
+const ALL: [Effect; 26] = [
     Effect::SettingsChanged,
     Effect::RefusedByProtection,
     Effect::RecordsDeletedOnRequest,
@@ -61,6 +63,8 @@ const ALL: [Effect; 24] = [
     Effect::SchemasDeleted,
     Effect::RecordsValidated,
     Effect::TasksRevoked,
+    Effect::SegmentsDamaged,
+    Effect::JournalsDamaged,
 ];
 
 /// The number of times that each effect occurred.

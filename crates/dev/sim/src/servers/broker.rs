@@ -24,6 +24,7 @@ use super::{
 };
 use crate::{
     durability::SyncedRecords,
+    effects::Effect,
     faults::StoreFault,
     features::Feature,
     machine::Process,
@@ -210,7 +211,7 @@ impl BrokerServer {
             let Some(segment) = self.damage_batch(partition, &(Offset(end.0 - 1)..end)) else { continue };
             // Otherwise, the journal would restore the batch.
             if let Some((file, position)) = self.observer.journal.choose_byte(&segment, &mut self.random) {
-                self.flip_bit(&file, position);
+                self.flip_bit(&file, position, Effect::JournalsDamaged);
             }
         }
     }
@@ -218,15 +219,16 @@ impl BrokerServer {
     /// Returns the damaged segment.
     fn damage_batch(&mut self, partition: PartitionId, offsets: &Range<Offset>) -> Option<PathBuf> {
         let (path, position) = self.observer.choose_byte(partition, offsets, &mut self.random)?;
-        self.flip_bit(&path, position);
+        self.flip_bit(&path, position, Effect::SegmentsDamaged);
         Some(path)
     }
 
-    fn flip_bit(&mut self, path: &Path, position: usize) {
+    fn flip_bit(&mut self, path: &Path, position: usize, effect: Effect) {
         let bit = 1 << self.random.u8(0..8);
         let flip = |bytes: &mut Vec<u8>| bytes.get_mut(position).into_iter().for_each(|byte| *byte ^= bit);
         // The broker may have removed the segment.
         if self.disk.damage(path, flip).is_ok() {
+            effect.count(1);
             self.observer.expect_losses();
         }
     }

@@ -221,7 +221,8 @@ impl Disk for ObservedDisk {
         if path.extension() != Some("journal".as_ref()) {
             return Ok(file);
         }
-        Ok(Arc::new(ObservedJournal { file, path: path.to_owned(), observer: self.observer.clone() }))
+        let path = self.linked_file(path)?;
+        Ok(Arc::new(ObservedJournal { file, path, observer: self.observer.clone() }))
     }
 
     fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {

@@ -61,6 +61,7 @@ impl JournalWrites {
 #[derive(Debug)]
 pub(super) struct ObservedJournal {
     pub(super) file: Arc<dyn DiskFile>,
+    /// Refers to the simulated disk, where faults damage the file.
     pub(super) path: PathBuf,
     pub(super) observer: DiskObserver,
 }
