@@ -333,8 +333,17 @@ impl Plan {
         let at_ms = random.u64(5_000..self.duration_ms - 6_000);
         let mut add = |at_ms, server, fault| self.faults.push(PlannedFault { at_ms, server, fault });
         add(at_ms, damaged, Fault::BitRotAtEnd);
+        // The first replica to return leaves the ISR, and the second one is elected. In half of the
+        // plans, that is the damaged one.
+        let intact: Vec<u16> = brokers.iter().copied().filter(|id| *id != damaged).collect();
+        let first = random.choice(intact).filter(|_| random.bool());
         for &server in brokers {
-            let for_ms = random.u64(100..=4_000);
+            let for_ms = random.u64(match first {
+                None => 100..=4_000,
+                Some(first) if server == first => 100..=300,
+                Some(_) if server == damaged => 500..=1_500,
+                Some(_) => 2_000..=4_000,
+            });
             add(at_ms, server, Fault::PowerCut { for_ms });
             if server == damaged && random.bool() {
                 add(at_ms + for_ms + duration(random, 1..=1_500), server, Fault::PowerCut { for_ms: 100 });
