@@ -17,7 +17,7 @@ use std::{
 use thiserror::Error;
 use tracing_subscriber::{
     Layer as _, Registry,
-    filter::{LevelFilter, Targets},
+    filter::{LevelFilter, Targets, filter_fn},
     fmt::MakeWriter,
     layer::SubscriberExt as _,
 };
@@ -122,13 +122,19 @@ pub fn init(options: &LogOptions) -> Result<(), TelemetryError> {
             .with_writer(StderrLines)
             .boxed(),
     };
+    let without_secrets = filter_fn(|metadata| !contains_password(metadata));
     tracing::subscriber::set_global_default(
-        Registry::default().with(filter).with(layer).with(RecentLogsLayer),
+        Registry::default().with(filter).with(without_secrets).with(layer).with(RecentLogsLayer),
     )
     .map_err(|_| TelemetryError::AlreadyInitialized)?;
     levels.publish();
     std::panic::set_hook(Box::new(log_panic));
     Ok(())
+}
+
+/// sqlx logs each malformed line of a `.pgpass` file in full.
+fn contains_password(metadata: &tracing::Metadata<'_>) -> bool {
+    metadata.target() == "sqlx_postgres::options::pgpass" && metadata.fields().field("line").is_some()
 }
 
 /// Whether stderr is a terminal and colors are not disabled (<https://no-color.org>).

@@ -144,13 +144,20 @@ impl fmt::Debug for DatabaseUrl {
 
 /// Removes everything that could be a secret from `url`: the password and the parameters.
 ///
-/// `postgres://dmq:secret@db/raft?password=x` becomes `postgres://dmq:***@db/raft`.
+/// `postgres://dmq:secret@db/raft?password=x` becomes `postgres://dmq:***@db/raft`. If the
+/// password has no clear bounds, as in `host=db password=x`, at most the scheme remains.
 pub fn redact_url(url: &str) -> String {
-    let Some((scheme, rest)) = url.split_once("://") else {
+    if url.starts_with("sqlite:") {
         return url.split('?').next().unwrap_or_default().to_owned();
+    }
+    let Some((scheme, rest)) = url.split_once("://").filter(|(scheme, _)| !scheme.contains(' ')) else {
+        return if url.contains(['=', '@']) { "***" } else { url }.to_owned();
     };
     // The value of a parameter can also contain `@`.
-    let parameter = rest.find("password=").filter(|at| rest.find('?').is_some_and(|query| query < *at));
+    let parameter = rest.to_ascii_lowercase().find("password=");
+    if parameter.is_some_and(|at| rest.find('?').is_none_or(|query| at < query)) {
+        return format!("{scheme}://***");
+    }
     let rest = parameter.and_then(|at| rest.get(..at)).unwrap_or(rest);
     // The last `@` ends the user part, because an unescaped password can contain `@`, `/` and `?`.
     let (user, host) = rest.rsplit_once('@').map_or((None, rest), |(user, host)| (Some(user), host));
@@ -228,6 +235,21 @@ mod tests {
         assert_eq!(resolved("sqlite://data/raft.db").sqlite_path(), Some("/var/dmq/data/raft.db"));
         assert_eq!(resolved("sqlite:///srv/raft.db").expose(), "sqlite:///srv/raft.db");
         assert_eq!(resolved("postgres://db/raft").expose(), "postgres://db/raft");
+    }
+
+    #[test]
+    fn malformed_urls_do_not_reveal_their_passwords() {
+        for (url, expected) in [
+            ("postgres://db/raft&password=a@b", "postgres://***"),
+            ("postgres://db/raft;Password=x?sslmode=require", "postgres://***"),
+            ("host=db password = x", "***"),
+            ("host=db password=a://b", "***"),
+            ("postgres:/dmq:secret@db/raft", "***"),
+            ("db:5432", "db:5432"),
+            ("${DATABASE}", "${DATABASE}"),
+        ] {
+            assert_eq!(redact_url(url), expected);
+        }
     }
 
     #[test]

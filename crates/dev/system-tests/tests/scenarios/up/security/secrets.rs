@@ -206,15 +206,33 @@ async fn plant(cluster: &SecureCluster, findings: &mut Findings) -> String {
         assert!(response.contains("HTTP/1.1 400 "), "{body}: {response}");
         findings.add("response to an invalid password", response);
     }
-    let database = format!("postgres://dmq:{in_url}@127.0.0.1:1/dmq?sslpassword={in_url}&password={in_url}");
-    let args = ["metadata-node", "--id", "1", "--services", "data/services.running.json", "--database"];
-    for database in [database.as_str(), &database.replace("postgres", "mysql"), &format!("{database}${{")] {
-        let args = [&args[..], &[database, "--port", "0"]].concat();
-        let output = cluster.run(testkit::dmq(), &args, "").await;
+    plant_database_password(cluster, findings, in_url).await;
+    token
+}
+
+/// Starts metadata nodes with mistakes in the URL of their database, and in the password file.
+async fn plant_database_password(cluster: &SecureCluster, findings: &mut Findings, password: &str) {
+    let password_file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&password_file, format!("*:*:*:{password}\n")).unwrap();
+    let variable = format!("PGPASSFILE={}", password_file.path().display());
+    let dmq = testkit::dmq().display().to_string();
+    let url = format!("postgres://dmq:{password}@127.0.0.1:1/dmq?sslpassword={password}&password={password}");
+    let without_password = "postgres://dmq@127.0.0.1:1/dmq";
+    for database in [
+        &url,
+        &url.replace("postgres", "mysql"),
+        &format!("{url}${{"),
+        &format!("{without_password}?sslmode=require;password={password}"),
+        &format!("{without_password}&password={password}"),
+        without_password,
+    ] {
+        let node = [&variable, &dmq, "metadata-node", "--id", "1", "--port", "0"];
+        let args =
+            [&node[..], &["--services", "data/services.running.json", "--database", database]].concat();
+        let output = cluster.run("env", &args, "").await;
         assert!(!output.status.success());
         findings.add("error about a database", stderr(&output));
     }
-    token
 }
 
 /// Logs in with OIDC tokens, over REST and Kafka: a valid one, and one for another audience.
