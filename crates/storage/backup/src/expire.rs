@@ -79,13 +79,10 @@ struct NewestBackups {
 
 impl NewestBackups {
     /// Returns the index of a backup's cluster. A replacement cluster can have the same cluster id
-    /// and the same topic names, but it never has the same topic ids.
+    /// and the same topic names, but it never has the same topic ids. Nothing proves that two
+    /// backups without topics are of the same cluster.
     fn find_cluster(&mut self, manifest: &Manifest) -> usize {
-        let mut topic_ids: BTreeSet<Uuid> = manifest.topics.iter().map(|topic| topic.id).collect();
-        if topic_ids.is_empty() {
-            // Backups without topics can only be compared by their cluster ids.
-            topic_ids.insert(Uuid::nil());
-        }
+        let topic_ids: BTreeSet<Uuid> = manifest.topics.iter().map(|topic| topic.id).collect();
         for (index, (id, known)) in self.clusters.iter_mut().enumerate() {
             if *id == manifest.cluster_id && !known.is_disjoint(&topic_ids) {
                 known.extend(topic_ids);
@@ -329,6 +326,19 @@ mod tests {
         store_with_id(&storage, 3, false, &["a"], replacement).await;
         store_with_id(&storage, 4, false, &["a"], replacement).await;
         assert_eq!(left(&storage).await, [2, 4]);
+    }
+
+    #[tokio::test]
+    async fn a_backup_with_only_keys_is_kept_and_an_empty_one_expires() {
+        let storage = ObjectStorage::from(SimulatedStorage::new());
+        for (id, count) in [(1, 1), (2, 0), (3, 1)] {
+            store(&storage, id, false, &[]).await;
+            let mut manifest = Manifest::read(&storage, &names::backup_id(id, 0)).await.unwrap();
+            let file = manifest.groups.clone();
+            manifest.keys = Some(manifest::StoredKeys { revision: common::Revision(id), count, file });
+            manifest.store(&storage).await.unwrap();
+        }
+        assert_eq!(left(&storage).await, [1, 3]);
     }
 
     #[tokio::test]
