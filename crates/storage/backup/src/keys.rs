@@ -61,9 +61,14 @@ pub(crate) async fn restore(
     history: &RestoreHistory,
     restored: &mut RestoredBackup,
 ) -> Result<(), BackupError> {
-    let Some(StoredKeys { revision, file, .. }) = &manifest.keys else { return Ok(()) };
+    if manifest.keys.is_none() && (manifest.partial || manifest.metadata.is_none()) {
+        return Ok(());
+    }
+    // The lost cluster may have issued its first fencing token after the backup.
+    let revision = manifest.keys.as_ref().map_or(Revision(0), |keys| keys.revision);
     let (metadata, age_ms) = (&controllers.metadata, options.now_ms.saturating_sub(manifest.created_ms));
-    metadata.call(&api::kv::raise_revision(unused_revision(*revision, age_ms))).await?;
+    metadata.call(&api::kv::raise_revision(unused_revision(revision, age_ms))).await?;
+    let Some(StoredKeys { file, .. }) = &manifest.keys else { return Ok(()) };
     if file.encrypted && options.key.is_none() {
         let advice = "run the command again with --resume and --key-file";
         restored.failures.push(format!("the keys of `dmq kv` are encrypted; {advice}"));

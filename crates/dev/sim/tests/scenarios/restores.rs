@@ -113,6 +113,20 @@ fn deliveries_during_a_backup_are_not_repeated() {
     });
 }
 
+#[test]
+fn revisions_are_raised_even_if_the_backup_has_no_keys() {
+    scenario(async |cluster| {
+        BrokerFixture::start(cluster, &[]).await;
+        create_topic(cluster, "orders", 1, &[101]).await;
+        let recovery = Recovery::begin(cluster).await;
+        assert_eq!(recovery.manifest.keys, None);
+        recovery.restore(RestoreOptions::default()).await;
+        let response = recovery.broker.put("/api/v1/kv/keys/lock", br#"{"value": 1}"#.to_vec()).await;
+        let written: Value = response.json().unwrap();
+        assert!(written["revision"].as_u64().unwrap() > 1_000_000_000, "{written}");
+    });
+}
+
 fn resume_without(topic: &str) -> RestoreOptions {
     RestoreOptions { resume: true, skipped_topics: vec![topic.to_owned()], ..RestoreOptions::default() }
 }
