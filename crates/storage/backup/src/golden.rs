@@ -139,3 +139,30 @@ async fn a_backup_of_format_1_can_be_read() {
     let keys: Vec<_> = keys.iter().map(|it| (it.key.as_str(), it.value.get(), it.ttl_ms)).collect();
     assert_eq!(keys, [("app/db", "1", Some(500))]);
 }
+
+async fn new_backup() -> (ObjectStorage, MetadataKey, Manifest) {
+    let storage = ObjectStorage::from(object_storage::SimulatedStorage::new());
+    let key = MetadataKey::parse(&"0f".repeat(32)).unwrap();
+    write_backup(&storage, &key).await;
+    let manifest = Manifest::read(&storage, ID).await.unwrap();
+    (storage, key, manifest)
+}
+
+#[tokio::test]
+async fn no_flipped_bit_changes_the_meaning_of_a_manifest() {
+    let (storage, _, manifest) = new_backup().await;
+    let json = storage.get(&crate::manifest::manifest_name(ID)).await.unwrap();
+    for bit in 0..json.len() * 8 {
+        let mut damaged = json.to_vec();
+        damaged[bit / 8] ^= 1 << (bit % 8);
+        assert!(Manifest::parse(&damaged).ok().is_none_or(|parsed| parsed == manifest), "bit {bit}");
+    }
+}
+
+#[tokio::test]
+async fn a_quick_verification_checks_the_key() {
+    let (storage, key, manifest) = new_backup().await;
+    for (key, problems) in [(key, 0), (MetadataKey::parse(&"1f".repeat(32)).unwrap(), 1)] {
+        assert_eq!(verify(&storage, &manifest, Some(&key), true).await.unwrap().damage.len(), problems);
+    }
+}

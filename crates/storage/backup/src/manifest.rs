@@ -214,8 +214,10 @@ impl Manifest {
     /// Writes the manifest, which commits the backup.
     pub(crate) async fn store(&self, storage: &ObjectStorage) -> Result<(), BackupError> {
         let name = manifest_name(&self.id);
-        let json = serde_json::to_vec(self)
+        let mut json = serde_json::to_vec(self)
             .map_err(|error| BackupError::File { file: name.clone(), reason: error.to_string() })?;
+        json.pop();
+        json.extend(checksum_field(crc32c::crc32c(&json)).into_bytes());
         Ok(storage.put(&name, json.into()).await?)
     }
 
@@ -272,15 +274,28 @@ impl Manifest {
     /// Returns the reason if it is not valid, or if a newer version wrote it.
     pub fn parse(json: &[u8]) -> Result<Self, String> {
         #[derive(Deserialize)]
-        struct Version {
+        struct Envelope {
             format: u16,
+            checksum: Option<u32>,
         }
-        let Version { format } = serde_json::from_slice(json).map_err(|error| error.to_string())?;
+        let Envelope { format, checksum } =
+            serde_json::from_slice(json).map_err(|error| error.to_string())?;
         if format > FORMAT {
             return Err(format!("it has format {format}; this version reads up to {FORMAT}"));
         }
+        if let Some(checksum) = checksum {
+            let covered = json.trim_ascii_end().strip_suffix(checksum_field(checksum).as_bytes());
+            if covered.map(crc32c::crc32c) != Some(checksum) {
+                return Err("it is damaged or was edited: its checksum does not match".to_owned());
+            }
+        }
         serde_json::from_slice(json).map_err(|error| error.to_string())
     }
+}
+
+/// Returns the end of a manifest whose earlier bytes have this CRC-32C.
+fn checksum_field(crc32c: u32) -> String {
+    format!(",\"checksum\":{crc32c}}}")
 }
 
 /// Returns the ids of all backups, oldest first.

@@ -29,7 +29,7 @@ pub struct VerifiedBackup {
 }
 
 /// Reads all of a backup's objects and checks each batch. If `quick` is set, checks only the object
-/// sizes. Encrypted metadata is decrypted only if a key is given.
+/// sizes and the key. Encrypted metadata is decrypted only if a key is given.
 ///
 /// # Errors
 /// Returns [`BackupError`] if the storage does not respond. Damage is part of the result.
@@ -50,6 +50,9 @@ pub fn verify<'a>(
         };
         if quick {
             verified.damage = compare_sizes(storage, manifest).await?;
+            if key.is_some() && verified.damage.is_empty() {
+                verified.damage.extend(damage_of(check_metadata(storage, manifest, key).await)?);
+            }
             return Ok(verified);
         }
         let checks = stream::iter(objects.into_values())

@@ -148,6 +148,7 @@ async fn a_restore_into_the_original_cluster_revives_only_what_is_named() {
     let backups = shell.directory().join("all/backups");
     let future = "9000000000000-00000000";
     let manifest = std::fs::read_to_string(backups.join(id).join("manifest.json")).unwrap();
+    let manifest = format!("{}}}", manifest.rsplit_once(r#","checksum":"#).unwrap().0);
     std::fs::rename(backups.join(id), backups.join(future)).unwrap();
     std::fs::write(backups.join(future).join("manifest.json"), manifest.replace(id, future)).unwrap();
     for line in [
