@@ -3,7 +3,11 @@
 use std::{pin::pin, sync::Arc, time::Duration};
 
 use access::{Operation, ResourceType, binding::CLUSTER_NAME};
-use axum::{Json, response::Response};
+use axum::{
+    Json,
+    http::{HeaderMap, header},
+    response::Response,
+};
 use common::Revision;
 use http_api::{
     ErrorCode, Problem,
@@ -238,8 +242,15 @@ pub(crate) async fn delete(
     client: KvClient,
     PathParams(key): PathParams<String>,
     QueryParams(query): QueryParams<DeleteKeyQuery>,
+    headers: HeaderMap,
 ) -> ApiResult<Json<DeleteResult>> {
     client.require(Operation::Write, &key)?;
+    // A condition in the body would have no effect.
+    let has_length = headers.get(header::CONTENT_LENGTH).is_some_and(|length| length != "0");
+    if has_length || headers.contains_key(header::TRANSFER_ENCODING) {
+        let detail = "DELETE takes no body; for a condition, add `?ifRevision=N` to the URL";
+        return Err(Problem::new(ErrorCode::InvalidRequest, detail).into());
+    }
     let delete = KvOperation::Delete { key: parse_key(&key)? };
     match client.change_key(delete, query.if_revision).await? {
         (OperationResult::Deleted(deleted), revision) => Ok(Json(DeleteResult { deleted, revision })),

@@ -45,6 +45,19 @@ async fn increment(node: &TestNode, key: &str, request_id: Uuid) -> TestResponse
 }
 
 #[test]
+fn a_condition_in_the_wrong_place_is_refused() {
+    with_network(async |_| {
+        let node = TestNode::leading().await;
+        put(&node, "a", json!({"value": 1})).await.expect_status(200);
+        put(&node, "a?ifRevision=0", json!({"value": 2})).await.expect_problem(ErrorCode::InvalidParameter);
+        let body = r#"{"ifRevision": 0}"#;
+        let request = Request::delete(format!("{KEYS}/a")).header("content-length", body.len());
+        node.send(request.body(Body::from(body)).unwrap()).await.expect_problem(ErrorCode::InvalidRequest);
+        assert_eq!(node.get(&format!("{KEYS}/a")).await.expect_status(200)["value"], 1);
+    });
+}
+
+#[test]
 fn keys_are_written_read_and_deleted() {
     with_network(async |_| {
         let node = TestNode::leading().await;
