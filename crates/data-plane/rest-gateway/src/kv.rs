@@ -185,8 +185,30 @@ pub(crate) async fn forward(
     let (body, _memory) = BodyReader::new(&context.body_memory, &parts).read(body, BODY_BYTES_MAX).await?;
     let wait = Duration::from_millis(wait_ms(&parts, &body).min(WAIT_MS_MAX));
     let request = prepare(&context, &parts, body)?;
-    let response = context.kv.send(request, wait).await?;
-    Ok(relay_until(response, Box::pin(async move { permissions.login_end().await })))
+    let response = tokio::select! {
+        response = context.kv.send(request, wait) => response?,
+        _ = context.records.shutdown.requested(), if !wait.is_zero() => {
+            return Err(interrupted_wait(&parts.method).into());
+        }
+    };
+    let is_stream = parts.uri.path() == paths::KV_STREAM;
+    let context = Arc::clone(&context);
+    let end = async move {
+        tokio::select! {
+            () = permissions.login_end() => {}
+            _ = context.records.shutdown.requested(), if is_stream => {}
+        }
+    };
+    Ok(relay_until(response, Box::pin(end)))
+}
+
+/// Returns the response to a request that would delay the shutdown.
+fn interrupted_wait(method: &Method) -> Problem {
+    if method.is_safe() {
+        return Problem::new(ErrorCode::ShuttingDown, "this broker is shutting down; retry at another one");
+    }
+    let detail = "this broker is shutting down; retry at another one with the same Idempotency-Key";
+    Problem::new(ErrorCode::CommitUnknown, detail)
 }
 
 /// Returns the time for which the client wants to wait, in ms.

@@ -15,6 +15,7 @@ mod group_reading;
 mod groups;
 mod jobs;
 mod kafka;
+mod key_watches;
 mod lifecycle;
 mod many_entries;
 mod memory;
