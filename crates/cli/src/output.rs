@@ -97,7 +97,11 @@ impl Format {
 }
 
 fn write_yaml(data: &dyn erased_serde::Serialize, out: &mut dyn Write) -> io::Result<()> {
-    let text = serde_saphyr::to_string(&data).map_err(io::Error::other)?;
+    let mut text = serde_saphyr::to_string(&data).map_err(io::Error::other)?;
+    // This key marks raw JSON. Other data is not converted, because a tree sorts the fields.
+    if text.contains("$serde_json::private::") {
+        text = serde_saphyr::to_string(&common::JsonTree::of(&data)?).map_err(io::Error::other)?;
+    }
     writeln!(out, "{}", text.strip_suffix('\n').unwrap_or(&text))
 }
 
@@ -232,6 +236,14 @@ pub(crate) fn comma_separated<T: ToString>(values: impl IntoIterator<Item = T>) 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn raw_json_becomes_yaml() {
+        let raw = serde_json::value::RawValue::from_string(r#"{"host": "db"}"#.to_owned()).unwrap();
+        let mut out = Vec::new();
+        write_yaml(&raw, &mut out).unwrap();
+        assert_eq!(String::from_utf8(out).unwrap(), "host: db\n");
+    }
 
     #[test]
     fn tables_are_aligned_and_have_no_trailing_spaces() {
