@@ -24,6 +24,7 @@ STREAMS = "org.apache.kafka.streams.tests."
 OLDER = {STREAMS + "StreamsEosTest"}
 RECORDS = 20_000
 TIMEOUT_SECONDS = 120
+SMOKE_TEST_SECONDS = 600
 
 
 def command(java_class, *arguments):
@@ -186,10 +187,15 @@ def streams_smoke_test(protocol, guarantee):
     """Kafka Streams' own test of aggregations, windows and joins. A driver writes the input of a client and
     verifies the results."""
     recreate(["data", "echo", "max", "min", "min-suppressed", "min-raw", "dif", "sum", "sws-raw", "sws-suppressed", "cnt", "avg", "tagg", "fk"], 5)
+    # The driver expects all input in one window, and the windows end at midnight UTC.
+    seconds_to_midnight = -time.time() % 86_400
+    if seconds_to_midnight < SMOKE_TEST_SECONDS:
+        time.sleep(seconds_to_midnight)
     name = f"smoke-{protocol}"
     path = config(name, application_id=name, state_dir=OUT / name, processing_guarantee=guarantee, replication_factor=3, group_protocol=protocol)
     with running(name, STREAMS + "StreamsSmokeTest", path, "process"):
-        output = run(STREAMS + "StreamsSmokeTest", path, "run", timeout_seconds=600)
+        output = run(STREAMS + "StreamsSmokeTest", path, "run", timeout_seconds=SMOKE_TEST_SECONDS)
+        (OUT / f"{name}-driver.log").write_text(output)
         assert "ALL-RECORDS-DELIVERED" in output and "SUCCESS" in output and "FAIL" not in output, output[-600:]
         assert protocol == "classic" or streams_group(name)["members"] > 0
 
