@@ -62,7 +62,8 @@ pub(crate) async fn run(plan: Plan, history: History, synced: SyncedRecords) {
         clients.spawn(groups::share(metadata(), brokers(), history.add_client("share group")));
     }
     if plan.groups {
-        clients.spawn(groups::consume(metadata(), brokers(), history.add_client("consumer group")));
+        let group_history = history.add_client("consumer group");
+        clients.spawn(groups::consume(metadata(), brokers(), group_history, plan.rolling_update));
         clients.spawn(groups::copy(metadata(), brokers(), history.add_client("transactions")));
     }
     let topic_client = |name| TopicClient::new(&plan, metadata(), history.add_client(name));

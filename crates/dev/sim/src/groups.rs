@@ -23,11 +23,20 @@ const CHANGE_PAUSE_MS: u64 = 1_000;
 const TIME_LIMIT: Duration = Duration::from_secs(30);
 
 /// Reads the records in a consumer group whose members change until the faults are repaired.
-pub(crate) async fn consume(metadata: MetadataClient, brokers: Vec<u16>, history: History) {
+pub(crate) async fn consume(
+    metadata: MetadataClient,
+    brokers: Vec<u16>,
+    history: History,
+    rolling_update: bool,
+) {
     create_topic(&metadata, TOPIC).await;
     let mut group = GroupWorkload::start(kafka_addresses(&brokers), TOPIC, PARTITIONS.into());
     while !history.has_begun(Phase::Repaired) {
-        group.change_members().await;
+        if rolling_update && fastrand::u8(0..4) != 0 {
+            group.restart_static_member_in_rebalance().await;
+        } else {
+            group.change_members().await;
+        }
         sleep(Duration::from_millis(fastrand::u64(1..=CHANGE_PAUSE_MS))).await;
     }
     history.wait_for(Phase::Last).await;

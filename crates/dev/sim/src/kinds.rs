@@ -30,6 +30,7 @@ fn kinds(seed: u64) -> BTreeSet<String> {
     let options = [
         (plan.rest, "REST producers"),
         (plan.groups, "groups and transactions"),
+        (plan.rolling_update, "rolling update of static members"),
         (plan.share_group, "share group"),
         (plan.jobs, "jobs"),
         (plan.keys, "keys"),

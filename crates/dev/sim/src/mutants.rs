@@ -7,9 +7,7 @@ use std::{
 
 use common::Mutant;
 
-use crate::{
-    child::Runner, features::Feature, plan::Plan, report::Report, search::Search, triggers::Trigger,
-};
+use crate::{child::Runner, features::Feature, plan::Plan, report::Report, search::Search};
 
 /// Each known bug must be found within this number of seeds.
 const SEEDS_MAX: u64 = 1_000;
@@ -40,9 +38,7 @@ fn can_find(plan: &Plan, mutant: Mutant) -> bool {
     match mutant {
         // Skip plans with brokers, which would only slow these runs down.
         Mutant::RestoreLeader | Mutant::ReadWithoutQuorum => plan.brokers == 0,
-        Mutant::ForgetStaticMembers => {
-            plan.triggered_faults.iter().any(|fault| fault.trigger == Trigger::GenerationWritten)
-        }
+        Mutant::ForgetStaticMembers => plan.rolling_update,
         Mutant::ForgetQueuedRequests => plan.brokers > 0 && plan.wakeup_delay_ms > 0,
         Mutant::LeadWhileUnsure => plan.has_bit_rot_at_end(),
         Mutant::ExpireSessions => plan.steady_brokers().next().is_some(),

@@ -33,6 +33,9 @@ pub(crate) struct Plan {
     pub(crate) rest: bool,
     /// Whether groups read and copy the records. Requires brokers.
     pub(crate) groups: bool,
+    /// Whether most changes of the consumer group restart a static member during a rebalance.
+    #[serde(default)]
+    pub(crate) rolling_update: bool,
     /// Whether a share group reads the records over REST. Requires brokers.
     pub(crate) share_group: bool,
     /// Whether clients use the key-value store.
@@ -202,6 +205,7 @@ impl Plan {
             brokers,
             rest: brokers > 0 && random.u8(0..3) == 0,
             groups: brokers > 0 && random.u8(0..3) == 0,
+            rolling_update: false,
             share_group: brokers > 0 && random.u8(0..4) == 0,
             // Separate sequences leave the rest of each plan as it is.
             keys: stream(seed, 5).u8(0..3) == 0,
@@ -284,6 +288,23 @@ impl Plan {
             // With short sessions, more faults last long enough to change the leaders.
             self.session_ms = random.choice([600, 1_200, SESSION_MS]).unwrap_or(SESSION_MS);
             self.add_triggered_faults(random, servers);
+            self.add_rolling_update(servers);
+        }
+    }
+
+    /// In half of the plans with groups, restarts static members while their coordinator fails.
+    /// The faults have no delay, so that the new generation does not reach the other replicas.
+    fn add_rolling_update(&mut self, servers: &[u16]) {
+        let random = &mut stream(self.seed, 60);
+        self.rolling_update = self.groups && random.bool();
+        if !self.rolling_update {
+            return;
+        }
+        for _ in 0..random.u8(2..=4) {
+            let Some(make) = random.choice(TRIGGERED_FAULTS) else { return };
+            let (from_ms, trigger) = (random.u64(6_000..self.duration_ms), Trigger::GenerationWritten);
+            let fault = make(random, servers);
+            self.triggered_faults.push(TriggeredFault { from_ms, trigger, delay_ms: 0, fault });
         }
     }
 

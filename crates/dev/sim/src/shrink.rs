@@ -44,7 +44,7 @@ pub(crate) fn shrink(plan: Plan, failure: &Failure, run: impl Fn(&Plan) -> Repor
         candidate.features.remove(&feature);
         replace(candidate, &mut smallest);
     }
-    let changes: [fn(&mut Plan); 14] = [
+    let changes: [fn(&mut Plan); 15] = [
         |plan| plan.fault_points.clear(),
         |plan| plan.intruder = false,
         |plan| plan.operator = false,
@@ -53,6 +53,7 @@ pub(crate) fn shrink(plan: Plan, failure: &Failure, run: impl Fn(&Plan) -> Repor
         |plan| plan.keys = false,
         |plan| plan.jobs = false,
         |plan| plan.rest = false,
+        |plan| plan.rolling_update = false,
         |plan| plan.groups = false,
         |plan| plan.share_group = false,
         |plan| {

@@ -143,6 +143,23 @@ impl Group {
         self.record_disruption();
     }
 
+    /// Crashes a static member and starts it again during a rebalance, as in a rolling update of an
+    /// application. The coordinator learns its new member id between two generations.
+    pub(crate) async fn restart_static_member_in_rebalance(&mut self, random: &mut fastrand::Rng) {
+        let instance_id = random.choice(INSTANCE_IDS).map(str::to_owned);
+        if let Some(position) = self.members.iter().position(|member| member.instance_id == instance_id) {
+            self.crash_member(position).await;
+        }
+        // A classic group cannot finish this rebalance while it waits for the crashed member.
+        match self.members.iter().position(|member| member.instance_id.is_none()) {
+            Some(position) if self.members.len() > MEMBERS_MIN => self.stop_member(position).await,
+            _ => self.join(None, random),
+        }
+        sleep(HEARTBEAT_INTERVAL).await;
+        self.join(instance_id, random);
+        self.record_disruption();
+    }
+
     /// Records that a member has joined or left, or that a broker was killed.
     pub(crate) fn record_disruption(&mut self) {
         self.last_disruption = Instant::now();

@@ -39,6 +39,11 @@ impl GroupWorkload {
         self.group.change_members(&mut self.random).await;
     }
 
+    /// Crashes a static member, starts a rebalance, and starts the member again.
+    pub async fn restart_static_member_in_rebalance(&mut self) {
+        self.group.restart_static_member_in_rebalance(&mut self.random).await;
+    }
+
     /// Waits until the group is stable and has consumed all current records, then checks its
     /// history.
     ///
