@@ -17,7 +17,10 @@ use common::CertificateName;
 use rustls::{Connection, pki_types::CertificateDer};
 use tokio::{io::ReadBuf, net::TcpStream, sync::Semaphore};
 
-use crate::{buffer_memory::BufferMemory, peer_certificate::PeerCertificate};
+use crate::{
+    buffer_memory::BufferMemory,
+    peer_certificate::{CurrentCredentials, PeerCertificate},
+};
 
 /// The number of encrypted bytes that a connection buffers before a writer has to wait. The Kafka
 /// server writes the same amount at once.
@@ -44,6 +47,8 @@ pub struct TlsStream {
     peer_name: Option<CertificateName>,
     peer_user: Option<Vec<u8>>,
     peer_certificate: Option<Arc<PeerCertificate>>,
+    /// Only for outgoing connections. Servers check their clients themselves.
+    revocations: Option<Arc<CurrentCredentials>>,
 }
 
 #[derive(Debug)]
@@ -73,7 +78,7 @@ impl TlsStream {
             has_ended: false,
         };
         let session = Mutex::new(session);
-        Self { socket, session, peer_name: None, peer_user: None, peer_certificate: None }
+        Self { socket, session, peer_name: None, peer_user: None, peer_certificate: None, revocations: None }
     }
 
     /// Completes the handshake. `slots` limits how many handshakes use the CPU concurrently, so
@@ -134,6 +139,12 @@ impl TlsStream {
         self.peer_certificate.as_ref()
     }
 
+    /// Lets each write fail once the peer's certificate is revoked. Connections to other nodes stay
+    /// open indefinitely, and a stolen node must not receive further metadata or records.
+    pub(crate) fn refuse_writes_after_revocation(&mut self, credentials: Arc<CurrentCredentials>) {
+        self.revocations = Some(credentials);
+    }
+
     pub(crate) fn socket(&self) -> &TcpStream {
         &self.socket
     }
@@ -180,6 +191,12 @@ impl TlsStream {
     }
 
     pub(crate) fn try_write_vectored(&self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
+        if let (Some(certificate), Some(credentials)) = (&self.peer_certificate, &self.revocations)
+            && certificate.is_revoked(credentials)
+        {
+            let message = "the certificate of the server or one of its CAs is in revoked.crl";
+            return Err(io::Error::new(io::ErrorKind::ConnectionAborted, message));
+        }
         let mut session = self.session();
         session.send(&self.socket)?;
         let written = session.encrypt(slices)?;

@@ -220,6 +220,20 @@ async fn foreign_and_revoked_certificates_are_refused() {
     assert!(accepted.unwrap_err().to_string().contains("Revoked"));
 }
 
+#[tokio::test]
+async fn a_revoked_server_receives_nothing_more_on_an_open_connection() {
+    let (directory, authority) = directory();
+    let server = load(SecurityMode::Required, directory.path(), Some(broker()));
+    let client = load(SecurityMode::Required, directory.path(), Some(node()));
+    let (mut opened, _accepted) = connected(&client, &server).await;
+    issue(&authority, &node()).write(directory.path(), "other").unwrap();
+    for (revoked, is_written) in [("other.crt", true), ("broker-101.crt", false)] {
+        certificates::revoke(directory.path(), &directory.path().join(revoked)).unwrap();
+        assert!(client.reload().unwrap());
+        assert_eq!(opened.write_all(b"secret").await.is_ok(), is_written, "{revoked}");
+    }
+}
+
 /// The CA of the users signs the name of a node, and the CA of the nodes that of a user.
 #[tokio::test]
 async fn a_ca_cannot_sign_the_other_kind_of_certificate() {

@@ -6,7 +6,7 @@ use std::{
     net::SocketAddr,
     path::{Path, PathBuf},
     sync::{
-        Arc, Mutex, PoisonError, RwLock,
+        Arc, Mutex, PoisonError,
         atomic::{AtomicU64, Ordering},
     },
     time::Duration,
@@ -28,7 +28,7 @@ use tokio::{
 use crate::{
     certificates::{CA_FILE, CertificateError, CertificateExpiry, CertificateFiles, Credentials},
     handshake_slots::HandshakeSlots,
-    peer_certificate::PeerCertificate,
+    peer_certificate::{CurrentCredentials, PeerCertificate},
     session::TlsStream,
     stream::Stream,
     verifiers::node_name,
@@ -58,9 +58,7 @@ pub struct Tls {
     listeners: Vec<ListenerEntry>,
     /// Whether to connect without a client certificate, even if the directory contains one.
     is_anonymous: bool,
-    credentials: RwLock<Arc<Credentials>>,
-    /// The number of times that `credentials` has changed.
-    generation: AtomicU64,
+    credentials: Arc<CurrentCredentials>,
     /// Limits the handshakes that use the CPU at the same time.
     handshakes: Semaphore,
     /// The unfinished handshakes of clients.
@@ -157,8 +155,7 @@ impl Tls {
             name,
             listeners: listeners.to_vec(),
             is_anonymous,
-            credentials: RwLock::new(Arc::new(credentials)),
-            generation: AtomicU64::new(0),
+            credentials: Arc::new(CurrentCredentials::new(credentials)),
             // One slot per core would suffice, except that some holders wait for a lock or the
             // scheduler.
             handshakes: Semaphore::new(2 * std::thread::available_parallelism().map_or(1, usize::from)),
@@ -181,9 +178,7 @@ impl Tls {
         if files == self.credentials().files {
             return Ok(false);
         }
-        let credentials = Arc::new(Credentials::new(files, self.name.as_ref(), &self.listeners)?);
-        *self.credentials.write().unwrap_or_else(PoisonError::into_inner) = credentials;
-        self.generation.fetch_add(1, Ordering::Release);
+        self.credentials.replace(Credentials::new(files, self.name.as_ref(), &self.listeners)?);
         Ok(true)
     }
 
@@ -222,7 +217,7 @@ impl Tls {
     }
 
     pub(crate) fn is_valid_at(&self, certificate: &PeerCertificate, now: UnixTime) -> bool {
-        certificate.is_valid_at(now, self.generation.load(Ordering::Acquire), || self.credentials())
+        certificate.is_valid_at(now, &self.credentials)
     }
 
     /// When the certificates of this process expire.
@@ -239,7 +234,7 @@ impl Tls {
     }
 
     fn credentials(&self) -> Arc<Credentials> {
-        Arc::clone(&self.credentials.read().unwrap_or_else(PoisonError::into_inner))
+        self.credentials.get()
     }
 
     /// Detects whether the client uses TLS, and completes the handshake if it does. The client must
@@ -293,10 +288,7 @@ impl Tls {
     ) -> io::Result<TlsStream> {
         let peer = socket.peer_addr()?;
         let slot = self.slots.begin(peer.ip());
-        // Read the generation before the credentials, so that a reload in between causes the
-        // client's certificate to be checked again.
-        let generation = self.generation.load(Ordering::Acquire);
-        let credentials = self.credentials();
+        let (credentials, generation) = self.credentials.with_generation();
         let config = listener
             .and_then(|name| credentials.listeners.get(name))
             .or(credentials.server.as_ref())
@@ -372,13 +364,16 @@ impl Tls {
     async fn connect_encrypted(&self, socket: TcpStream, host: &str) -> io::Result<TlsStream> {
         let invalid = |error| io::Error::new(io::ErrorKind::InvalidInput, error);
         let server_name = ServerName::try_from(host.to_owned()).map_err(invalid)?;
-        let client = Arc::clone(&self.credentials().client);
+        let (credentials, generation) = self.credentials.with_generation();
+        let client = Arc::clone(&credentials.client);
         let connection = ClientConnection::new(client, server_name).map_err(io::Error::other)?;
         let mut stream = TlsStream::new(socket, connection.into());
         self.handshake(&mut stream).await?;
         // The handshake has verified the certificate.
-        let name = stream.peer_certificates().first().and_then(node_name);
-        stream.set_peer_name(name);
+        let certificates = stream.peer_certificates();
+        stream.set_peer_name(certificates.first().and_then(node_name));
+        stream.set_peer_certificate(PeerCertificate::new(certificates, generation));
+        stream.refuse_writes_after_revocation(Arc::clone(&self.credentials));
         Ok(stream)
     }
 
