@@ -434,6 +434,11 @@ impl TryFrom<BatchRequest> for KvBatch {
 
     fn try_from(request: BatchRequest) -> Result<Self, Problem> {
         let condition = |it: BatchCondition| {
+            // Such a condition would always hold, so a missing fencing token would guard nothing.
+            if it.revision.is_none() && it.value.is_none() {
+                let detail = "a condition needs `revision` or `value`";
+                return Err(Problem::new(ErrorCode::InvalidRequest, detail).with("field", "if"));
+            }
             let value = it.value.as_deref().map(parse_value).transpose()?;
             Ok::<_, Problem>(KvCondition { key: parse_key(&it.key)?, revision: it.revision, value })
         };
@@ -536,6 +541,8 @@ mod tests {
         assert_eq!(null.value.unwrap().get(), "null", "null is a condition, a missing value is not");
 
         for (json, code) in [
+            (r#"{"if": [{"key": "a"}], "do": []}"#, ErrorCode::InvalidRequest),
+            (r#"{"if": [{"key": "a", "revision": null}], "do": []}"#, ErrorCode::InvalidRequest),
             (r#"{"do": [{"get": {"key": ""}}]}"#, ErrorCode::InvalidParameter),
             (r#"{"do": [{"put": {"key": "a", "value": "\ud800"}}]}"#, ErrorCode::InvalidRequest),
         ] {
