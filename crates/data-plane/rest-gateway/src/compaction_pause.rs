@@ -7,7 +7,7 @@ use http_api::{
     Problem,
     backups::{PAUSE_MS_MAX, PauseCompactionRequest, PauseCompactionResponse},
 };
-use http_server::JsonBody;
+use http_server::{JsonBody, NoQueryParams};
 
 use super::context::Context;
 
@@ -28,6 +28,7 @@ use super::context::Context;
 )]
 pub(super) async fn post(
     State(context): State<Arc<Context>>,
+    _: NoQueryParams,
     JsonBody(request): JsonBody<PauseCompactionRequest>,
 ) -> Json<PauseCompactionResponse> {
     let limit = Duration::from_millis(request.limit_ms.min(PAUSE_MS_MAX));

@@ -4,7 +4,7 @@ use axum::http::request::Parts;
 use http_api::{ErrorCode, Problem, headers};
 use metadata_core::RequestId;
 
-pub(crate) use http_server::{PathParams, QueryParams, parse_query};
+pub(crate) use http_server::{NoQueryParams, PathParams, QueryParams, parse_query};
 
 use super::problem_response::ProblemResponse;
 

@@ -21,6 +21,7 @@ use runtime::blocking;
 use super::client::KvClient;
 use crate::http::{
     api::Api,
+    params::NoQueryParams,
     problem_response::ApiResult,
     responses::{KvWriteProblems, ReadProblems},
 };
@@ -59,6 +60,7 @@ pub(crate) async fn key_snapshot(State(api): State<Arc<Api>>) -> ApiResult<Respo
 )]
 pub(crate) async fn raise_revision(
     client: KvClient,
+    _: NoQueryParams,
     JsonBody(request): JsonBody<KeyRevision>,
 ) -> ApiResult<Json<KeyRevision>> {
     let (_, revision) = client.change(KvCommand::RaiseRevision { revision: request.revision }).await?;

@@ -4,10 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use access::Operation;
 use auth::Permissions;
-use axum::{
-    extract::FromRequestParts,
-    http::{Method, request::Parts},
-};
+use axum::{extract::FromRequestParts, http::request::Parts};
 use common::{
     PrincipalName, Revision, SessionId,
     pool::{Charge, Class, Owner},
@@ -45,18 +42,6 @@ pub(crate) struct KvClient {
     responses: OnceLock<Account>,
 }
 
-/// Refuses a write whose query has fields of the body. It would succeed without its condition, or
-/// create a key that never expires.
-fn refuse_misplaced_fields(parts: &Parts) -> Result<(), ProblemResponse> {
-    let query = parts.uri.query().filter(|_| matches!(parts.method, Method::PUT | Method::POST));
-    let mut names = query.unwrap_or_default().split('&').filter_map(|pair| pair.split('=').next());
-    let Some(name) = names.find(|name| ["ifRevision", "session", "ttlMs", "maxWaitMs"].contains(name)) else {
-        return Ok(());
-    };
-    let detail = format!("query: a write has no parameter `{name}`; its options belong in the body");
-    Err(Problem::new(ErrorCode::InvalidParameter, detail).with("parameter", name).into())
-}
-
 impl FromRequestParts<Arc<Api>> for KvClient {
     type Rejection = ProblemResponse;
 
@@ -65,7 +50,6 @@ impl FromRequestParts<Arc<Api>> for KvClient {
             // A node that has just started or is empty must not report that keys are missing.
             api.wait_for_consistency(Consistency::Linearizable).await?;
         }
-        refuse_misplaced_fields(parts)?;
         let request_id = idempotency_key(parts)?;
         let author = Author::from_request_parts(parts, api).await?;
         let permissions = match &author {

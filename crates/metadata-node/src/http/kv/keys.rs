@@ -31,7 +31,7 @@ use super::{
 };
 use crate::{
     http::{
-        params::{PathParams, QueryParams},
+        params::{NoQueryParams, PathParams, QueryParams},
         problem_response::{ApiResult, ProblemResponse},
         responses::{KvWriteProblems, ReadProblems},
     },
@@ -130,6 +130,7 @@ fn unknown_key(key: &Key, revision: Revision, stale_ms: Option<u64>) -> ProblemR
 pub(crate) async fn put(
     client: KvClient,
     PathParams(key): PathParams<String>,
+    _: NoQueryParams,
     JsonBody(request): JsonBody<PutKeyRequest>,
 ) -> ApiResult<Json<WriteResult>> {
     client.require(Operation::Write, &key)?;
@@ -220,6 +221,7 @@ fn mismatch(client: &KvClient, key: &Key) -> ProblemResponse {
 pub(crate) async fn add(
     client: KvClient,
     PathParams(key): PathParams<String>,
+    _: NoQueryParams,
     JsonBody(request): JsonBody<AddRequest>,
 ) -> ApiResult<Json<WriteResult>> {
     client.require(Operation::Write, &key)?;

@@ -13,7 +13,7 @@ use uuid::Uuid;
 
 use super::client::{KvClient, unexpected_outcome};
 use crate::http::{
-    params::PathParams,
+    params::{NoQueryParams, PathParams},
     problem_response::{ApiResult, ProblemResponse},
     responses::{KvWriteProblems, ReadProblems},
 };
@@ -29,6 +29,7 @@ use crate::http::{
 )]
 pub(crate) async fn start_session(
     client: KvClient,
+    _: NoQueryParams,
     JsonBody(request): JsonBody<StartSessionRequest>,
 ) -> ApiResult<(StatusCode, Json<SessionInfo>)> {
     let StartSessionRequest { ttl_ms } = request;
@@ -52,6 +53,7 @@ pub(crate) async fn start_session(
 pub(crate) async fn renew_session(
     client: KvClient,
     PathParams(session): PathParams<SessionId>,
+    _: NoQueryParams,
 ) -> ApiResult<Json<SessionInfo>> {
     let ttl_ms = client.renew(session).await?;
     let ttl_ms = ttl_ms.ok_or_else(|| -> ProblemResponse {
@@ -71,6 +73,7 @@ pub(crate) async fn renew_session(
 pub(crate) async fn end_session(
     client: KvClient,
     PathParams(session): PathParams<SessionId>,
+    _: NoQueryParams,
 ) -> ApiResult<StatusCode> {
     client.change(KvCommand::EndSession { session }).await?;
     Ok(StatusCode::NO_CONTENT)
