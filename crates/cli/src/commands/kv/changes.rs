@@ -3,12 +3,15 @@
 use std::{collections::BTreeSet, io, time::Duration};
 
 use common::Revision;
-use http_api::kv::{ChangesQuery, KeyChangeInfo, KeyList};
+use http_api::{
+    kv::{ChangesQuery, KeyChangeInfo, KeyList, KeysQuery},
+    query::Consistency,
+};
 use metadata_client::api;
 use runtime::clock;
 use serde::Serialize;
 
-use super::command::list;
+use super::command::list_all;
 use crate::{
     connection::ConnectionArgs,
     exit::Failure,
@@ -89,7 +92,9 @@ pub(super) async fn watch(
         let recent = client.call(&api::kv::changes(&query).timeout(wait + RESPONSE_TIME)).await?;
         query.since = recent.revision;
         let lines: Vec<WatchLine> = if recent.reset {
-            let all = list(&client, &query.prefix).await?;
+            // A node that is behind would list values that are older than those already printed.
+            let (prefix, consistency) = (query.prefix.clone(), Consistency::Linearizable);
+            let all = list_all(&client, KeysQuery { prefix, consistency, ..KeysQuery::default() }).await?;
             query.since = all.revision;
             keys.reset(all)
         } else {

@@ -149,7 +149,7 @@ impl KvCommand {
 }
 
 /// Returns all keys with a prefix, and the revision of the first page.
-pub(super) async fn list(client: &MetadataClient, prefix: &str) -> Result<KeyList, Failure> {
+async fn list(client: &MetadataClient, prefix: &str) -> Result<KeyList, Failure> {
     list_all(client, KeysQuery { prefix: prefix.to_owned(), ..KeysQuery::default() }).await
 }
 

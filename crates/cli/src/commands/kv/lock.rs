@@ -17,7 +17,7 @@ use http_api::{
 };
 use metadata_client::{CallError, KeptSession, MetadataClient, api};
 use runtime::{Tasks, clock};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::command::parse_value;
 use crate::{
@@ -87,19 +87,19 @@ impl LockArgs {
     /// Runs the command once.
     pub(crate) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         let holder = KeyHolder::new(connection, self.name, default_candidate(), self.ttl, self.command)?;
-        let session = KeptSession::start(&holder.client, holder.ttl).await?;
+        let mut session = KeptSession::start(&holder.client, holder.ttl).await?;
         let wait = if self.no_wait { Some(Duration::ZERO) } else { self.wait };
-        match holder.run(session, wait).await? {
-            Some(TurnEnd::Exited(status)) => exit_like(status),
-            Some(TurnEnd::KeyLost) => Err(Failure::failed("the lock was lost, and the command was stopped")),
-            Some(TurnEnd::WaitInterrupted) => Err(Failure::failed("the session was lost while waiting")),
-            None => {
-                let key = &holder.key;
-                let found = holder.client.call(&api::kv::get(key, &KeyQuery::default())).await;
-                let held =
-                    format!("another process holds the lock `{key}`; try again, or wait longer with --wait");
-                Err(Failure::failed(found.ok().as_ref().and_then(describe_ordinary_key).unwrap_or(held)))
+        let deadline = wait.and_then(|wait| Instant::now().checked_add(wait));
+        loop {
+            match holder.run(session, deadline).await? {
+                Some(TurnEnd::Exited(status)) => return exit_like(status),
+                Some(TurnEnd::KeyLost) => {
+                    return Err(Failure::failed("the lock was lost, and the command was stopped"));
+                }
+                Some(TurnEnd::WaitInterrupted) => say!("the session was lost; starting another one"),
+                None => return Err(holder.explain_timeout().await),
             }
+            session = holder.next_session(deadline).await?;
         }
     }
 }
@@ -116,7 +116,7 @@ impl ElectArgs {
                 Some(TurnEnd::KeyLost) => say!("this process no longer leads; trying again"),
                 Some(TurnEnd::WaitInterrupted) | None => {}
             }
-            session = holder.next_session().await?;
+            session = holder.next_session(None).await?;
         }
     }
 }
@@ -184,8 +184,17 @@ impl KeyHolder {
         Ok(Self { client: connection.client()?, wait_max, key, value, ttl, command, tasks })
     }
 
-    /// Starts a new session after the previous one was lost, waiting for any outage to end.
-    async fn next_session(&self) -> Result<KeptSession<'_>, Failure> {
+    /// Explains why the key did not become free in time.
+    async fn explain_timeout(&self) -> Failure {
+        let key = &self.key;
+        let found = self.client.call(&api::kv::get(key, &KeyQuery::default())).await;
+        let held = format!("another process holds the lock `{key}`; try again, or wait longer with --wait");
+        Failure::failed(found.ok().as_ref().and_then(describe_ordinary_key).unwrap_or(held))
+    }
+
+    /// Starts a new session after the previous one was lost. Waits for an outage to end, but not
+    /// beyond the deadline.
+    async fn next_session(&self, deadline: Option<Instant>) -> Result<KeptSession<'_>, Failure> {
         let start = async {
             loop {
                 match KeptSession::start(&self.client, self.ttl).await {
@@ -196,6 +205,9 @@ impl KeyHolder {
         };
         tokio::select! {
             started = start => Ok(started?),
+            () = sleep_until(deadline.unwrap_or_else(Instant::now)), if deadline.is_some() => {
+                Err(Failure::failed("the time to wait for the lock has ended; check the cluster with `dmq status`"))
+            }
             _ = self.tasks.shutdown().requested() => Err(Failure::failed("interrupted")),
         }
     }
@@ -205,9 +217,8 @@ impl KeyHolder {
     async fn run(
         &self,
         mut session: KeptSession<'_>,
-        wait: Option<Duration>,
+        deadline: Option<Instant>,
     ) -> Result<Option<TurnEnd>, Failure> {
-        let deadline = wait.map(|wait| Instant::now() + wait);
         let id = session.id;
         let acquired = tokio::select! {
             acquired = self.acquire(id, deadline) => acquired,

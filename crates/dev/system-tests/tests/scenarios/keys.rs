@@ -20,16 +20,16 @@ async fn counters_locks_and_elections() {
     outages_do_not_end_the_wait(&mut cluster, &shell).await;
 }
 
-/// The outage is longer than the time for which the commands repeat a request. The session of the
-/// lock outlasts it, but that of the election does not.
+/// The outage is longer than the time for which the commands repeat a request. Only the first
+/// session outlasts it.
 async fn outages_do_not_end_the_wait(cluster: &mut Cluster, shell: &Shell) {
     run(shell, &["kv", "put", "taken", "1"]).await;
     let sessions = async || run(shell, &["kv", "status", "-o", "json"]).await.json()["sessions"].as_u64();
     wait_until("earlier sessions have ended", DEADLINE, async || sessions().await == Some(0)).await;
-    let waiting = [("lock", "10m"), ("elect", "1s")].map(|(command, ttl)| {
+    let waiting = [("lock", "10m"), ("lock", "1s"), ("elect", "1s")].map(|(command, ttl)| {
         shell.start(&["kv", command, "taken", "--ttl", ttl, "--timeout", "2s", "--", "true"])
     });
-    wait_until("both commands wait", DEADLINE, async || sessions().await >= Some(2)).await;
+    wait_until("all commands wait", DEADLINE, async || sessions().await >= Some(3)).await;
     let nodes: Vec<String> = cluster.observer().nodes().map(node_name).collect();
     nodes.iter().for_each(|node| cluster.pause(node));
     assert_ne!(shell.run(&["kv", "put", "other", "1", "--timeout", "6s"]).await.exit, 0);
