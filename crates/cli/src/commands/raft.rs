@@ -70,15 +70,30 @@ pub(crate) struct ResetTermArgs {
     /// New term [default: the lowest one that the database can use]
     #[arg(long)]
     term: Option<u64>,
-    /// Base directory for relative SQLite paths
+    #[command(flatten)]
+    location: DatabaseLocation,
+}
+
+/// The options of `dmq metadata-node` that determine its database.
+#[derive(Debug, clap::Args)]
+pub(super) struct DatabaseLocation {
+    /// Base directory for a relative path of the node's own SQLite database
     #[arg(long, env = "DMQ_DATA_DIR")]
     data_dir: Option<PathBuf>,
+    /// Database of the node: `sqlite:path` or `postgres://...`. Overrides `services.json`
+    #[arg(long, env = "DMQ_DATABASE", value_name = "DATABASE", hide_env_values = true)]
+    node_database: Option<String>,
 }
 
 impl ResetTermArgs {
     async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
+        if self.ids.len() > 1 && self.location.node_database.is_some() {
+            return Err(Failure::usage(
+                "--node-database or DMQ_DATABASE names the database of one node; specify only one --id",
+            ));
+        }
         for id in self.ids {
-            let options = stopped_node(connection, id, self.data_dir.clone());
+            let options = stopped_node(connection, id, &self.location);
             let reset = metadata_node::reset_term(&options, self.term).await;
             let reset = reset.map_err(|error| database_failure(id, &error))?;
             say!("node {id}: changed the term from {} to {}", reset.from, reset.to);
@@ -91,15 +106,15 @@ impl ResetTermArgs {
 pub(super) fn stopped_node(
     connection: &ConnectionArgs,
     id: NodeId,
-    data_dir: Option<PathBuf>,
+    location: &DatabaseLocation,
 ) -> metadata_node::Options {
     metadata_node::Options {
         id,
         services: connection.services.clone().unwrap_or_else(|| DEFAULT_FILE.into()),
         host: None,
         port: None,
-        database: None,
-        data_dir,
+        database: location.node_database.clone(),
+        data_dir: location.data_dir.clone(),
         allowed_hosts: Vec::new(),
     }
 }

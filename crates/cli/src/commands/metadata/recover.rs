@@ -24,7 +24,7 @@ use settings::broker_config::LOG_CLEANUP_PAUSED;
 use crate::{
     commands::{
         backup::StorageArgs,
-        raft::{QuorumView, database_failure, stopped_node},
+        raft::{DatabaseLocation, QuorumView, database_failure, stopped_node},
     },
     connection::ConnectionArgs,
     exit::{Exit, Failure},
@@ -43,9 +43,8 @@ pub(crate) struct RecoverArgs {
     /// any id used before
     #[arg(long, value_name = "ID")]
     id: NodeId,
-    /// Base directory for relative SQLite paths
-    #[arg(long, env = "DMQ_DATA_DIR")]
-    data_dir: Option<PathBuf>,
+    #[command(flatten)]
+    location: DatabaseLocation,
     /// Database of a stopped node from the previous quorum, such as 2=sqlite:/data/raft-2.db; can
     /// be repeated
     #[arg(long = "database", value_name = "ID=DATABASE")]
@@ -191,7 +190,7 @@ impl RecoverArgs {
         if self.dry_run {
             return Ok(());
         }
-        let options = stopped_node(connection, self.id, self.data_dir);
+        let options = stopped_node(connection, self.id, &self.location);
         let created = metadata_node::create_quorum(&options, recovered.state, survivors.keys, survivors.term);
         created.await.map_err(|error| database_failure(self.id, &error))?;
         say!("created the database of node {}; start this node now, and add the others to it", self.id);

@@ -179,6 +179,7 @@ async fn the_metadata_is_recovered_from_a_broker() {
     let refused = shell.run(&["metadata", "recover", "--id", second]).await;
     assert!(refused.exit == 3 && refused.stderr.contains("a second quorum"), "{}", refused.stderr);
     run(&shell, &["metadata", "recover", "--id", first, "--dry-run"]).await;
+    check_database_variable(&mut cluster, first, second).await;
     let recovered = run(&shell, &["metadata", "recover", "--id", first]).await;
     // Even a running broker may have missed the last changes.
     assert!(recovered.stderr.contains("are paused"), "{}", recovered.stderr);
@@ -426,4 +427,14 @@ async fn a_forgotten_switch_back_repeats_no_records() {
     own.cluster.client().call(&api::alter_topic("orders", &more)).await.unwrap();
     let ended = tokio::time::timeout(DEADLINE, command.wait_with_output()).await;
     assert_eq!(ended.expect("the new partition is noticed").unwrap().status.code(), Some(1));
+}
+
+/// Commands for stopped nodes use the same database as a node with this environment.
+async fn check_database_variable(cluster: &mut Cluster, first: &str, second: &str) {
+    let variables = vec![("DMQ_DATABASE".to_owned(), "sqlite:other.db".to_owned())];
+    let shell = Shell::new(cluster).with_variables(variables);
+    run(&shell, &["metadata", "recover", "--id", first, "--data-dir", "."]).await;
+    assert!(shell.directory().join("other.db").exists());
+    let refused = shell.run(&["raft", "reset-term", "--id", first, "--id", second]).await;
+    assert!(refused.exit == 2 && refused.stderr.contains("only one --id"), "{}", refused.stderr);
 }
