@@ -200,9 +200,8 @@ impl Services {
         metadata: &PartitionMetadata,
     ) -> replica::ReplicaSettings {
         let ms = |time: Duration| i64::try_from(clock::as_ms(time)).unwrap_or(i64::MAX);
-        let replicas = metadata.partition.settled_replicas();
         replica::ReplicaSettings {
-            min_insync_replicas: config.min_insync_replicas(replicas),
+            min_insync_replicas: metadata.partition.min_isr(config.min_insync),
             replica_lag_time_max_ms: ms(self.settings.replica_lag_time_max),
             session_timeout_ms: ms(self.settings.session_timeout),
             committed_may_be_lost: config.unclean_leader_election_enable

@@ -8,7 +8,7 @@ use sim::{SimCluster, Stopwatch, eventually, scenario, sleep_ms};
 
 use crate::support::{
     kafka::{Client, batch, produce_batch},
-    metadata::{PUSH_MS, create_topic},
+    metadata::{PUSH_MS, create_topic, start_reassignment},
 };
 
 const BYTES_PER_SECOND: usize = 2 << 20;
@@ -59,4 +59,20 @@ fn a_leader_sends_at_the_configured_rate_without_delaying_producers() {
 #[test]
 fn a_follower_fetches_at_the_configured_rate_without_delaying_producers() {
     scenario(async |cluster| catch_up(cluster, "follower").await);
+}
+
+#[test]
+fn replicas_that_a_move_adds_do_not_raise_the_minimum_isr() {
+    scenario(async |cluster| {
+        cluster.start_brokers(&[101, 102], &[]).await;
+        create_topic(cluster, "orders", 1, &[101]).await;
+        let configs = [("min.insync.replicas".to_owned(), Some("2".to_owned()))].into();
+        cluster.call(api::alter_topic("orders", &AlterTopicRequest { configs, ..Default::default() })).await;
+        cluster.isolate(102).await;
+        start_reassignment(cluster, "orders", &[102]).await;
+        sleep_ms(PUSH_MS).await;
+        let mut client = Client::at(&cluster.kafka_address(101)).await;
+        assert_eq!(produce_batch(&mut client, batch(&["a"])).await.error_code, ErrorCode::NONE);
+        assert!(cluster.call(api::topic("orders")).await.partitions[0].reassignment.is_some());
+    });
 }

@@ -46,8 +46,8 @@ pub(crate) async fn add_partitions(cluster: &SimCluster, name: &str, partitions:
     cluster.call(api::alter_topic(name, &request)).await;
 }
 
-/// Moves partition 0 of a topic to these brokers, and waits until all of them are in the ISR.
-pub(crate) async fn reassign(cluster: &SimCluster, name: &str, replicas: &[i32]) {
+/// Starts to move partition 0 of a topic to these brokers.
+pub(crate) async fn start_reassignment(cluster: &SimCluster, name: &str, replicas: &[i32]) {
     let target = ReassignmentRequest {
         topic_name: TopicName::new(name).unwrap(),
         partition: PartitionId(0),
@@ -56,6 +56,11 @@ pub(crate) async fn reassign(cluster: &SimCluster, name: &str, replicas: &[i32])
     cluster
         .call(api::reassign_partitions(&ReassignRequest { reassignments: vec![target], dry_run: false }))
         .await;
+}
+
+/// Moves partition 0 of a topic to these brokers, and waits until all of them are in the ISR.
+pub(crate) async fn reassign(cluster: &SimCluster, name: &str, replicas: &[i32]) {
+    start_reassignment(cluster, name, replicas).await;
     eventually("the move is complete", async || {
         let partition = cluster.call(api::topic(name)).await.partitions.remove(0);
         partition.replicas == broker_ids(replicas) && partition.isr.len() == replicas.len()
