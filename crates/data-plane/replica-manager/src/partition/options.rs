@@ -57,7 +57,10 @@ pub(super) fn log_options(config: &TopicConfig, tail_bytes: usize) -> LogOptions
 pub(super) fn record_check(config: &TopicConfig) -> RecordCheck {
     if config.cleanup_policy.compact {
         RecordCheck::Keys
-    } else if config.max_decompressed_message_bytes.is_some() {
+    } else if config.max_decompressed_message_bytes.is_some()
+        || config.message_timestamp_before_max_ms < i64::MAX
+    {
+        // The header has only the newest timestamp.
         RecordCheck::Records
     } else {
         RecordCheck::Header
@@ -113,6 +116,15 @@ mod tests {
 
     fn config(settings: &[(&str, &str)]) -> TopicConfig {
         TopicConfig::new(&settings.iter().map(|(name, value)| ((*name).into(), (*value).into())).collect())
+    }
+
+    #[test]
+    fn a_lower_bound_for_timestamps_applies_to_each_record() {
+        assert_eq!(record_check(&config(&[])), RecordCheck::Header);
+        assert_eq!(
+            record_check(&config(&[("message.timestamp.before.max.ms", "1000")])),
+            RecordCheck::Records
+        );
     }
 
     #[test]
