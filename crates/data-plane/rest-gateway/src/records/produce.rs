@@ -127,10 +127,12 @@ pub(super) fn idempotency_key(request_headers: &HeaderMap) -> Result<Option<Uuid
     })
 }
 
-/// Returns the results. If no record was written, the whole response is a problem.
+/// Returns the results. If no record was written, the whole response is a problem. An unknown
+/// outcome takes precedence, because other problems mean that a retry is safe.
 fn respond(outcomes: Vec<RecordOutcome>) -> Result<Response, ProblemResponse> {
     let is_written = |outcome: &RecordOutcome| matches!(outcome, RecordOutcome::Written(_));
-    match outcomes.first() {
+    let is_unknown = |outcome: &&RecordOutcome| matches!(outcome, RecordOutcome::Problem { problem } if problem.code == ErrorCode::CommitUnknown);
+    match outcomes.iter().find(is_unknown).or_else(|| outcomes.first()) {
         Some(RecordOutcome::Problem { problem }) if !outcomes.iter().any(is_written) => {
             let listed: Vec<_> = outcomes.iter().take(DESCRIBED_PROBLEMS_MAX).collect();
             let outcomes = serde_json::to_value(listed).unwrap_or_default();
@@ -237,6 +239,13 @@ impl PendingRecord {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_unknown_outcome_determines_the_status_of_a_failed_request() {
+        let failed = |code| RecordOutcome::Problem { problem: Box::new(Problem::new(code, "")) };
+        let outcomes = vec![failed(ErrorCode::LeaderNotAvailable), failed(ErrorCode::CommitUnknown)];
+        assert_eq!(respond(outcomes).into_response().status(), 504);
+    }
 
     #[test]
     fn only_the_first_problems_of_a_request_have_a_description() {
