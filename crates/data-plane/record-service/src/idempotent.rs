@@ -129,10 +129,14 @@ async fn write_within(
         let base = written.get(&partition).cloned().unwrap_or(Ok(Offset(0)))?;
         Ok(WrittenRecord { partition, offset: Some(base + index), timestamp: None })
     };
+    let keeps_timestamps = !gateway.partitions.services().config().has_log_append_time(topic);
     let outcomes = positions.into_iter().zip(records).map(|(position, record)| match outcome(position) {
         // A record without its own timestamp keeps the time of the first attempt, which this broker
         // may not know.
-        Ok(written) => RecordOutcome::Written(WrittenRecord { timestamp: record.timestamp, ..written }),
+        Ok(written) => RecordOutcome::Written(WrittenRecord {
+            timestamp: record.timestamp.filter(|_| keeps_timestamps),
+            ..written
+        }),
         Err(problem) => RecordOutcome::Problem { problem: Box::new(of_outcomes.apply(problem)) },
     });
     outcomes.collect()

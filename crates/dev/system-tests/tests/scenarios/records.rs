@@ -424,4 +424,8 @@ async fn a_response_has_no_timestamp_that_the_leader_replaces() {
     run(&shell, &["cluster", "config", "-c", "log.message.timestamp.type=LogAppendTime"]).await;
     let is_omitted = async || timestamp().await == Some(Value::Null);
     wait_until("the topic inherits the setting", DEADLINE, is_omitted).await;
+    let request = rest.http.post(rest.url(0, "stamped/records")).json(&body);
+    let response = request.header("idempotency-key", uuid::Uuid::new_v4().to_string()).send().await;
+    let (status, written) = status_and_body(response.unwrap()).await;
+    assert_eq!((status, &written[0]["timestamp"]), (StatusCode::OK, &Value::Null));
 }
