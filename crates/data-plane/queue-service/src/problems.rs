@@ -95,16 +95,27 @@ pub const TIMES_MS: RangeInclusive<i64> = 100_000_000_000..=10_000_000_000_000;
 /// Checks the id of a job or the name of a schedule.
 pub fn check_id(field: &str, id: &str) -> Result<(), Problem> {
     // `.` and `..` cannot appear as path segments, even if they are percent-encoded.
-    if (1..=JOB_ID_BYTES_MAX).contains(&id.len()) && !matches!(id, "." | "..") {
-        return Ok(());
+    if !(1..=JOB_ID_BYTES_MAX).contains(&id.len()) || matches!(id, "." | "..") {
+        let detail =
+            format!("`{field}` must be 1 to {JOB_ID_BYTES_MAX} bytes long, and must not be `.` or `..`");
+        return Err(invalid(field, detail));
     }
-    let detail = format!("`{field}` must be 1 to {JOB_ID_BYTES_MAX} bytes long, and must not be `.` or `..`");
-    Err(invalid(field, detail))
+    // Workers pass the id in an environment variable.
+    if id.contains('\0') {
+        return Err(invalid(field, format!("`{field}` must not contain a zero byte")));
+    }
+    Ok(())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_id_fits_into_a_path_and_an_environment_variable() {
+        assert!(check_id("id", "a/b c").is_ok());
+        assert!(["", "..", "a\0b"].into_iter().all(|id| check_id("id", id).is_err()));
+    }
 
     #[test]
     fn a_problem_names_the_missing_job_or_schedule() {
