@@ -528,6 +528,7 @@ impl Render for ExpiryReport {
         }
         if let Some(id) = &self.running_backup {
             writeln!(out, "backup {id} is being created; run the command again later to free the space")?;
+            writeln!(out, "if it was interrupted, delete the object `running/{id}` first")?;
         }
         Ok(())
     }

@@ -160,9 +160,12 @@ async fn no_flipped_bit_changes_the_meaning_of_a_manifest() {
 }
 
 #[tokio::test]
-async fn a_quick_verification_checks_the_key() {
+async fn a_wrong_key_is_an_error_and_not_damage() {
     let (storage, key, manifest) = new_backup().await;
-    for (key, problems) in [(key, 0), (MetadataKey::parse(&"1f".repeat(32)).unwrap(), 1)] {
-        assert_eq!(verify(&storage, &manifest, Some(&key), true).await.unwrap().damage.len(), problems);
+    let wrong = MetadataKey::parse(&"1f".repeat(32)).unwrap();
+    for quick in [false, true] {
+        assert!(verify(&storage, &manifest, Some(&key), quick).await.unwrap().damage.is_empty());
+        let refused = verify(&storage, &manifest, Some(&wrong), quick).await.err().unwrap();
+        assert_eq!(refused.to_string(), "the key does not match the backup");
     }
 }
