@@ -362,7 +362,8 @@ impl Drill {
         run.shows_outages = options.shows_outages;
         let result = self.execute(options, &mut run).await;
         // Acknowledged writes are checked even if the drill ended early.
-        let finished = run.finish(result.is_ok()).await;
+        let is_passed = result.is_ok() && run.observations.count_violations() == violations;
+        let finished = run.finish(is_passed).await;
         let result = result.and(finished);
         let history = observations.record_history.take();
         if let Some(history) = history

@@ -24,6 +24,7 @@ use crate::{
 #[derive(Debug, Subcommand)]
 pub(crate) enum DrillCommand {
     /// List drills
+    #[command(visible_alias = "ls")]
     List,
     /// Run a drill. Exit code 0: passed; 6: a guarantee was violated or the cluster did not recover
     Run(RunArgs),
@@ -115,6 +116,10 @@ impl RunArgs {
             return Err(Failure::failed("the drill was interrupted and has no verdict"));
         };
         let is_passed = report.verdict == Verdict::Pass;
+        // A failed step can leave a process stopped or paused.
+        if !is_passed && let Err(error) = cluster.repair().await {
+            say!("cannot start and resume all processes: {error}");
+        }
         record(&cluster, if is_passed { DrillResult::Passed } else { DrillResult::Failed }).await;
         report.failover = report.failover.filter(|_| self.record_times);
         connection.output.emit(&report)?;
