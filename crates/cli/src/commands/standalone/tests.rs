@@ -100,6 +100,8 @@ fn variables_become_settings_or_are_reported() {
         ["log.cleanup.policy=compact,delete", "min.insync.replicas=1"]
     );
     assert_eq!(config.ignored, ["KAFKA_HEAP_OPTS"]);
+    let one_item = translate("KAFKA_LOG_CLEANUP_POLICY=compact").unwrap();
+    assert_eq!(pairs(&one_item.stored_settings), ["log.cleanup.policy=compact"]);
     let both = translate("KAFKA_LOG_RETENTION_HOURS=1 KAFKA_LOG_RETENTION_MS=5000").unwrap();
     assert_eq!(both.start_settings["log.retention.ms"], "5000");
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use common::{BrokerId, ClusterId, Endpoint, endpoint::is_loopback};
 use settings::{
-    Configs,
+    Configs, ValueKind,
     broker_config::{self, UpdateMode},
     services_json::ListenerEntry,
 };
@@ -82,11 +82,18 @@ impl StandaloneConfig {
             log_dirs.push(directory);
         }
         let rack = variables.take("KAFKA_BROKER_RACK");
-        // `DMQ_SET` separates settings by commas, so it cannot contain a list.
+        // `DMQ_SET` separates settings by commas, so it cannot contain a list. A list with one item is
+        // stored as well, because it must replace the stored list of an earlier start.
         let (stored_settings, start_settings) =
             settings(&mut variables)?.into_iter().partition(|(name, value)| {
-                let mode = broker_config::setting(name).map(|it| it.update_mode);
-                mode == Some(UpdateMode::ClusterWide) || value.contains(',')
+                let is_stored = broker_config::setting(name).is_some_and(|it| match it.update_mode {
+                    UpdateMode::ClusterWide => true,
+                    UpdateMode::PerBroker => {
+                        matches!(it.setting.kind, ValueKind::ListOf(_) | ValueKind::Names)
+                    }
+                    UpdateMode::ReadOnly | UpdateMode::SingleBroker => false,
+                });
+                is_stored || value.contains(',')
             });
         Ok(Self {
             cluster_id: ClusterId(cluster_id.unwrap_or_else(|| "dmq-standalone".to_owned())),
