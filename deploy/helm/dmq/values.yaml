@@ -26,6 +26,7 @@ broker:
   # The ids start at 101. Drain the last brokers before you lower the number.
   replicas: 3
   # Settings by their Kafka names, such as `num.partitions: 6`. A change restarts the brokers.
+  # Settings of the whole cluster, such as `min.insync.replicas`, belong in `clusterFile`.
   settings: {}
   # The rack of a broker is the first of these that exists: the label topology.kubernetes.io/zone
   # of its pod, its entry in `racks` (such as `"101": zone-a`), and `rack`.

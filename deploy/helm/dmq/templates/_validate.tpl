@@ -46,6 +46,17 @@
   {{- end -}}
 {{- end -}}
 
+{{- $notAtStart := list
+  "auto.balance.enable" "clock.jump.pause.ms" "cordoned.log.dirs" "min.insync.replicas"
+  "errors.deadletterqueue.auto.create.topics.enable" "errors.deadletterqueue.topic.name.prefix"
+  "log.cleanup.paused" "log.deletion.retention.ms" "log.flush.policy" "log.remote.storage.enable"
+  "unclean.leader.election.enable" -}}
+{{- range keys ($values.broker.settings | default dict) | sortAlpha -}}
+  {{- if or (has . $notAtStart) (regexMatch `^group\.(consumer|share|streams)\.(min|max)\..*\.(ms|limit|locks|replicas)$` .) -}}
+    {{- $errors = append $errors (printf "`broker.settings` contains %s, which a broker refuses at its start. Set it in `clusterFile.content`, or with `dmq cluster config`." .) -}}
+  {{- end -}}
+{{- end -}}
+
 {{- if and $values.security.oidc (not $values.security.enabled) -}}
   {{- $errors = append $errors "`security.oidc` has no effect while `security.enabled` is false. Enable security." -}}
 {{- end -}}

@@ -266,6 +266,20 @@ fn pods_restart_for_their_settings_but_not_for_more_brokers_with_helm() {
 }
 
 #[test]
+fn the_chart_refuses_exactly_the_settings_that_a_broker_refuses_with_helm() {
+    use settings::broker_config::{UpdateMode, settings};
+    let assignment = |name: &str| format!("broker.settings.{}=1", name.replace('.', "\\."));
+    let values: Vec<String> = settings().iter().map(|it| assignment(it.setting.name)).collect();
+    let output = template(&deploy("helm/dmq"), &values.join(","));
+    let error = String::from_utf8_lossy(&output.stderr);
+    for known in settings() {
+        let name = known.setting.name;
+        let is_refused = matches!(known.update_mode, UpdateMode::ClusterWide | UpdateMode::SingleBroker);
+        assert_eq!(error.contains(&format!("contains {name},")), is_refused, "{name}: {error}");
+    }
+}
+
+#[test]
 fn unsafe_values_are_refused_with_a_reason_with_helm() {
     let cases = [
         ("metadata.replicas=4", "`metadata.replicas` is 4, which tolerates no more failures than 3"),
