@@ -8,6 +8,17 @@ use crate::{
     termination_log,
 };
 
+const WORKERS_MAX: usize = 64;
+
+fn configured_workers() -> Result<Option<usize>, String> {
+    let text = std::env::var("DMQ_WORKER_THREADS").ok().filter(|text| !text.is_empty());
+    let parse = |text: String| {
+        let workers = text.parse().ok().filter(|workers| (1..=WORKERS_MAX).contains(workers));
+        workers.ok_or_else(|| format!("DMQ_WORKER_THREADS is `{text}`; it must be from 1 to {WORKERS_MAX}"))
+    };
+    text.map(parse).transpose()
+}
+
 /// Runs `main` to completion on a runtime with `worker_threads` threads. The `DMQ_WORKER_THREADS`
 /// environment variable overrides that number.
 ///
@@ -16,14 +27,14 @@ use crate::{
 ///
 /// # Errors
 /// Returns an error if the system cannot provide threads or an event queue, or if
-/// `DMQ_MEMORY_LIMIT_BYTES` or `DMQ_CPU_PACING` is invalid.
+/// `DMQ_MEMORY_LIMIT_BYTES`, `DMQ_CPU_PACING` or `DMQ_WORKER_THREADS` is invalid.
 pub fn block_on<F: Future>(worker_threads: usize, main: F) -> std::io::Result<F::Output> {
     budget::configured_limit().map_err(std::io::Error::other)?;
     cpu::is_pacing_enabled().map_err(std::io::Error::other)?;
     open_files::raise_limit();
-    let workers = std::env::var("DMQ_WORKER_THREADS").ok().and_then(|value| value.parse().ok());
+    let workers = configured_workers().map_err(std::io::Error::other)?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(workers.unwrap_or(worker_threads).clamp(1, 64))
+        .worker_threads(workers.unwrap_or(worker_threads).clamp(1, WORKERS_MAX))
         .thread_name("dmq-worker")
         .enable_all()
         .build()?;
