@@ -8,7 +8,7 @@ use std::{
 
 use clap::ValueEnum;
 pub(crate) use explain::text::count;
-use serde::{Serialize, Serializer, ser::Error as _};
+use serde::Serialize;
 use unicode_width::UnicodeWidthStr as _;
 
 use crate::exit::Failure;
@@ -103,11 +103,6 @@ fn write_yaml(data: &dyn erased_serde::Serialize, out: &mut dyn Write) -> io::Re
         text = serde_saphyr::to_string(&common::JsonTree::of(&data)?).map_err(io::Error::other)?;
     }
     writeln!(out, "{}", text.strip_suffix('\n').unwrap_or(&text))
-}
-
-/// Serializes data via `serde_json::Value`, because YAML cannot embed raw JSON.
-pub(crate) fn as_value<T: Serialize, S: Serializer>(data: &T, serializer: S) -> Result<S::Ok, S::Error> {
-    common::JsonTree::of(data).map_err(S::Error::custom)?.serialize(serializer)
 }
 
 /// Converts the result of writing to standard output. A closed pipe is ignored, because the reader

@@ -25,7 +25,7 @@ use crate::{
     },
     connection::ConnectionArgs,
     exit::Failure,
-    output::{Render, Table, as_value, count, or_dash, say},
+    output::{Render, Table, count, or_dash, say},
 };
 
 /// Commands for dead letters.
@@ -186,7 +186,7 @@ fn json(data: Option<&JsonBytes>) -> String {
 /// A table of dead letters.
 #[derive(Serialize)]
 #[serde(transparent)]
-struct LetterList<'a>(#[serde(serialize_with = "as_value")] &'a DeadLetters);
+struct LetterList<'a>(&'a DeadLetters);
 
 impl Render for LetterList<'_> {
     fn render(&self, out: &mut dyn Write) -> io::Result<()> {
@@ -213,7 +213,7 @@ impl Render for LetterList<'_> {
 /// A dead letter with its record.
 #[derive(Serialize)]
 #[serde(transparent)]
-struct LetterView<'a>(#[serde(serialize_with = "as_value")] &'a DeadLetter);
+struct LetterView<'a>(&'a DeadLetter);
 
 impl Render for LetterView<'_> {
     fn render(&self, out: &mut dyn Write) -> io::Result<()> {

@@ -10,7 +10,7 @@ use serde::Serialize;
 
 use crate::{
     commands::{shared::time::utc_or_number, summary},
-    output::{Render, Table, as_value, count, highlighted, or_dash},
+    output::{Render, Table, count, highlighted, or_dash},
 };
 
 /// Queues with the number of jobs in each state.
@@ -58,7 +58,7 @@ fn write_pause(out: &mut dyn Write, name: &str, reason: Option<&str>) -> io::Res
 
 /// The jobs of a queue.
 #[derive(Serialize)]
-pub(super) struct JobTable(#[serde(serialize_with = "as_value")] pub(super) JobList);
+pub(super) struct JobTable(pub(super) JobList);
 
 impl Render for JobTable {
     fn render(&self, out: &mut dyn Write) -> io::Result<()> {
@@ -83,7 +83,7 @@ impl Render for JobTable {
 
 /// One job.
 #[derive(Serialize)]
-pub(super) struct JobView(#[serde(serialize_with = "as_value")] pub(super) JobInfo);
+pub(super) struct JobView(pub(super) JobInfo);
 
 impl Render for JobView {
     fn render(&self, out: &mut dyn Write) -> io::Result<()> {
@@ -114,7 +114,7 @@ impl Render for JobStatus {
 
 /// Jobs that were taken, with their lease.
 #[derive(Serialize)]
-pub(super) struct TakenJobs(#[serde(serialize_with = "as_value")] pub(super) TakeResponse);
+pub(super) struct TakenJobs(pub(super) TakeResponse);
 
 impl Render for TakenJobs {
     fn render(&self, out: &mut dyn Write) -> io::Result<()> {
