@@ -100,6 +100,7 @@ pub(crate) enum AclCommand {
     /// Allow a single operation. Use `dmq allow` for common combinations
     Add(SingleAclArgs),
     /// Remove a single ACL. `dmq allow --remove` removes the combinations
+    #[command(visible_alias = "rm")]
     Remove(SingleAclArgs),
     /// Show which requests would be refused if `security.authorization` were `enforce`
     ///

@@ -113,6 +113,11 @@ impl FailArgs {
             dead: self.dead,
         };
         let failed = call(connection, queues::fail(&self.queue, &request)).await?;
+        if failed.is_empty() && lost.is_empty() {
+            return Err(Failure::failed(
+                "the lease holds no jobs; it is unknown, has expired or was already used",
+            ));
+        }
         lost.retain(|id| failed.iter().all(|job| job.id != *id));
         connection.output.emit(&FailedJobs(failed))?;
         check_held(&self.queue, &lost)

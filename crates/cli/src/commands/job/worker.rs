@@ -230,7 +230,11 @@ impl Worker<'_> {
                 self.call(queues::fail(queue, &request), Duration::ZERO, deadline).await.map(drop)
             }
             AttemptEnd::Stopped => {
-                say!("job `{id}` was stopped, and returns to the queue");
+                if job.attempt < job.max_attempts {
+                    say!("job `{id}` was stopped, and returns to the queue");
+                } else {
+                    say!("job `{id}` was stopped in its last attempt, and is dead");
+                }
                 self.call(ack(Some(Vec::new()), true), Duration::ZERO, deadline).await.map(drop)
             }
             AttemptEnd::NotStarted => {

@@ -288,7 +288,7 @@ impl ProduceCommand {
         let option =
             option.or_else(|| by_key.and_then(|(it, key)| it.partition_of(key, placement.partitions)));
         match record.partition {
-            Some(_) if record.is_exported && option.is_some() => option,
+            Some(_) if self.partition.is_some() || (record.is_exported && option.is_some()) => option,
             Some(source) if record.is_exported && !placement.has(source) => {
                 if !std::mem::replace(&mut placement.has_moved, true) {
                     say!(

@@ -53,6 +53,9 @@ fn check_topic(change: &Change, current: Option<&Configs>) -> Result<(), String>
     {
         return Err(format!("`partitions` is {partitions}; it must be 1 to {PARTITIONS_PER_TOPIC_MAX}"));
     }
+    if change.replication_factor == Some(0) {
+        return Err("`replicationFactor` is 0; the minimum is 1".to_owned());
+    }
     topic_config::validate(&settings_after(change, current)).map_err(|error| error.to_string())
 }
 
