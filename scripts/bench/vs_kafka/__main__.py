@@ -56,7 +56,7 @@ def compare(kafka, name, options, failures):
     """Yields the runs of a workload. A failure of one system does not prevent the other's runs."""
     workload = WORKLOADS[name]
     with Dmq(workload.environment()) as ours:
-        if kafka and workload.needs_grown_journal:
+        if workload.needs_grown_journal:
             grow_journal(ours)
         for cluster in ([kafka, ours] if kafka and workload.with_kafka else [ours]) * options.runs:
             try:
