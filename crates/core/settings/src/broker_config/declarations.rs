@@ -219,7 +219,7 @@ settings! {
         long(0), LONG_MAX,
         "Maximum bytes per second that this broker sends to throttled replicas outside the ISR.";
     ReadOnly "log.cache.bytes" LOG_CACHE_BYTES: usize = int(0), "67108864",
-        "Memory for the most recent batches of all partitions, in bytes.";
+        "Memory for the most recent batches of all partitions, in bytes. A memory limit lowers the default.";
     PerBroker "log.cleaner.backoff.ms" LOG_CLEANER_BACKOFF_MS: Duration = long(0), "15000",
         "Pause between two searches for logs to compact.";
     PerBroker "log.cleaner.dedupe.buffer.size" LOG_CLEANER_DEDUPE_BUFFER_SIZE: usize =
@@ -251,11 +251,11 @@ settings! {
         long(0), "120000",
         "Minimum time before another fetch session can replace this one.";
     ReadOnly "num.flush.threads" NUM_FLUSH_THREADS: usize = int(1), "4",
-        "Number of threads that sync logs to disk.";
+        "Number of threads that sync logs to disk. Never more than 64.";
     PerBroker "num.partitions" NUM_PARTITIONS: i32 = int(1), "1",
         "Default number of partitions for new topics.";
     ReadOnly "num.recovery.threads.per.data.dir" NUM_RECOVERY_THREADS_PER_DATA_DIR: usize = int(1), "4",
-        "Number of logs that are opened at the same time.";
+        "Number of logs that are opened at the same time. Never more than 64.";
     PerBroker "offset.metadata.max.bytes" OFFSET_METADATA_MAX_BYTES: usize = int(0), "4096",
         "Maximum size of the metadata that a client commits with an offset, in bytes. Never more than 32767.";
     PerBroker "offsets.commit.timeout.ms" OFFSETS_COMMIT_TIMEOUT_MS: Duration = int(1), "5000",
