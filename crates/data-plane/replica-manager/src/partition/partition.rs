@@ -6,7 +6,7 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, TryLockError},
 };
 
-use commit_log::{Log, LogError, LogFiles};
+use commit_log::{Log, LogError, LogFiles, LogOptions};
 use common::{LeaderEpoch, Offset, PartitionId, TopicId, TopicName};
 use replica::{Effects, IsrProposal, IsrResult, Replica, RoleChange};
 use tokio::{
@@ -26,7 +26,7 @@ use super::{
         watchers::{ChangedPartitions, EventMark, Watch, Watchers},
     },
     state::{DesiredState, LogView, PartitionState, Running, Stage},
-    tier::{copy::TierProgress, guard::DeletionGuard},
+    tier::{copy::TierProgress, guard::DeletionGuard, range::TierRange},
 };
 
 /// Memory for the latest batches of a log that was just opened, in bytes. The maintenance task
@@ -160,7 +160,13 @@ impl Partition {
         if matches!(self.lock().stage, Stage::Running(_) | Stage::Removed) {
             return;
         }
-        let options = log_options(&self.lock().desired.config, TAIL_BYTES);
+        let options = {
+            let desired = &self.lock().desired;
+            // With tiers, each replica has its own start.
+            let can_refetch_start =
+                desired.metadata.partition.replicas.len() > 1 && !TierRange::of(desired).is_used();
+            LogOptions { can_refetch_start, ..log_options(&desired.config, TAIL_BYTES) }
+        };
         let (files, known) = (Arc::clone(&self.services.files), std::mem::take(&mut self.lock().files));
         let opened =
             self.services.journals.link(dir).map_err(LogError::from).and_then(

@@ -10,7 +10,7 @@ use kafka_wire::{
     ErrorCode,
     messages::{
         FetchRequest,
-        fetch::{FetchPartition, FetchTopic},
+        fetch::{FetchPartition, FetchTopic, PartitionData},
     },
 };
 use record_batch::{Batch, BatchError};
@@ -124,19 +124,38 @@ impl Repairer {
         partition: &Arc<Partition>,
         range: Range<Offset>,
     ) -> Result<(), RepairError> {
-        let (part, records) = self.fetch(source, partition, range).await?;
+        let (part, records) = match self.fetch(source, partition, range).await {
+            // This is also a follower's response to an offset before its log start.
+            Err(error @ RepairError::Refused(_, ErrorCode::NOT_LEADER_OR_FOLLOWER)) => {
+                return if self.adopt_log_start(source, partition).await? { Ok(()) } else { Err(error) };
+            }
+            fetched => fetched?,
+        };
         let partition = Arc::clone(partition);
         blocking::run(move || partition.fill(part, records)).await?;
         Ok(())
     }
 
-    /// Returns the records of `source` in the first part of `range`, and the offsets of that part.
-    async fn fetch(
+    /// Skips the missing offsets that `source` has deleted. Returns whether there were any.
+    async fn adopt_log_start(
+        &self,
+        source: BrokerId,
+        partition: &Arc<Partition>,
+    ) -> Result<bool, RepairError> {
+        // Only successful responses contain the start.
+        let Some(committed) = partition.high_watermark() else { return Ok(false) };
+        let start = Offset(self.read(source, partition, committed).await?.log_start_offset);
+        let partition = Arc::clone(partition);
+        Ok(blocking::run(move || partition.adopt_log_start(start)).await?)
+    }
+
+    /// Returns the successful response of `source` to a fetch at this offset.
+    async fn read(
         &self,
         source: BrokerId,
         partition: &Partition,
-        range: Range<Offset>,
-    ) -> Result<(Range<Offset>, Bytes), RepairError> {
+        from: Offset,
+    ) -> Result<PartitionData, RepairError> {
         let address = self.context.image.kafka_address_of(source).ok_or(RepairError::Alone)?;
         let address = Address::from(address);
         let options = ConnectionOptions {
@@ -146,12 +165,25 @@ impl Repairer {
             ..ConnectionOptions::default()
         };
         let connection = Connection::open(&address, &options).await?;
-        let response = connection.call(&request(partition, range.start)).await?;
+        let response = connection.call(&request(partition, from)).await?;
         let data = response.responses.into_iter().flat_map(|topic| topic.partitions).next();
         let data = data.ok_or(RepairError::Refused(source, response.error_code))?;
         if !data.error_code.is_none() {
             return Err(RepairError::Refused(source, data.error_code));
         }
+        Ok(data)
+    }
+
+    /// Returns the records of `source` in the first part of `range`, and the offsets of that part.
+    async fn fetch(
+        &self,
+        source: BrokerId,
+        partition: &Partition,
+        range: Range<Offset>,
+    ) -> Result<(Range<Offset>, Bytes), RepairError> {
+        // A deletion can end within the range.
+        let from = range.start.max(partition.local_start().unwrap_or_default());
+        let data = self.read(source, partition, from).await?;
         let records = data.records.bytes().cloned().unwrap_or_default();
         let first =
             first_batches(&records, &range).map_err(|error| RepairError::Unreadable(source, error))?;

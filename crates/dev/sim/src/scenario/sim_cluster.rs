@@ -254,6 +254,14 @@ impl SimCluster {
         .await;
     }
 
+    /// Deletes a file of a broker's logs. `file` is relative to the data directory.
+    pub async fn delete_log_file(&self, broker_id: u16, file: &'static str) {
+        self.fault(format!("{file} of {broker_id} is deleted"), move |simulation| {
+            broker(simulation, broker_id).delete_file(Path::new(file)).expect("the file exists");
+        })
+        .await;
+    }
+
     /// Destroys the records of a log or of the journal without a trace. `dir` is relative to the
     /// data directory.
     pub async fn erase_records(&self, broker_id: u16, dir: &'static str) {

@@ -242,6 +242,15 @@ impl BrokerServer {
         self.disk.damage(&disk.linked_file(&self.settings.data_dir.join(path))?, alter)
     }
 
+    /// Deletes a file of the logs.
+    ///
+    /// # Errors
+    /// Returns an error if the file does not exist.
+    pub(crate) fn delete_file(&self, path: &Path) -> io::Result<()> {
+        let disk = ObservedDisk { disk: self.disk.clone(), observer: self.observer.clone() };
+        commit_log::disk::Disk::remove(&self.disk, &disk.linked_file(&self.settings.data_dir.join(path))?)
+    }
+
     /// Erases the segments or journal files in a subdirectory of the data directory.
     ///
     /// # Errors

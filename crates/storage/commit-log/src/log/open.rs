@@ -215,7 +215,7 @@ impl LogRecovery {
             )?;
             self.snapshots.push(start);
         }
-        self.find_recovery_point(segment_files.keys().next().copied())?;
+        self.find_recovery_point(segment_files.keys().next().copied(), &options)?;
         self.prepare_replay(&mut segment_files)?;
         self.recover_segments(&segment_files)?;
         self.finish(options)
@@ -269,7 +269,7 @@ impl LogRecovery {
     }
 
     /// Finds the offset at which the scan must start, and the derived state at that offset.
-    fn find_recovery_point(&mut self, first: Option<Offset>) -> Result<(), LogError> {
+    fn find_recovery_point(&mut self, first: Option<Offset>, options: &LogOptions) -> Result<(), LogError> {
         self.report.clean = self.checkpoint.state == State::Clean;
         self.adopt_empty_checkpoint(first);
         if let Some(derived) = self.checkpoint.derived() {
@@ -284,7 +284,10 @@ impl LogRecovery {
         // Without a checkpoint, use the newest snapshot or begin at the first segment.
         let first = first.unwrap_or_default();
         self.checkpoint.recovery_point = first;
-        self.checkpoint.log_start = self.checkpoint.log_start.max(first);
+        // Earlier segments may be lost, too. Followers would delete theirs after a wrong guess.
+        if !options.can_refetch_start {
+            self.checkpoint.log_start = self.checkpoint.log_start.max(first);
+        }
         for base in self.snapshots.iter().rev().copied().filter(|base| *base >= first) {
             let path = self.dir.join(file_name(base, "snapshot"));
             if let Some(derived) = read_snapshot(&self.files, &path)? {

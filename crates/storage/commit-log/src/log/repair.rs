@@ -75,8 +75,9 @@ pub struct FilledRange {
 }
 
 impl FillJob {
-    /// Writes new segments. An error does not affect the log.
-    pub fn run(self) -> Result<FilledRange, LogError> {
+    /// Writes new segments. An error does not affect the log. After [`LogError::Damaged`], confirm
+    /// the results of [`find_damage`](Self::find_damage), or each further job fails again.
+    pub fn run(&self) -> Result<FilledRange, LogError> {
         self.context.check()?;
         let base = self.old.first().map_or(self.range.start, |old| old.base.min(self.range.start));
         let mut new = Vec::new();
@@ -98,7 +99,32 @@ impl FillJob {
             let dir = &self.context.dir;
             self.context.files.disk().sync_dir(dir).map_err(DiskError::during("sync", dir))?;
         }
-        Ok(FilledRange { truncations: self.truncations, range: self.range, old: self.old, new })
+        Ok(FilledRange {
+            truncations: self.truncations,
+            range: self.range.clone(),
+            old: self.old.clone(),
+            new,
+        })
+    }
+
+    /// Returns all damage in the existing batches that the job copies. Adjacent ranges are merged,
+    /// because a lost disk block contains many batches.
+    pub fn find_damage(&self) -> Result<Vec<Damage>, LogError> {
+        let mut all: Vec<Damage> = Vec::new();
+        for (old, ranges) in [(self.old.first(), &self.front), (self.old.last(), &self.back)] {
+            let Some(old) = old else { continue };
+            for range in ranges {
+                for damage in old.check_between(&self.context.files, range.start, range.end)? {
+                    match all.last_mut() {
+                        Some(last) if last.range.end == damage.range.start => {
+                            last.range.end = damage.range.end
+                        }
+                        _ => all.push(damage),
+                    }
+                }
+            }
+        }
+        Ok(all)
     }
 
     fn writer(&self, base: Offset) -> Result<SegmentWriter, DiskError> {
@@ -176,6 +202,14 @@ impl Log {
         let all_frames = self.segments.get(index).is_none_or(|segment| segment.has_valid_index(&self.files));
         if !all_frames {
             match self.rebuild_index(base) {
+                // A fill has failed, because it needs the index to copy the earlier batches.
+                Err(LogError::Damaged(damage))
+                    if range.start < damage.range.start
+                        && uncovered(&self.missing, damage.range.clone()).is_empty() =>
+                {
+                    let whole = base..damage.range.end;
+                    return Ok(vec![whole]);
+                }
                 Err(LogError::Damaged(damage)) => return Ok(vec![damage.range]),
                 result => result?,
             }

@@ -5,8 +5,9 @@ use std::{ops::Range, sync::Arc};
 use bytes::Bytes;
 use commit_log::{Damage, FillError, LogError};
 use common::Offset;
+use replica::Replica;
 
-use crate::partition::{Partition, PartitionError};
+use crate::partition::{Partition, PartitionError, state::Running, tier::range::TierRange};
 
 impl Partition {
     /// Handles damage found by a read. The range is checked again, and if the damage is confirmed,
@@ -61,6 +62,31 @@ impl Partition {
         missing.filter(|_| !compacted)
     }
 
+    /// Returns the first offset of the local log.
+    pub(crate) fn local_start(&self) -> Option<Offset> {
+        Some(self.lock().running().ok()?.log.log_start())
+    }
+
+    /// Moves a leader's log start towards that of a follower, but only across missing offsets. An
+    /// earlier leader has deleted their records. Returns whether it has moved. Blocks.
+    pub(crate) fn adopt_log_start(self: &Arc<Self>, start: Offset) -> Result<bool, PartitionError> {
+        let mut state = self.lock();
+        let is_tiered = TierRange::of(&state.desired).is_used();
+        let Running { log, replica: Replica::Leader(leader), .. } = state.running()? else {
+            return Ok(false);
+        };
+        let own = log.log_start();
+        let missing_end =
+            log.missing().first().filter(|first| first.start <= own).map_or(own, |first| first.end);
+        let start = start.min(missing_end).min(leader.high_watermark());
+        if is_tiered || start <= own {
+            return Ok(false);
+        }
+        let job = log.plan_log_start(start);
+        drop(state);
+        self.advance_log_start(job).map(|_| true)
+    }
+
     /// Restores missing records. `records` are all records that another replica has in `range`.
     /// Returns whether they were added to the log. Blocks.
     ///
@@ -71,7 +97,12 @@ impl Partition {
         let mut state = self.lock();
         let job = state.running()?.log.plan_fill(range.clone(), records).map_err(refused)?;
         drop(state);
-        let filled = job.run()?;
+        let filled = job.run();
+        if let Err(LogError::Damaged(_)) = filled {
+            // A read stops at the first damaged batch, but the job copies the whole segment.
+            job.find_damage()?.iter().for_each(|damage| self.report_damage(damage));
+        }
+        let filled = filled?;
         let mut state = self.lock();
         let is_restored = state.running()?.log.install_filled(filled)?;
         drop(state);
