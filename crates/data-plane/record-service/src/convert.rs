@@ -133,7 +133,7 @@ fn add(
 ) -> Result<bool, BatchError> {
     let mut records = batch.stream(DECOMPRESSED_BYTES_MAX)?.with_record_bytes_max(RECORD_BYTES_MAX);
     records.skip_to(request.from)?;
-    while records.peek().is_some() {
+    while records.peek().transpose()?.is_some() {
         if page.records.len() == request.records_max || *bytes > PAGE_BYTES.min(buffer_bytes_max() / 4) {
             return Ok(false);
         }
@@ -300,6 +300,19 @@ mod tests {
         assert_eq!(page(&pieces, 0), Ok((1, 1)), "the page contains the records before it");
         assert_eq!(page(&pieces, 1), Err((true, 2)));
         assert_eq!(page(&pieces, 2), Ok((2, 4)));
+    }
+
+    #[test]
+    fn an_invalid_record_in_the_middle_of_a_batch_is_not_skipped() {
+        let mut builder = BatchBuilder::default();
+        builder.record(0, None, None).record(0, None, None).record(0, None, None);
+        let mut bytes = builder.build(Offset(0)).unwrap();
+        // Each record has 7 bytes. The fourth is its offset delta, which becomes 63.
+        let second_delta = bytes.len() - 2 * 7 + 3;
+        bytes[second_delta] = 126;
+        let pieces = [bytes.into(), batch(3, &[1])];
+        assert_eq!(page(&pieces, 0), Ok((1, 1)));
+        assert_eq!(page(&pieces, 1), Err((false, 3)));
     }
 
     #[test]
