@@ -193,7 +193,10 @@ impl Letter {
         for field in [&mut origin.topic, &mut origin.message] {
             *field = field.chars().take(ORIGIN_CHARS_MAX).collect();
         }
-        record.headers.retain(|header| !DeadLetterOrigin::is_header(&header.key));
+        // Earlier headers with these names belong to the record, which can be a dead letter itself.
+        let first = record.headers.iter().rposition(|header| header.key == DeadLetterOrigin::TOPIC_HEADER)?;
+        let added = record.headers.split_off(first);
+        record.headers.extend(added.into_iter().filter(|header| !DeadLetterOrigin::is_header(&header.key)));
         record.headers.shrink_to_fit();
         let position = LetterPosition { partition: record.partition, offset: record.offset };
         Some(Self { position, origin, record, large_bytes: None })

@@ -94,9 +94,19 @@ pub(crate) async fn poll(
     drop(received);
     sender.require_topics(&request.topics)?;
     check_metadata(&sender.context)?;
+    refuse_own_dead_letters(&sender, &request.topics)?;
     let deadline = Instant::now() + Duration::from_millis(request.max_wait_ms);
     let poll = GroupPoll { sender: &sender, request: &request };
     Ok(json(poll.run(deadline).await?))
+}
+
+/// A group's state in its dead letter topic marks the letters that were sent back. An
+/// acknowledgement would hide a letter, and a rejection would duplicate it.
+fn refuse_own_dead_letters(sender: &GroupSender, topics: &[String]) -> Result<(), Problem> {
+    let own = sender.context.shares.dead_letter_topic(&sender.group_id);
+    let Some(name) = own.filter(|name| topics.contains(name)) else { return Ok(()) };
+    let detail = format!("`{name}` has the dead letters of this group; read it with another group");
+    Err(Problem::new(ErrorCode::InvalidRequest, detail).with("field", "topics"))
 }
 
 /// A poll, on the broker that received it from the client.

@@ -373,6 +373,26 @@ fn other_clients_of_the_topic_neither_block_nor_hide_dead_letters() {
 }
 
 #[test]
+fn only_other_groups_poll_dead_letters_and_keep_their_headers() {
+    scenario(async |cluster| {
+        let broker = start(cluster).await;
+        let polled = poll(&broker).await;
+        post_to_group(&broker, "ack", json!({"lease": polled["lease"], "reject": true})).await;
+        dead_letters(&broker, 3).await;
+        let request = json!({"topics": ["dlq.g"], "maxWaitMs": 20_000, "maxRecords": 1});
+        assert_eq!(broker.post("/api/v1/groups/g/poll", &request).await.status, 400);
+
+        let polled: Value = broker.post("/api/v1/groups/h/poll", &request).await.json().unwrap();
+        let reject = json!({"lease": polled["lease"], "reject": true, "error": "again"});
+        broker.post("/api/v1/groups/h/ack", &reject).await;
+        let listed: Value = broker.get("/api/v1/groups/h/dead").await.json().unwrap();
+        let headers = &polled["records"][0]["headers"];
+        assert!(headers.as_array().is_some_and(|headers| !headers.is_empty()), "{polled}");
+        assert_eq!(&listed["deadLetters"][0]["headers"], headers);
+    });
+}
+
+#[test]
 fn lists_and_redrives_report_the_records_that_they_cannot_read() {
     scenario(async |cluster| {
         let broker = start(cluster).await;
