@@ -238,7 +238,10 @@ impl<'a> OffsetCopier<'a> {
             GroupKind::Consumer => cluster.committed_offsets(group).await?,
             GroupKind::Share => cluster.share_offsets(group).await?,
         };
-        let plan = GroupPlan::new(group, prefix, offsets, &current, before);
+        let mut plan = GroupPlan::new(group, prefix, offsets, &current, before);
+        if self.side == Side::Target {
+            plan.omit_rewinds_if_used(&current);
+        }
         let ranges: Vec<String> = plan.written.keys().cloned().collect();
         let known = ranges.iter().filter_map(|range| Some((range.clone(), before.get(range)?.clone())));
         let mut copy = GroupCopy { known: known.collect(), is_skipped: plan.is_used };
@@ -429,6 +432,15 @@ impl GroupPlan {
         }
         plan
     }
+
+    /// A group that uses the cluster can have committed the mirror's own offset in a partition, for
+    /// example at its end. Such an offset must not decrease either.
+    fn omit_rewinds_if_used(&mut self, current: &CommittedOffsets) {
+        if self.is_used {
+            self.offsets
+                .retain(|partition, new| current.get(partition).is_none_or(|it| it.offset <= new.offset));
+        }
+    }
 }
 
 /// After a successful write, keeps only the most recently written offset for each partition.
@@ -533,6 +545,22 @@ mod tests {
         group.current.clear();
         assert!(!group.copy(8, false));
         assert_eq!(group.offset(), Some(8), "the topic was deleted and copied again");
+    }
+
+    #[test]
+    fn a_group_that_was_used_in_one_partition_is_rewound_in_none() {
+        let at = |offsets: [i64; 2]| -> CommittedOffsets {
+            (0..).zip(offsets).map(|(id, offset)| (partition("orders", id), committed(offset))).collect()
+        };
+        let first =
+            GroupPlan::new("billing", "", &at([5, 10]), &CommittedOffsets::new(), &KnownOffsets::new());
+        let stored = |(range, value)| (range, Stored { value, revision: Revision(1) });
+        let known: KnownOffsets = first.written.into_iter().map(stored).collect();
+        for (current, changes) in [([5, 10], 2), ([10, 10], 0)] {
+            let mut plan = GroupPlan::new("billing", "", &at([0, 0]), &at(current), &known);
+            plan.omit_rewinds_if_used(&at(current));
+            assert_eq!(plan.offsets.len(), changes, "{current:?}");
+        }
     }
 
     #[test]
