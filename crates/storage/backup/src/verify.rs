@@ -32,8 +32,8 @@ pub struct VerifiedBackup {
 /// sizes and the key. Encrypted metadata is decrypted only if a key is given.
 ///
 /// # Errors
-/// Returns [`BackupError`] if the storage does not respond, or if the key is wrong. Damage is part of
-/// the result.
+/// Returns [`BackupError`] if the storage does not respond, or if the key is wrong. Damage is part
+/// of the result.
 pub fn verify<'a>(
     storage: &'a ObjectStorage,
     manifest: &'a Manifest,
@@ -52,7 +52,7 @@ pub fn verify<'a>(
         if quick {
             verified.damage = compare_sizes(storage, manifest).await?;
             if key.is_some() && verified.damage.is_empty() {
-                verified.damage.extend(check_metadata(storage, manifest, key).await?);
+                verified.damage.extend(damage_of_encrypted(check_metadata(storage, manifest, key).await)?);
             }
             return Ok(verified);
         }
@@ -65,29 +65,24 @@ pub fn verify<'a>(
         if let Some(topic) = manifest.topic(SCHEMA_REGISTRY_TOPIC).filter(|_| verified.damage.is_empty()) {
             verified.damage.extend(damage_of(read_backup(storage, topic).await.map(drop))?);
         }
-        verified.damage.extend(check_metadata(storage, manifest, key).await?);
+        verified.damage.extend(damage_of_encrypted(check_metadata(storage, manifest, key).await)?);
         verified
             .damage
             .extend(damage_of(manifest.groups.read::<GroupOffset>(storage, None).await.map(drop))?);
-        verified.damage.extend(damage_of(check_keys(storage, manifest, key).await)?);
+        verified.damage.extend(damage_of_encrypted(check_keys(storage, manifest, key).await)?);
         verified.damage.sort();
         Ok(verified)
     })
 }
 
-/// Returns the damage, if there is any. An intact file that the key cannot decrypt is an error.
 async fn check_metadata(
     storage: &ObjectStorage,
     manifest: &Manifest,
     key: Option<&MetadataKey>,
-) -> Result<Option<String>, BackupError> {
-    let checked = match &manifest.metadata {
+) -> Result<(), BackupError> {
+    match &manifest.metadata {
         Some(file) if file.encrypted && key.is_none() => file.read_bytes(storage).await.map(drop),
         _ => manifest.metadata(storage, key).await.map(drop),
-    };
-    match checked {
-        Err(wrong_key @ BackupError::Request(_)) => Err(wrong_key),
-        checked => damage_of(checked),
     }
 }
 
@@ -109,6 +104,14 @@ fn damage_of(checked: Result<(), BackupError>) -> Result<Option<String>, BackupE
         Ok(()) => Ok(None),
         Err(BackupError::Storage(error)) if error.is_temporary() => Err(error.into()),
         Err(error) => Ok(Some(error.to_string())),
+    }
+}
+
+/// A file with a valid checksum that the key cannot decrypt is not damaged.
+fn damage_of_encrypted(checked: Result<(), BackupError>) -> Result<Option<String>, BackupError> {
+    match checked {
+        Err(wrong_key @ BackupError::Request(_)) => Err(wrong_key),
+        checked => damage_of(checked),
     }
 }
 

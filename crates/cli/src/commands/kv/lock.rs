@@ -17,7 +17,7 @@ use http_api::{
 };
 use metadata_client::{CallError, KeptSession, MetadataClient, api};
 use runtime::{Tasks, clock};
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::command::parse_value;
 use crate::{
@@ -206,7 +206,7 @@ impl KeyHolder {
         tokio::select! {
             started = start => Ok(started?),
             () = sleep_until(deadline.unwrap_or_else(Instant::now)), if deadline.is_some() => {
-                Err(Failure::failed("the time to wait for the lock has ended; check the cluster with `dmq status`"))
+                Err(Failure::failed("the time to wait for the lock has ended; check the cluster with `dmq cluster status`"))
             }
             _ = self.tasks.shutdown().requested() => Err(Failure::failed("interrupted")),
         }
@@ -223,7 +223,8 @@ impl KeyHolder {
         let acquired = tokio::select! {
             acquired = self.acquire(id, deadline) => acquired,
             _ = session.keep() => {
-                session.end().await;
+                // The session expires by itself, so an outage need not delay the deadline.
+                let _ = timeout(RESPONSE_TIME, session.end()).await;
                 return Ok(Some(TurnEnd::WaitInterrupted));
             }
             _ = self.tasks.shutdown().requested() => Err(Failure::failed("interrupted")),

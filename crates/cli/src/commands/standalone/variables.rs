@@ -82,8 +82,8 @@ impl StandaloneConfig {
             log_dirs.push(directory);
         }
         let rack = variables.take("KAFKA_BROKER_RACK");
-        // `DMQ_SET` separates settings by commas, so it cannot contain a list. A list with one item is
-        // stored as well, because it must replace the stored list of an earlier start.
+        // `DMQ_SET` separates settings by commas, so it cannot contain a list. A list with one item
+        // is stored as well, because it must replace the stored list of an earlier start.
         let (stored_settings, start_settings) =
             settings(&mut variables)?.into_iter().partition(|(name, value)| {
                 let is_stored = broker_config::setting(name).is_some_and(|it| match it.update_mode {
