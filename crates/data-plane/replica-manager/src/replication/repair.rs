@@ -47,6 +47,8 @@ enum RepairError {
     Refused(BrokerId, ErrorCode),
     #[error("broker {0} does not have the records; retrying later")]
     Lacks(BrokerId),
+    #[error("other replicas have not deleted the first records, so the log must be rebuilt")]
+    NotDeleted,
     #[error("the records from broker {0} are invalid: {1}")]
     Unreadable(BrokerId, BatchError),
     #[error(transparent)]
@@ -88,6 +90,14 @@ impl Repairer {
     }
 
     async fn repair(&self, partition: &Arc<Partition>) -> Result<(), RepairError> {
+        let mut failure = RepairError::Alone;
+        // A follower gets the start with its next fetch.
+        if partition.lacks_start() && partition.followed_leader().is_none() {
+            for source in self.sources(partition) {
+                failure =
+                    self.adopt_log_start(source, partition).await.err().unwrap_or(RepairError::NotDeleted);
+            }
+        }
         while let Some(range) = partition.missing_range() {
             let mut result = Err(RepairError::Alone);
             for source in self.sources(partition) {
@@ -98,7 +108,8 @@ impl Repairer {
             }
             result?;
         }
-        Ok(())
+        // A compacted log waits for its rebuild, or for a replica that knows the start.
+        if partition.lacks_start() { Err(failure) } else { Ok(()) }
     }
 
     /// Returns the brokers to fetch from: the leader, or the other members of the ISR if this
@@ -124,26 +135,16 @@ impl Repairer {
         partition: &Arc<Partition>,
         range: Range<Offset>,
     ) -> Result<(), RepairError> {
-        let (part, records) = match self.fetch(source, partition, range).await {
-            // This is also a follower's response to an offset before its log start.
-            Err(error @ RepairError::Refused(_, ErrorCode::NOT_LEADER_OR_FOLLOWER)) => {
-                return if self.adopt_log_start(source, partition).await? { Ok(()) } else { Err(error) };
-            }
-            fetched => fetched?,
-        };
+        let (part, records) = self.fetch(source, partition, range).await?;
         let partition = Arc::clone(partition);
         blocking::run(move || partition.fill(part, records)).await?;
         Ok(())
     }
 
-    /// Skips the missing offsets that `source` has deleted. Returns whether there were any.
-    async fn adopt_log_start(
-        &self,
-        source: BrokerId,
-        partition: &Arc<Partition>,
-    ) -> Result<bool, RepairError> {
+    /// Skips the missing offsets that `source` has deleted.
+    async fn adopt_log_start(&self, source: BrokerId, partition: &Arc<Partition>) -> Result<(), RepairError> {
         // Only successful responses contain the start.
-        let Some(committed) = partition.high_watermark() else { return Ok(false) };
+        let Some(committed) = partition.high_watermark() else { return Ok(()) };
         let start = Offset(self.read(source, partition, committed).await?.log_start_offset);
         let partition = Arc::clone(partition);
         Ok(blocking::run(move || partition.adopt_log_start(start)).await?)

@@ -27,7 +27,12 @@ const RECORDS: i64 = 50;
 /// Writes batches of two records, whose values are their offsets. Each segment has ten batches.
 /// Returns the size of a batch.
 async fn write_records(cluster: &SimCluster) -> usize {
-    cluster.start_brokers(&[101, 102, 103], &["log.scrub.io.max.bytes.per.second=0"]).await;
+    cluster
+        .start_brokers(
+            &[101, 102, 103],
+            &["log.scrub.io.max.bytes.per.second=0", "log.retention.check.interval.ms=100"],
+        )
+        .await;
     create_topic(cluster, "orders", 1, &[101, 102, 103]).await;
     let batch_at = |offset: i64| batch(&[&format!("{offset:02}"), &format!("{:02}", offset + 1)]);
     let batch_bytes = batch_at(0).len();
@@ -66,9 +71,9 @@ async fn read_from_damaged_replica(cluster: &SimCluster, start: i64) {
         next == RECORDS
     })
     .await;
-    eventually("the offsets before the start are not missing, but deleted", async || {
-        fetch_partition(&mut client, &fetch_request(0, 0, 100)).await.error_code
-            == if start == 0 { ErrorCode::NONE } else { ErrorCode::OFFSET_OUT_OF_RANGE }
+    eventually("the offsets before the start are deleted", async || {
+        let data = fetch_partition(&mut client, &fetch_request(0, start - 1, 100)).await;
+        data.error_code == ErrorCode::OFFSET_OUT_OF_RANGE
     })
     .await;
 }
@@ -100,7 +105,6 @@ fn a_damaged_batch_is_repaired_although_its_index_is_damaged() {
 
 /// Deletes the checkpoint and the first segment of broker 101, whose log starts at `start`.
 async fn lose_start_of_log(cluster: &SimCluster, start: i64, returns_as_leader: bool) {
-    write_records(cluster).await;
     trim(cluster, start).await;
     let stopped: &[u16] = if returns_as_leader { &[103, 102, 101] } else { &[101] };
     // The replicas delete their obsolete segments.
@@ -121,20 +125,43 @@ async fn lose_start_of_log(cluster: &SimCluster, start: i64, returns_as_leader: 
 
 #[test]
 fn a_leader_that_has_lost_the_start_of_its_log_fetches_it() {
-    scenario(async |cluster| lose_start_of_log(cluster, 0, true).await);
+    scenario(async |cluster| {
+        write_records(cluster).await;
+        lose_start_of_log(cluster, 0, true).await;
+    });
 }
 
 #[test]
 fn a_leader_fetches_only_the_part_of_a_lost_segment_that_was_not_deleted() {
-    scenario(async |cluster| lose_start_of_log(cluster, 7, true).await);
+    scenario(async |cluster| {
+        write_records(cluster).await;
+        lose_start_of_log(cluster, 7, true).await;
+    });
 }
 
 #[test]
 fn a_follower_fetches_only_the_part_of_a_lost_segment_that_was_not_deleted() {
-    scenario(async |cluster| lose_start_of_log(cluster, 7, false).await);
+    scenario(async |cluster| {
+        write_records(cluster).await;
+        lose_start_of_log(cluster, 7, false).await;
+    });
 }
 
 #[test]
 fn a_leader_without_a_checkpoint_learns_that_its_first_segment_was_deleted() {
-    scenario(async |cluster| lose_start_of_log(cluster, 20, true).await);
+    scenario(async |cluster| {
+        write_records(cluster).await;
+        lose_start_of_log(cluster, 25, true).await;
+    });
+}
+
+#[test]
+fn a_compacted_leader_that_cannot_be_rebuilt_learns_its_start() {
+    scenario(async |cluster| {
+        write_records(cluster).await;
+        configure(cluster, "orders", ("min.compaction.lag.ms", &i64::MAX.to_string())).await;
+        configure(cluster, "orders", ("cleanup.policy", "compact,delete")).await;
+        configure(cluster, "orders", ("min.insync.replicas", "3")).await;
+        lose_start_of_log(cluster, 25, true).await;
+    });
 }

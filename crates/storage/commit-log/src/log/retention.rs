@@ -150,7 +150,12 @@ impl Log {
         let Some(first_kept) = self.segments.get(count).or_else(|| self.segments.last()) else {
             return Ok(None);
         };
-        self.plan_log_start(first_kept.base.max(self.log_start()))
+        // Missing records after the expired segments may be new, and other replicas may have them.
+        let last_expired = count.checked_sub(1).and_then(|index| self.segments.get(index));
+        let expired_end = last_expired.map_or_else(|| self.log_start(), |segment| segment.end);
+        let missing = self.missing.iter().find(|missing| missing.end > expired_end);
+        let limit = missing.map_or(first_kept.base, |missing| missing.start.max(expired_end));
+        self.plan_log_start(first_kept.base.min(limit).max(self.log_start()))
     }
 
     /// Starts an empty segment for the next records, so that all others can be deleted.

@@ -15,6 +15,7 @@ use std::sync::Arc;
 
 use replica::Replica;
 
+use super::repair::lacks_start;
 use crate::partition::{
     Partition,
     state::{DesiredState, LogView, PartitionState, Running},
@@ -65,7 +66,9 @@ impl Partition {
             (true, false) => "this replica will be rebuilt once enough others are in sync",
         };
         let (start, end) = (first.start, first.end.0 - 1);
-        Some(format!("records at offsets {start} to {end} are damaged on disk: {action}"))
+        let advice =
+            if lacks_start(log) { "; if no replica has them, skip them with `dmq topic trim`" } else { "" };
+        Some(format!("records at offsets {start} to {end} are damaged on disk: {action}{advice}"))
     }
 
     fn empty_log(self: &Arc<Self>, state: &mut PartitionState) {

@@ -3,7 +3,7 @@
 use std::{ops::Range, sync::Arc};
 
 use bytes::Bytes;
-use commit_log::{Damage, FillError, LogError};
+use commit_log::{Damage, FillError, Log, LogError};
 use common::Offset;
 use replica::Replica;
 
@@ -67,24 +67,24 @@ impl Partition {
         Some(self.lock().running().ok()?.log.log_start())
     }
 
-    /// Moves a leader's log start towards that of a follower, but only across missing offsets. An
-    /// earlier leader has deleted their records. Returns whether it has moved. Blocks.
-    pub(crate) fn adopt_log_start(self: &Arc<Self>, start: Offset) -> Result<bool, PartitionError> {
+    /// Whether the first offsets of the log are missing. After the loss of a checkpoint, only other
+    /// replicas know whether their records were deleted.
+    pub(crate) fn lacks_start(&self) -> bool {
+        self.lock().running().is_ok_and(|running| lacks_start(&running.log))
+    }
+
+    /// Moves the start of a leader that [lacks it](Self::lacks_start) to that of a follower, which
+    /// deletes only what a leader has deleted. Blocks.
+    pub(crate) fn adopt_log_start(self: &Arc<Self>, start: Offset) -> Result<(), PartitionError> {
         let mut state = self.lock();
         let is_tiered = TierRange::of(&state.desired).is_used();
-        let Running { log, replica: Replica::Leader(leader), .. } = state.running()? else {
-            return Ok(false);
-        };
-        let own = log.log_start();
-        let missing_end =
-            log.missing().first().filter(|first| first.start <= own).map_or(own, |first| first.end);
-        let start = start.min(missing_end).min(leader.high_watermark());
-        if is_tiered || start <= own {
-            return Ok(false);
+        let Running { log, replica: Replica::Leader(leader), .. } = state.running()? else { return Ok(()) };
+        if is_tiered || !lacks_start(log) || start <= log.log_start() || start > leader.high_watermark() {
+            return Ok(());
         }
         let job = log.plan_log_start(start);
         drop(state);
-        self.advance_log_start(job).map(|_| true)
+        self.advance_log_start(job).map(drop)
     }
 
     /// Restores missing records. `records` are all records that another replica has in `range`.
@@ -117,6 +117,10 @@ impl Partition {
         }
         Ok(is_restored)
     }
+}
+
+pub(super) fn lacks_start(log: &Log) -> bool {
+    log.missing().first().is_some_and(|first| first.start <= log.log_start())
 }
 
 fn refused(error: FillError) -> PartitionError {

@@ -7,7 +7,7 @@ use common::{LeaderEpoch, Offset};
 
 use super::support::{DIR, Model, append, batch, check, open, options, read_all};
 use crate::{
-    FillError, Log, LogError,
+    FillError, Log, LogError, RetentionOptions,
     disk::{
         Disk,
         sim::{Fault, SimDisk},
@@ -116,6 +116,24 @@ fn any_number_of_batches_can_be_repaired() {
         drop(log);
         disk.reboot(1);
         check(&open(&disk, options()).unwrap().0, &model);
+    }
+}
+
+#[test]
+fn retention_does_not_skip_a_lost_segment_that_has_not_expired() {
+    let (whole, log, _) = log_with_batches();
+    let bases: Vec<Offset> = log.segments.iter().map(|segment| segment.base).collect();
+    drop(log);
+    for lost in [0, 1] {
+        let disk = whole.fork();
+        disk.remove(&Path::new(DIR).join(file_name(bases[lost], "log"))).unwrap();
+        let (mut log, _) = open(&disk, options()).unwrap();
+        // Only the segments before the lost one exceed the limit.
+        let kept = log.segments[lost..].iter().map(|segment| u64::from(segment.size)).sum();
+        let retention = RetentionOptions { max_age_ms: None, max_bytes: Some(kept), segments_per_pass: 8 };
+        log.apply_retention(&retention, None, log.log_end()).unwrap();
+        assert_eq!(log.log_start(), bases[lost]);
+        assert_eq!(log.missing().first(), Some(&(bases[lost]..bases[lost + 1])));
     }
 }
 
