@@ -6,6 +6,7 @@ use std::{
 };
 
 use common::NodeId;
+use futures_util::future::join_all;
 use openraft::{
     ChangeMembers, Precondition,
     async_runtime::watch::WatchReceiver as _,
@@ -85,6 +86,7 @@ impl Consensus {
         if known.voter_ids().eq([raft_id]) {
             return Err(MembershipError::LastVoter(id));
         }
+        self.check_remaining_voters(known.membership(), raft_id).await?;
         self.change_membership(removal(known.membership(), raft_id), None).await?;
         tracing::info!(event = "raft.member_removed", node = %id, "removed a node from the quorum");
         Ok(self.status())
@@ -225,7 +227,7 @@ impl Consensus {
         self.inner.applied.read(|applied| applied.has_used(id))
     }
 
-    /// Checks that a node that is added again is a committed member, and still has its database.
+    /// Checks that a node is a committed member, and still has its database.
     async fn check_member(&self, raft_id: RaftId, member: Member) -> Result<(), MembershipError> {
         let id = raft_id.node();
         if self.inner.applied.read(|applied| applied.membership.get_node(&raft_id).is_none()) {
@@ -242,6 +244,33 @@ impl Consensus {
             Err(error) => error.to_string(),
         };
         Err(MembershipError::Unusable { id, url, reason })
+    }
+
+    /// Checks that a majority of the other voters can commit a removal. The change takes effect
+    /// before its commit, so otherwise no leader could be elected to undo it.
+    async fn check_remaining_voters(
+        &self,
+        membership: &Membership,
+        removed: RaftId,
+    ) -> Result<(), MembershipError> {
+        if membership.voter_ids().all(|id| id != removed) {
+            return Ok(());
+        }
+        let remaining = membership.voter_ids().filter(|id| *id != removed);
+        let checks =
+            remaining.filter_map(|id| Some(self.check_member(id, membership.get_node(&id)?.clone())));
+        let results = join_all(checks).await;
+        let available = results.iter().filter(|result| result.is_ok()).count();
+        if 2 * available > results.len() {
+            return Ok(());
+        }
+        match results.into_iter().find_map(Result::err) {
+            Some(MembershipError::Unusable { id, url, reason }) => {
+                let reason = format!("{reason}. Removing node {} would leave no majority", removed.node());
+                Err(MembershipError::Unusable { id, url, reason })
+            }
+            other => Err(other.unwrap_or(MembershipError::InProgress)),
+        }
     }
 
     /// Checks that the node being added is new, and returns its member record.

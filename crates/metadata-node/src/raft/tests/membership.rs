@@ -152,7 +152,12 @@ async fn node_that_lost_its_disk_does_not_participate() {
     let added =
         quorum.node(leader).add_member(NodeId(wiped), quorum.founders[&NodeId(wiped)].clone(), true).await;
     assert!(matches!(added, Err(MembershipError::Unusable { .. })), "{added:?}");
+    let intact = NodeId((1..=3).find(|id| ![leader, wiped].contains(id)).unwrap());
+    let refused = quorum.node(leader).remove_member(intact).await.unwrap_err();
+    assert!(refused.to_string().contains("would leave no majority"), "{refused}");
     quorum.stop(wiped).await;
+    let refused = quorum.node(leader).remove_member(intact).await.unwrap_err();
+    assert!(refused.to_string().contains("would leave no majority"), "{refused}");
     quorum.write(Uuid::new_v4()).await.result.unwrap();
 }
 
