@@ -144,7 +144,7 @@ pub(crate) struct RestoreArgs {
     /// Keep this existing topic, and do not restore its records; can be repeated
     #[arg(long = "skip", value_name = "TOPIC", requires = "resume")]
     skipped_topics: Vec<String>,
-    /// Leave the topics read-only, so that no records are written or deleted
+    /// Leave the topics read-only, so that producers cannot write and retention deletes nothing
     #[arg(long)]
     read_only: bool,
     /// Do not add Deny ACLs to topics that are restored without the other ACLs

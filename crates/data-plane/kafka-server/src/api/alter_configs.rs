@@ -1,5 +1,6 @@
 //! AlterConfigs (33), versions 0 to 2: replaces all settings of a topic, a group, a broker or all
-//! brokers. Settings that the request does not contain are reset to their defaults.
+//! brokers. Settings that the request does not contain are reset to their defaults, except for
+//! `read.only`.
 
 use std::sync::Arc;
 
@@ -7,6 +8,7 @@ use kafka_wire::messages::{
     AlterConfigsRequest, AlterConfigsResponse,
     alter_configs::{AlterConfigsResource, AlterConfigsResourceResponse},
 };
+use settings::{Configs, topic_config::READ_ONLY};
 
 use super::shared::{
     Refusal, RequestContext,
@@ -51,5 +53,10 @@ async fn alter(
         Some(value) => Ok((config.name.clone(), value.clone())),
         None => Err(missing_value(&config.name)),
     });
-    context.set_configs(&target, configs.collect::<Result<_, _>>()?, |_| true, validate_only).await
+    let mut configs: Configs = configs.collect::<Result<_, _>>()?;
+    // Mirrors and restores set this. A client that omits it must not make the topic writable.
+    if let Some((name, value)) = context.server.own_configs(&target).remove_entry(READ_ONLY) {
+        configs.entry(name).or_insert(value);
+    }
+    context.set_configs(&target, configs, |_| true, validate_only).await
 }

@@ -97,6 +97,10 @@ fn settings_of_a_topic_can_be_changed_before_the_broker_knows_the_topic() {
         let request = AlterConfigsRequest { resources: vec![resource], validate_only: false };
         assert_eq!(broker.call_for_new("b", &request).await.responses[0].error_code, ErrorCode::NONE);
         assert_eq!(retention(cluster, "b").await, "2000");
+
+        crate::waiting_records::configure(cluster, "b", ("read.only", "true")).await;
+        assert_eq!(broker.connection.call(&request).await.unwrap().responses[0].error_code, ErrorCode::NONE);
+        assert_eq!(find_topic(cluster, "b").await.unwrap().configs["read.only"], "true", "it is not reset");
     });
 }
 

@@ -10,7 +10,7 @@ use access::{AclBinding, RoleName};
 use common::{PrincipalName, TopicName};
 use http_api::{ClusterImage, TopicInfo};
 use serde::{Serialize, Serializer};
-use settings::{Configs, TopicConfig, broker_config::LOG_CLEANUP_PAUSED};
+use settings::{Configs, TopicConfig, broker_config::LOG_CLEANUP_PAUSED, topic_config::READ_ONLY};
 
 use super::{
     document::{ClusterDocument, TopicSection, UserSection, replication_factor},
@@ -222,9 +222,12 @@ impl Plan {
             ));
             return;
         }
+        let mut settings = differences(&topic.configs, &section.settings, prune);
+        // Mirrors and restores set it, and only an explicit value may end it.
+        settings.retain(|name, difference| name != READ_ONLY || difference.to.is_some());
         let change = Change {
             partitions: partitions.map(|to| Difference { from: Some(current), to: Some(to) }),
-            settings: differences(&topic.configs, &section.settings, prune),
+            settings,
             ..Change::new(Action::Alter, Subject::Topic(name.clone()))
         };
         if change.partitions.is_some() || !change.settings.is_empty() {

@@ -98,13 +98,14 @@ fn only_listed_objects_change_without_prune() {
 }
 
 #[test]
-fn a_cleanup_pause_and_dead_letters_are_not_pruned() {
+fn a_cleanup_pause_a_read_only_flag_and_dead_letters_are_not_pruned() {
     let mut document = ClusterDocument::of(&image());
     let mut cluster = image();
     cluster.broker_configs.cluster.insert("log.cleanup.paused".to_owned(), "true".to_owned());
     let configs = [("errors.deadletterqueue.group.enable".to_owned(), "true".to_owned())].into();
     let topic_name = TopicName::new("dlq.mailer").unwrap();
     cluster.topics.push(TopicInfo { topic_name, configs, ..cluster.topics[1].clone() });
+    cluster.topics[2].configs.insert("read.only".to_owned(), "true".to_owned());
     assert_eq!(Plan::new(&document, &cluster, true), Plan::default());
 
     let settings = &mut document.cluster.as_mut().unwrap().settings;
