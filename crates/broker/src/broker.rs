@@ -17,7 +17,9 @@ use cluster_link::{
     startup_sync::StartupSync,
     state_machine::LinkEnd,
 };
-use common::{BackOff, BrokerId, BrokerPublicKey, DirectoryStamp, Endpoint, IncarnationId, QuorumId};
+use common::{
+    BackOff, BrokerId, BrokerPublicKey, DirectoryId, DirectoryStamp, Endpoint, IncarnationId, QuorumId,
+};
 use futures_util::future::BoxFuture;
 use http_api::{Livez, ProcessRole};
 use http_server::{HttpLimits, HttpServer};
@@ -150,13 +152,20 @@ impl Broker {
         let kafka_ports = data_plane.kafka_ports();
         let (collector, rest) = (state_collector(&link, &image, &data_plane), http_server(&settings, &image));
         let metrics = all_metrics(&link_metrics, &gateway_metrics, &data_plane, &rest, collector);
-        let context =
-            rest_context(&settings, tasks, &http, &data_plane, incarnation_id, metrics, gateway_metrics);
+        let directory = data_dir.identity().directory_id;
+        let context = rest_context(
+            &settings,
+            tasks,
+            &http,
+            &data_plane,
+            (incarnation_id, directory),
+            metrics,
+            gateway_metrics,
+        );
         let routes = rest_gateway::router(context, http_server::livez(tasks, livez));
         rest.serve(tasks, listener, routes, settings.known_hosts.clone());
         data_plane.serve(tasks);
         data_plane.services.producer_ids.start_prefetch(tasks, &image, incarnation_id);
-        let directory = data_dir.identity().directory_id;
         let registration = settings.registration(port, &kafka_ports, incarnation_id, directory, stamps.all());
         let task = ControllerLinkTask {
             link: link.clone(),
@@ -222,7 +231,7 @@ fn rest_context(
     tasks: &Tasks,
     http: &HttpClient,
     data_plane: &DataPlane,
-    incarnation_id: IncarnationId,
+    (incarnation_id, directory_id): (IncarnationId, DirectoryId),
     metrics: Metrics,
     gateway_metrics: GatewayMetrics,
 ) -> Arc<Context> {
@@ -233,6 +242,7 @@ fn rest_context(
         kv: KvGateway::new(&settings.metadata_nodes, http, &services.link),
         broker_id: settings.broker_id,
         incarnation_id,
+        directory_id,
         cluster_id: settings.cluster_id.clone(),
         session_timeout: settings.session_timeout,
         startup_sync: StartupSync::start(tasks, &image, settings.broker_id, incarnation_id),

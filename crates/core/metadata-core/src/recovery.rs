@@ -12,8 +12,8 @@ use std::{
 
 use access::scram::ScramCredential;
 use common::{
-    Broker, BrokerEpoch, BrokerId, BrokerStatus, IncarnationId, LeaderEpoch, MetadataVersion, Offset,
-    Partition, PartitionEpoch, PartitionId, TierRecovery, Topic, TopicId, TopicName,
+    Broker, BrokerEpoch, BrokerId, BrokerStatus, DirectoryId, IncarnationId, LeaderEpoch, MetadataVersion,
+    Offset, Partition, PartitionEpoch, PartitionId, TierRecovery, Topic, TopicId, TopicName,
     limits::PARTITIONS_PER_TOPIC_MAX,
 };
 use serde::{Deserialize, Serialize};
@@ -73,6 +73,8 @@ pub struct BrokerLogs {
     pub host: String,
     /// The port of its REST API.
     pub port: u16,
+    /// The id of the data directory with which it registers.
+    pub directory_id: Option<DirectoryId>,
     /// All logs on its disk.
     pub logs: Vec<StoredLog>,
 }
@@ -166,9 +168,9 @@ impl State {
             }
         }
         let mut missing_logs = Vec::new();
-        let outdated_logs = self.topics().flat_map(|topic| outdated_logs(topic, &logs)).collect();
-        let deleted = self.deleted_topics.iter().map(|deleted| &deleted.topic);
-        let kept_tiers = self.topics().chain(deleted).filter(|topic| deletes_tier(topic));
+        let all_topics = || self.topics().chain(self.deleted_topics.iter().map(|deleted| &deleted.topic));
+        let outdated_logs = all_topics().flat_map(|topic| outdated_logs(topic, &logs)).collect();
+        let kept_tiers = all_topics().filter(|topic| deletes_tier(topic));
         let kept_tiers = kept_tiers.map(|topic| topic.topic_name.clone()).collect();
         let topics: Vec<Arc<Topic>> = self.topics().cloned().collect();
         for topic in topics {
@@ -222,15 +224,17 @@ impl State {
 
     /// Replaces the registrations of all brokers. Each process has to register again, and is not
     /// compared with its previous registration, because the copy's record of it may be outdated.
+    /// It must return with the disk whose logs have decided the leaders.
     fn expect_brokers(&mut self, version: MetadataVersion, responded: &[BrokerLogs]) {
         let known: Vec<Broker> = self.brokers().cloned().collect();
         let new = responded.iter().filter(|broker| self.broker(broker.broker_id).is_none());
         let new: Vec<Broker> = new.map(new_broker).collect();
         for (position, broker) in (0..).zip(known.into_iter().chain(new)) {
+            let logs = responded.iter().find(|logs| logs.broker_id == broker.broker_id);
             let broker = Broker {
                 broker_epoch: BrokerEpoch(version.0.saturating_sub(position).cast_signed()),
                 incarnation_id: IncarnationId(Uuid::nil()),
-                directory_id: None,
+                directory_id: logs.and_then(|logs| logs.directory_id),
                 directory_stamp: None,
                 disk_lost_at: None,
                 status: BrokerStatus::Offline,

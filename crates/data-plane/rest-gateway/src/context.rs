@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use auth::{Authorizer, QuotaLimiter};
 use cluster_link::{controller_link::ControllerLink, image::SharedImage, startup_sync::StartupSync};
-use common::{BrokerId, ClusterId, IncarnationId};
+use common::{BrokerId, ClusterId, DirectoryId, IncarnationId};
 use coordinator_runtime::{AuditLog, Groups, Transactions};
 use queue_service::QueueService;
 use record_service::{ClientActivity, RecordService};
@@ -29,6 +29,8 @@ pub struct Context {
     pub broker_id: BrokerId,
     /// Identifies this run of the process.
     pub incarnation_id: IncarnationId,
+    /// The id of the first data directory.
+    pub directory_id: DirectoryId,
     pub cluster_id: ClusterId,
     /// The controller considers this broker dead if it sends no heartbeat for this long.
     pub session_timeout: Duration,

@@ -47,6 +47,7 @@ pub(super) async fn logs(
     let refused = blocking::run(move || refusal_file::is_refused(&roots, position.version)).await;
     Ok(Json(StoredLogList {
         broker_id: context.broker_id,
+        directory_id: Some(context.directory_id),
         quorum_id: context.link.quorum_id(),
         metadata_version: position.version,
         metadata_changed_at: position.time_ms,

@@ -2,8 +2,8 @@
 //! broker.
 
 use common::{
-    BrokerEpoch, BrokerId, BrokerStatus, IncarnationId, LeaderEpoch, MetadataVersion, NodeId, PartitionId,
-    QuorumId, Term, TopicId, TopicName,
+    BrokerEpoch, BrokerId, BrokerStatus, DirectoryId, IncarnationId, LeaderEpoch, MetadataVersion, NodeId,
+    PartitionId, QuorumId, Term, TopicId, TopicName,
 };
 use metadata_core::StoredLog;
 use serde::{Deserialize, Serialize};
@@ -157,6 +157,9 @@ pub struct TierStatus {
 pub struct StoredLogList {
     /// Id of the broker.
     pub broker_id: BrokerId,
+    /// Id of the broker's first data directory.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub directory_id: Option<DirectoryId>,
     /// Id of the quorum to which the logs belong. `null` if the broker has never joined one.
     pub quorum_id: Option<QuorumId>,
     /// Version of the broker's metadata, in memory or on disk. 0 if it has none.

@@ -65,11 +65,15 @@ pub async fn uncordon(
 /// Describes each deleted topic that cannot be restored without these brokers. A drain does not
 /// move the replicas of deleted topics.
 pub fn describe_deleted_topics(image: &ClusterImage, ids: &[BrokerId]) -> Vec<String> {
-    let needs_brokers = |partition: &Partition| {
-        let mut complete = partition.isr.iter().chain(&partition.eligible_leader_replicas).peekable();
+    let disk_lost_at = |id: &BrokerId| image.brokers.iter().find(|it| it.broker_id == *id)?.disk_lost_at;
+    let needs_brokers = |deleted: &DeletedTopic, partition: &Partition| {
+        let complete = partition.isr.iter().chain(&partition.eligible_leader_replicas);
+        let mut complete = complete.filter(|id| deleted.survives(disk_lost_at(id))).peekable();
         complete.peek().is_some() && complete.all(|id| ids.contains(id))
     };
-    let needed = image.deleted_topics.iter().filter(|it| it.topic.partitions.iter().any(needs_brokers));
+    let needed = image.deleted_topics.iter();
+    let needed =
+        needed.filter(|deleted| deleted.topic.partitions.iter().any(|it| needs_brokers(deleted, it)));
     let describe = |DeletedTopic { topic, .. }: &DeletedTopic| {
         format!(
             "no other broker has all records of the deleted topic `{}`; restore it and drain again, or run \

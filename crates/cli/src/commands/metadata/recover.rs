@@ -366,7 +366,9 @@ impl Survivors {
     }
 
     fn add(&mut self, url: String, found: StoredLogList) {
-        let StoredLogList { broker_id, metadata_version, known_version, logs, unreadable, .. } = found;
+        let StoredLogList {
+            broker_id, directory_id, metadata_version, known_version, logs, unreadable, ..
+        } = found;
         self.version = self.version.max(known_version).max(metadata_version);
         self.quorums.extend(found.quorum_id.map(|id| (id, broker_id)));
         self.term = self.term.max(found.controller_term.0);
@@ -375,7 +377,7 @@ impl Survivors {
         self.unreadable.extend(unreadable.into_iter().map(|log| format!("broker {broker_id}: {log}")));
         if let Some(address) = Endpoint::parse_url(&url) {
             let (host, port) = (address.host().to_owned(), address.port());
-            self.brokers.insert(broker_id, BrokerLogs { broker_id, host, port, logs });
+            self.brokers.insert(broker_id, BrokerLogs { broker_id, host, port, directory_id, logs });
         }
         if metadata_version > MetadataVersion(0) {
             let position = MetadataPosition { version: metadata_version, time_ms: found.metadata_changed_at };
@@ -473,6 +475,7 @@ mod tests {
             broker_id: BrokerId(*id),
             host: "localhost".to_owned(),
             port: 8081,
+            directory_id: None,
             logs: Vec::new(),
         };
         let logs: Vec<BrokerLogs> = brokers.iter().map(logs).collect();

@@ -181,8 +181,7 @@ fn restored_partition(
 
 /// Whether a broker still has the disk that it had when the topic was deleted.
 fn has_data(state: &State, deleted: &DeletedTopic, broker_id: BrokerId) -> bool {
-    let disk_lost_at = state.broker(broker_id).and_then(|broker| broker.disk_lost_at);
-    disk_lost_at.is_none_or(|lost| u64::try_from(lost.0).is_ok_and(|lost| lost < deleted.deleted_at.0))
+    deleted.survives(state.broker(broker_id).and_then(|broker| broker.disk_lost_at))
 }
 
 /// Checks that all deleted topics can be restored without a broker. A drain does not move them.

@@ -24,7 +24,7 @@ fn broker(id: i32, logs: &[(i32, i32, i64)]) -> BrokerLogs {
         leads_in: None,
     };
     let logs = logs.iter().map(log).collect();
-    BrokerLogs { broker_id: BrokerId(id), host: "localhost".to_owned(), port: 8081, logs }
+    BrokerLogs { broker_id: BrokerId(id), host: "localhost".to_owned(), port: 8081, directory_id: None, logs }
 }
 
 /// A copy with the brokers 1 to 3 and the topic `orders`, which has one partition on 1 and 2.
@@ -202,6 +202,24 @@ fn a_topic_that_was_restored_after_the_copy_keeps_its_new_records() {
     let isrs: Vec<_> = deleted.topic.partitions.iter().map(|partition| partition.isr.clone()).collect();
     assert_eq!(isrs, [[BrokerId(3)], [BrokerId(3)]]);
     assert!(deleted.topic.partitions[0].leader_epoch > LeaderEpoch(7));
+}
+
+#[test]
+fn an_outdated_log_of_a_deleted_topic_is_reported() {
+    let mut state = copy();
+    let deleted =
+        Event::TopicDeleted { topic_name: name("orders"), topic_id: TOPIC, restorable_until_ms: Some(50) };
+    state.evolve(MetadataVersion(9), &deleted);
+    let recovered = state.recover(MetadataVersion(9), 0, &[broker(1, &[]), broker(3, &[(0, 4, 2)])]).unwrap();
+    assert_eq!(recovered.outdated_logs, [(name("orders"), PartitionId(0))]);
+}
+
+#[test]
+fn a_broker_is_expected_with_the_disk_that_it_has_reported() {
+    let directory_id = Some(DirectoryId(Uuid::from_u128(5)));
+    let brokers = [BrokerLogs { directory_id, ..broker(1, &[(0, 4, 10)]) }];
+    let recovered = copy().recover(MetadataVersion(9), 0, &brokers).unwrap();
+    assert_eq!(recovered.state.broker(BrokerId(1)).unwrap().directory_id, directory_id);
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use common::{
-    BrokerId, CowMap, MetadataVersion, Topic, TopicId,
+    BrokerEpoch, BrokerId, CowMap, MetadataVersion, Topic, TopicId,
     limits::{DELETED_PARTITIONS_MAX, DELETED_TOPICS_MAX},
 };
 use serde::{Deserialize, Serialize};
@@ -21,6 +21,13 @@ pub struct DeletedTopic {
     pub deleted_at: MetadataVersion,
     /// The time until which the topic can be restored, in Unix milliseconds.
     pub restorable_until_ms: u64,
+}
+
+impl DeletedTopic {
+    /// Whether a broker with this last loss of a disk still has its records of the topic.
+    pub fn survives(&self, disk_lost_at: Option<BrokerEpoch>) -> bool {
+        disk_lost_at.is_none_or(|lost| u64::try_from(lost.0).is_ok_and(|lost| lost < self.deleted_at.0))
+    }
 }
 
 /// The deleted topics that can be restored. Clones share their data until one of them changes.
