@@ -117,6 +117,7 @@ impl DiskObserver {
     /// Reports that the journal has made the next batch of a segment durable.
     pub(super) fn add_journaled(&self, path: PathBuf, header: BatchHeader) {
         let Some(partition) = partition_of_segment(&path) else { return };
+        self.remove_replaced(&path, partition, &header);
         let mut segments = self.segments();
         let batches = &mut segments.entry(path).or_default().batches;
         // A checkpoint may have synced the segment first.
@@ -124,6 +125,22 @@ impl DiskObserver {
             let end = batches.last().map_or(0, |last| last.end) + header.size_bytes() as u64;
             batches.push(SyncedBatch { header, end });
             self.synced.add(self.broker, partition, &header);
+        }
+    }
+
+    /// Reports a truncation if another batch was synced at the offset of this new one. If bit rot
+    /// destroys a batch that only the journal has, no call to the disk shows its loss.
+    fn remove_replaced(&self, path: &Path, partition: PartitionId, header: &BatchHeader) {
+        let position = self.segments().get(path).and_then(|segment| {
+            let later =
+                segment.batches.iter().rev().take_while(|it| it.header.base_offset >= header.base_offset);
+            let old = later
+                .last()
+                .filter(|it| it.header.base_offset == header.base_offset && it.header != *header)?;
+            Some(old.end - old.header.size_bytes() as u64)
+        });
+        if let Some(position) = position {
+            self.truncate(path, partition, position);
         }
     }
 
@@ -362,6 +379,23 @@ mod tests {
         assert!(next_batch(&bytes, 0, false).is_none());
         let (header, end) = next_batch(&bytes, 0, true).unwrap();
         assert_eq!((header.base_offset, end), (Offset(1), bytes.len()));
+    }
+
+    #[test]
+    fn a_journaled_batch_replaces_one_that_was_lost_with_the_journal() {
+        let (synced, path) = (SyncedRecords::default(), PathBuf::from(format!("{TOPIC}-0/0.log")));
+        let journal = |broker, epoch| {
+            let mut builder = BatchBuilder::default().leader_epoch(common::LeaderEpoch(epoch));
+            let header =
+                BatchHeader::parse(&builder.record(0, None, None).build(Offset(0)).unwrap()).unwrap();
+            DiskObserver::add_journaled(broker, path.clone(), header);
+        };
+        let [leader, follower] = [101, 102].map(|broker| DiskObserver::new(broker, synced.clone()));
+        journal(&leader, 0);
+        journal(&follower, 2);
+        assert!(synced.check(PartitionId(0), Offset(0), 0).is_err());
+        journal(&leader, 2);
+        assert_eq!(synced.check(PartitionId(0), Offset(0), 0), Ok(()));
     }
 
     #[test]
