@@ -142,8 +142,7 @@ fn limit(partition: &Partition, marker: &TransactionMarker) -> Result<Option<Tra
     if !partition.leader_epoch().is_some_and(|(_, leads)| leads) {
         return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
     }
-    let producers = partition.producers().map_err(|error| error.code())?;
-    let Some(producer) = producers.into_iter().find(|known| known.producer_id == marker.producer) else {
+    let Some(producer) = partition.producer(marker.producer).map_err(|error| error.code())? else {
         return Ok(None);
     };
     if producer.epoch != marker.producer_epoch {

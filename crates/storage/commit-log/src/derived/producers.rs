@@ -478,8 +478,13 @@ impl Producers {
 
     /// Returns the state of all producers, sorted by id.
     pub(crate) fn states(&self) -> impl Iterator<Item = ProducerState> {
-        self.entries.iter().map(|(id, entry)| ProducerState {
-            producer_id: *id,
+        self.entries.keys().filter_map(|id| self.state(*id))
+    }
+
+    pub(crate) fn state(&self, producer_id: ProducerId) -> Option<ProducerState> {
+        let entry = self.entries.get(&producer_id)?;
+        Some(ProducerState {
+            producer_id,
             epoch: entry.epoch,
             coordinator_epoch: entry.coordinator_epoch,
             last_timestamp_ms: entry.last_timestamp_ms,

@@ -7,6 +7,7 @@ use std::{
 };
 
 use common::{LeaderEpoch, Offset};
+use record_batch::ProducerId;
 
 use super::{
     DurableOffset,
@@ -272,6 +273,11 @@ impl Log {
     /// Returns the state of all producers, sorted by id.
     pub fn producers(&self) -> Vec<ProducerState> {
         self.derived.producers.states().collect()
+    }
+
+    /// Returns the state of one producer, or `None` if it is unknown.
+    pub fn producer(&self, id: ProducerId) -> Option<ProducerState> {
+        self.derived.producers.state(id)
     }
 
     /// Returns the number of known producers.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use commit_log::{ProducerState, TimestampMatch, TimestampQuery, TimestampSpec};
 use common::{LeaderEpoch, Offset};
 use metadata_core::StoredLog;
+use record_batch::ProducerId;
 use replica::{EpochEnd, Isolation, Replica};
 
 use crate::partition::{
@@ -253,6 +254,14 @@ impl Partition {
     /// Returns [`PartitionError`].
     pub fn producers(&self) -> Result<Vec<ProducerState>, PartitionError> {
         Ok(self.lock().running()?.log.producers())
+    }
+
+    /// Returns the state of one producer, or `None` if it is unknown.
+    ///
+    /// # Errors
+    /// Returns [`PartitionError`].
+    pub fn producer(&self, id: ProducerId) -> Result<Option<ProducerState>, PartitionError> {
+        Ok(self.lock().running()?.log.producer(id))
     }
 
     /// Returns the replica's size and lag. `None` if the log is not open.
