@@ -303,6 +303,12 @@ impl DiskFile for ObservedSegment {
     }
 
     fn append(&self, parts: &mut [IoSlice<'_>]) -> io::Result<()> {
+        let head: Vec<u8> = parts.iter().flat_map(|part| part.iter().copied()).take(HEADER_BYTES).collect();
+        if !self.is_index
+            && let Ok(header) = BatchHeader::parse(&head)
+        {
+            self.observer.remove_replaced(&self.path, self.partition, &header);
+        }
         let note_failure =
             |_: &io::Error| self.observer.synced.fail_append(self.observer.broker, self.partition);
         self.file.append(parts).inspect_err(note_failure)
