@@ -108,8 +108,8 @@ pub struct LargeRecord {
 #[derive(Debug)]
 pub enum ReadError {
     TooLarge(LargeRecord),
-    /// Brokers store compressed batches without decoding them, so any producer can write such a
-    /// batch. A reader can continue at `next`.
+    /// The batch exceeds the memory limit, or it is malformed and was stored without validation. A
+    /// reader can continue at `next`.
     Undecodable {
         next: Offset,
         reason: String,

@@ -4,7 +4,7 @@ use common::Offset;
 
 use crate::{
     BatchError, BatchHeader, HEADER_BYTES, Payload, ProducerStamp, RecordStream,
-    decompressor::decompression_memory_bytes, header::HEADER_BYTES_OUTSIDE_CRC,
+    decompressor::decompression_memory_bytes, framing::Framing, header::HEADER_BYTES_OUTSIDE_CRC,
 };
 
 /// A complete batch, borrowed from a byte slice.
@@ -94,8 +94,12 @@ impl<'a> Batch<'a> {
     /// # Errors
     /// Returns an error if the codec is unknown.
     pub fn stream(&self, limit: usize) -> Result<RecordStream<'a>, BatchError> {
+        self.stream_with(limit, Framing::Lenient)
+    }
+
+    pub(super) fn stream_with(&self, limit: usize, framing: Framing) -> Result<RecordStream<'a>, BatchError> {
         let compressed = self.bytes.get(HEADER_BYTES..).unwrap_or_default();
-        RecordStream::new(&self.header, compressed, limit)
+        RecordStream::new(&self.header, compressed, limit, framing)
     }
 
     /// Returns the maximum memory that [`stream`](Self::stream) needs, excluding the largest

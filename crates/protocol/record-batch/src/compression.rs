@@ -6,7 +6,7 @@ use std::{
     io::{self, Write},
 };
 
-use crate::{BatchError, compressor::Compressor, decompressor::Decompressor};
+use crate::{BatchError, compressor::Compressor, decompressor::Decompressor, framing::Framing};
 
 /// A compression codec. The codes are defined by Kafka's format.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -59,7 +59,7 @@ impl Compression {
     /// Returns an error if the bytes are invalid, or the output exceeds `limit` bytes. Memory does
     /// not grow beyond the limit.
     pub fn decompress(self, compressed: &[u8], limit: usize) -> Result<Cow<'_, [u8]>, BatchError> {
-        let mut decompressor = Decompressor::new(self, compressed, limit)?;
+        let mut decompressor = Decompressor::new(self, compressed, limit, Framing::Lenient)?;
         decompressor.fill(usize::MAX)?;
         Ok(decompressor.into_ready())
     }

@@ -7,7 +7,12 @@ use std::{
 };
 
 use crate::{
-    BatchError, Compression, binary::Reader, buffer_bytes_max, compressor::Compressor, snappy::SnappyReader,
+    BatchError, Compression,
+    binary::Reader,
+    buffer_bytes_max,
+    compressor::Compressor,
+    framing::{Framing, SingleGzipMember, SingleLz4Frame},
+    snappy::SnappyReader,
 };
 
 /// Size of the window. It grows only for a record that does not fit.
@@ -66,7 +71,12 @@ impl<'a> Decompressor<'a> {
     ///
     /// zstd touches only as much of its window as it has decompressed. A frame that requests more
     /// than [`buffer_bytes_max`] is therefore readable up to that size.
-    pub(super) fn new(codec: Compression, compressed: &'a [u8], limit: usize) -> Result<Self, BatchError> {
+    pub(super) fn new(
+        codec: Compression,
+        compressed: &'a [u8],
+        limit: usize,
+        framing: Framing,
+    ) -> Result<Self, BatchError> {
         let failed = |error: io::Error| BatchError::Decompress { codec, reason: error.to_string() };
         let size = compressed.len();
         let exceeds_buffer =
@@ -90,6 +100,10 @@ impl<'a> Decompressor<'a> {
                     copy_error,
                     copied,
                 });
+            }
+            Compression::Gzip if framing == Framing::Strict => Box::new(SingleGzipMember::new(compressed)),
+            Compression::Lz4 if framing == Framing::Strict => {
+                Box::new(SingleLz4Frame::new(compressed).map_err(failed)?)
             }
             Compression::Gzip => Box::new(flate2::bufread::MultiGzDecoder::new(compressed)),
             Compression::Snappy => Box::new(SnappyReader::new(compressed, limit.min(buffer_bytes_max()))),

@@ -7,7 +7,7 @@
 //!
 //! - `batch`, `header`, `record`: read a batch. [`RecordStream`] decompresses one record at a time.
 //! - `builder`: create batches.
-//! - `validate`, `recompress`, `timestamps`: check and convert client batches.
+//! - `validate`, `framing`, `recompress`, `timestamps`: check and convert client batches.
 //! - `producer`, `control`, `aborted`: idempotent producers and transactions.
 //! - `compacted`: copy a batch without some of its records, for compaction.
 //! - `record_copy`: copy one record of any size, for dead letters.
@@ -28,6 +28,7 @@ mod compressor;
 mod control;
 mod decompressor;
 mod error;
+mod framing;
 mod header;
 mod memory_limit;
 mod producer;

@@ -1,7 +1,7 @@
 //! The memory that the decompression of one batch may use.
 //!
-//! Brokers store most batches without decoding them, and a few kilobytes can require hundreds of
-//! megabytes. The limit belongs to the process, so that no reader can forget it.
+//! A few kilobytes can require hundreds of megabytes. The limit belongs to the process, so that no
+//! reader can forget it.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 

@@ -7,6 +7,7 @@ use crate::{
     binary::{Reader, length},
     buffer_bytes_max,
     decompressor::Decompressor,
+    framing::Framing,
     record::{Head, INVALID_LENGTH, TOO_LONG, TRAILING_BYTES},
 };
 
@@ -69,9 +70,14 @@ pub(super) struct Layout {
 }
 
 impl<'a> RecordStream<'a> {
-    pub(super) fn new(header: &BatchHeader, compressed: &'a [u8], limit: usize) -> Result<Self, BatchError> {
+    pub(super) fn new(
+        header: &BatchHeader,
+        compressed: &'a [u8],
+        limit: usize,
+        framing: Framing,
+    ) -> Result<Self, BatchError> {
         let codec = header.attributes.compression()?;
-        let decompressor = Decompressor::new(codec, compressed, limit)?;
+        let decompressor = Decompressor::new(codec, compressed, limit, framing)?;
         let count = usize::try_from(header.record_count).unwrap_or(0);
         Ok(Self {
             header: *header,

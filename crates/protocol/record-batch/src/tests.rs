@@ -144,7 +144,7 @@ fn a_plain_batch_is_valid() {
 #[test]
 fn each_header_rule_is_enforced() {
     let plain = with_one_record(&mut BatchBuilder::default());
-    let changes: [fn(&mut BatchHeader); 11] = [
+    let changes: [fn(&mut BatchHeader); 10] = [
         |header| header.base_offset = Offset(1),
         |header| header.record_count = 0,
         |header| header.last_offset_delta = 1,
@@ -155,12 +155,13 @@ fn each_header_rule_is_enforced() {
         |header| header.producer_id = -2,
         |header| header.producer_id = 1,
         |header| (header.producer_id, header.producer_epoch) = (1, 0),
-        |header| header.max_timestamp_ms = 1_001,
     ];
     for (index, change) in changes.into_iter().enumerate() {
         let result = check(&with_header(&plain, change), &rules());
         assert!(matches!(result, Err(InvalidBatch::Malformed(_))), "change {index}: {result:?}");
     }
+    let late = with_header(&plain, |header| header.max_timestamp_ms = 1_001);
+    assert_eq!(check(&late, &rules()), Err(InvalidBatch::WrongMaxTimestamp { actual_ms: 1_000 }));
 }
 
 #[test]

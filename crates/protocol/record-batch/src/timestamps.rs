@@ -2,8 +2,8 @@
 //!
 //! Retention and searches by time use the maximum timestamp in the header. Clients set it, and some
 //! set a wrong one: old versions of sarama leave it at -1, and librdkafka writes 0 for records
-//! without a timestamp. Kafka always computes it from the records, which requires decompression.
-//! This module computes it only if the header is contradictory or implausible.
+//! without a timestamp. The validation of the records finds each wrong value. Topics without it
+//! read the records only if the header is contradictory or implausible.
 
 use crate::{
     Batch, BatchError, BatchHeader, Compression, HEADER_BYTES, InvalidBatch, LeaderTime, TimestampType,
@@ -62,18 +62,18 @@ pub fn compute_max_timestamp(batch: &Batch<'_>, max_bytes: usize) -> Result<i64,
 pub fn correct_max_timestamp(batch: &Batch<'_>, max_bytes: usize) -> Result<Option<Vec<u8>>, InvalidBatch> {
     // A new CRC would hide existing damage.
     batch.check_crc()?;
-    let mut header = *batch.header();
     let max_ms = compute_max_timestamp(batch, max_bytes).map_err(InvalidBatch::of_records)?;
-    if header.max_timestamp_ms == max_ms {
-        return Ok(None);
+    Ok((batch.header().max_timestamp_ms != max_ms).then(|| batch.with_max_timestamp(max_ms)))
+}
+
+impl Batch<'_> {
+    /// Returns a copy with another maximum timestamp and a new CRC. Check the old CRC first.
+    pub fn with_max_timestamp(&self, max_timestamp_ms: i64) -> Vec<u8> {
+        let payload = self.bytes().get(HEADER_BYTES..).unwrap_or_default();
+        let mut header = BatchHeader { max_timestamp_ms, ..*self.header() };
+        header.crc = header.compute_crc(payload);
+        [&header.encode()[..], payload].concat()
     }
-    let payload = batch.bytes().get(HEADER_BYTES..).unwrap_or_default();
-    header.max_timestamp_ms = max_ms;
-    header.crc = header.compute_crc(payload);
-    let mut out = Vec::with_capacity(batch.bytes().len());
-    out.extend_from_slice(&header.encode());
-    out.extend_from_slice(payload);
-    Ok(Some(out))
 }
 
 #[cfg(test)]

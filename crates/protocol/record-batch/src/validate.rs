@@ -1,6 +1,6 @@
 //! Validates client batches before a leader appends them, like Kafka's `LogValidator`.
 
-use crate::{Batch, BatchError, Compression, RecordStream, TimestampType};
+use crate::{Batch, BatchError, Compression, RecordStream, TimestampType, framing::Framing};
 
 /// The maximum number of keyless records that an error lists. Validation stops at that count.
 const NULL_KEYS_MAX: usize = 100;
@@ -42,7 +42,7 @@ pub enum RecordCheck {
 }
 
 impl Default for BatchRules {
-    /// Returns Kafka's defaults.
+    /// Returns Kafka's default limits, without a check of the records.
     fn default() -> Self {
         Self {
             max_bytes: 1_048_588,
@@ -59,7 +59,7 @@ impl Default for BatchRules {
 /// The reason why a client's batch is rejected. Each variant maps to one Kafka error code.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidBatch {
-    /// CORRUPT_MESSAGE (2).
+    /// CORRUPT_MESSAGE (2), or INVALID_RECORD (87) if the CRC matches.
     #[error(transparent)]
     Corrupt(#[from] BatchError),
     /// MESSAGE_TOO_LARGE (10).
@@ -81,6 +81,10 @@ pub enum InvalidBatch {
     /// INVALID_RECORD (87), as in Kafka. Splitting the batch would not help.
     #[error("a record is {size} bytes long after decompression; `max.decompressed.message.bytes` is {max}")]
     DecompressedRecordTooLarge { size: usize, max: usize },
+    /// INVALID_RECORD (87). The batch is valid in all other respects, so
+    /// [`Batch::with_max_timestamp`] can correct it.
+    #[error("the maximum timestamp of the batch differs from that of its records, which is {actual_ms}")]
+    WrongMaxTimestamp { actual_ms: i64 },
     /// INVALID_TIMESTAMP (32).
     #[error("timestamp {timestamp_ms} differs from the leader's time {now_ms} by more than {max_ms} ms")]
     Timestamp {
@@ -118,16 +122,16 @@ pub fn validate(
     let now = now.into();
     check_size(batch, rules)?;
     batch.check_crc()?;
-    validate_header(batch, rules, now)?;
     if rules.records == RecordCheck::Header {
-        return Ok(());
+        return validate_header(batch, rules, now);
     }
-    let mut records = batch.stream(rules.max_decompressed_bytes)?;
+    check_header_fields(batch).map_err(InvalidBatch::Malformed)?;
+    let mut records = batch.stream_with(rules.max_decompressed_bytes, Framing::Strict)?;
     let max_timestamp_ms = check_records(&mut records, rules, now)?;
     if max_timestamp_ms == batch.header().max_timestamp_ms {
         Ok(())
     } else {
-        Err(InvalidBatch::Malformed("its maximum timestamp differs from that of its records"))
+        Err(InvalidBatch::WrongMaxTimestamp { actual_ms: max_timestamp_ms })
     }
 }
 

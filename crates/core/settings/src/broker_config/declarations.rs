@@ -350,6 +350,7 @@ pub(super) const TOPIC_DEFAULTS: &[(&str, &str, UpdateMode)] = &[
     ("log.message.timestamp.after.max.ms", "message.timestamp.after.max.ms", PerBroker),
     ("log.message.timestamp.before.max.ms", "message.timestamp.before.max.ms", PerBroker),
     ("log.message.timestamp.type", "message.timestamp.type", PerBroker),
+    ("log.record.validation.enable", "record.validation.enable", PerBroker),
     ("log.remote.copy.lag.bytes", "remote.copy.lag.bytes", PerBroker),
     ("log.remote.copy.lag.ms", "remote.copy.lag.ms", PerBroker),
     ("log.remote.storage.enable", "remote.storage.enable", ClusterWide),

@@ -112,8 +112,7 @@ settings! {
     "max.compaction.lag.ms" MAX_COMPACTION_LAG_MS: i64 = long(1), LONG_MAX,
         "Maximum time that a record can remain ineligible for compaction, in ms.";
     "max.decompressed.message.bytes" MAX_DECOMPRESSED_MESSAGE_BYTES: u32 = int(1, 2_147_483_639), "2147483639",
-        "Maximum size of one record of a compressed batch after decompression, in bytes. Below the default, \
-         the leader decompresses each batch to check it.";
+        "Maximum size of one record of a compressed batch after decompression, in bytes.";
     "max.message.bytes" MAX_MESSAGE_BYTES: u32 = int(0, i32::MAX), "1048588",
         "Maximum size of a record batch, in bytes. Batches above 100 MiB are always refused.";
     "message.timestamp.after.max.ms" MESSAGE_TIMESTAMP_AFTER_MAX_MS: i64 = long(0), "3600000",
@@ -136,6 +135,10 @@ settings! {
     "read.only" READ_ONLY: bool = ValueKind::Boolean, "false",
         "Reject records from producers, and suspend deletion by age and size (not in Kafka). \
          `dmq backup restore` sets it until the topic is complete, and `dmq mirror` until it is promoted.";
+    "record.validation.enable" RECORD_VALIDATION_ENABLE: bool = ValueKind::Boolean, "true",
+        "Check the format and the offset of each record that a producer sends, as Kafka always does. `false` \
+         saves the decompression, unless another setting needs it. A malformed batch can then make consumers \
+         stop or skip records.";
     "remote.copy.lag.bytes" REMOTE_COPY_LAG_BYTES: i64 = long(-1), "268435456",
         "Tiered storage: copy records as soon as this many bytes of a partition are not copied (-1 in \
          Kafka). -1 waits until `local.retention.bytes` could delete them.";

@@ -94,6 +94,7 @@ mod tests {
             "message.",
             "min.insync.replicas",
             "preallocate",
+            "record.validation.enable",
             "schema.",
             "segment.",
             // They change when records are copied, and where they are read from.

@@ -210,7 +210,7 @@ fn defaults_have_typed_values() {
 #[test]
 fn every_setting_has_an_effect_or_is_fixed() {
     let other = |entry: &Setting| match entry.kind {
-        ValueKind::Boolean => "true".to_owned(),
+        ValueKind::Boolean => (entry.default != "true").to_string(),
         ValueKind::Int { min, .. } => (min.max(1) + 1).to_string(),
         ValueKind::Long { min, .. } => (min.max(1) + 1).to_string(),
         ValueKind::Double { .. } => "0.25".to_owned(),

@@ -66,6 +66,8 @@ pub struct TopicConfig {
     pub min_insync: MinInsyncReplicas,
     /// `read.only`.
     pub read_only: bool,
+    /// `record.validation.enable`.
+    pub validates_records: bool,
     /// `remote.copy.lag.bytes`. `None` delays the copy until the local retention limit is reached.
     pub remote_copy_lag_bytes: Option<u64>,
     /// `remote.copy.lag.ms`. `None` delays the copy until the local retention limit is reached.
@@ -239,6 +241,7 @@ impl TopicConfig {
             min_compaction_lag_ms: reader.get(MIN_COMPACTION_LAG_MS),
             min_insync: min_insync_replicas(configs),
             read_only: reader.get(READ_ONLY),
+            validates_records: reader.get(RECORD_VALIDATION_ENABLE),
             remote_copy_lag_bytes: u64::try_from(reader.get(REMOTE_COPY_LAG_BYTES)).ok(),
             remote_copy_lag_ms: Some(reader.get(REMOTE_COPY_LAG_MS)).filter(|ms| *ms >= 0),
             remote_log_copy_disable: reader.get(REMOTE_LOG_COPY_DISABLE),

@@ -36,7 +36,7 @@ use kafka_wire::{
         },
     },
 };
-use record_batch::{BatchHeader, InvalidBatch, ProducerId};
+use record_batch::{BatchHeader, Compression, InvalidBatch, ProducerId};
 use replica::Acks;
 use replica_manager::partition::{
     Partition, PartitionError, PendingAck, ProducedBatch, TopicRef, ValidationAllowance,
@@ -310,6 +310,11 @@ async fn produce(
     if partition.has_clean_mark() {
         let marked = Arc::clone(partition);
         blocking::run(move || marked.remove_clean_mark()).await;
+    }
+    // One request can contain thousands of batches that each expand a thousand times.
+    if BatchHeader::parse(&batch).is_ok_and(|header| header.attributes.compression() != Ok(Compression::None))
+    {
+        cpu::take_turn().await;
     }
     let prepared = match partition.prepare_if_quick(&batch)? {
         Some(prepared) => prepared,

@@ -35,13 +35,16 @@ fn from_refused_batch(refused: &RejectedBatch) -> ErrorCode {
                 ErrorCode::UNSUPPORTED_FOR_MESSAGE_FORMAT
             }
             InvalidBatch::Corrupt(BatchError::UnknownCodec(_)) => ErrorCode::UNSUPPORTED_COMPRESSION_TYPE,
-            InvalidBatch::Corrupt(_) => ErrorCode::CORRUPT_MESSAGE,
             InvalidBatch::TooLarge { .. } | InvalidBatch::DecompressedTooLarge { .. } => {
                 ErrorCode::MESSAGE_TOO_LARGE
             }
-            InvalidBatch::Malformed(_)
+            // The CRC of these batches matches. Clients would retry CORRUPT_MESSAGE in vain.
+            InvalidBatch::Corrupt(BatchError::InvalidRecord { .. } | BatchError::Decompress { .. })
+            | InvalidBatch::Malformed(_)
+            | InvalidBatch::WrongMaxTimestamp { .. }
             | InvalidBatch::NullKeys(_)
             | InvalidBatch::DecompressedRecordTooLarge { .. } => ErrorCode::INVALID_RECORD,
+            InvalidBatch::Corrupt(_) => ErrorCode::CORRUPT_MESSAGE,
             InvalidBatch::Timestamp { .. } => ErrorCode::INVALID_TIMESTAMP,
         },
         RejectedBatch::Producer(refused) => from_producer_error(*refused),

@@ -9,11 +9,13 @@ use settings::topic_config::{self, TimestampType, TopicConfig};
 pub(super) const SEGMENTS_PER_PASS: usize = 2;
 
 /// The maximum decompressed size of a batch whose records are checked or converted, as a multiple
-/// of `max.message.bytes`. It is at least [`DECOMPRESSED_BYTES_MIN`]. This limits the processing
-/// time per batch, not the memory. Producers do not reach it, because they limit a batch by its
-/// size before or shortly after compression.
+/// of `max.message.bytes`. This limits the processing time per batch, not the memory. Producers do
+/// not reach it, because they limit a batch by its size before or shortly after compression.
 const DECOMPRESSED_RATIO: usize = 4;
-const DECOMPRESSED_BYTES_MIN: usize = 64 << 20;
+
+/// The lowest such limit in topics whose batches are compacted or converted, and in all others.
+const REWRITTEN_BYTES_MIN: usize = 64 << 20;
+const CHECKED_BYTES_MIN: usize = 256 << 20;
 
 /// Returns the options of a log whose topic has these settings.
 pub(super) fn log_options(config: &TopicConfig, tail_bytes: usize) -> LogOptions {
@@ -22,11 +24,9 @@ pub(super) fn log_options(config: &TopicConfig, tail_bytes: usize) -> LogOptions
         TimestampType::LogAppendTime => record_batch::TimestampType::LogAppendTime,
     };
     let max_bytes = usize::try_from(config.max_message_bytes).unwrap_or(usize::MAX);
-    let decompressed_bytes = max_bytes.saturating_mul(DECOMPRESSED_RATIO).max(DECOMPRESSED_BYTES_MIN);
     let rules = BatchRules {
         max_bytes,
-        // A compaction must be able to read the batch, even after a delete horizon has enlarged it.
-        max_decompressed_bytes: decompressed_bytes.min(buffer_bytes_max() / 2),
+        max_decompressed_bytes: decompressed_bytes_max(config, max_bytes),
         max_decompressed_record_bytes: config
             .max_decompressed_message_bytes
             .map_or(usize::MAX, |bytes| usize::try_from(bytes).unwrap_or(usize::MAX)),
@@ -53,14 +53,25 @@ pub(super) fn log_options(config: &TopicConfig, tail_bytes: usize) -> LogOptions
     }
 }
 
+fn decompressed_bytes_max(config: &TopicConfig, batch_bytes_max: usize) -> usize {
+    let bytes = batch_bytes_max.saturating_mul(DECOMPRESSED_RATIO);
+    if config.cleanup_policy.compact || config.compression != topic_config::Compression::Producer {
+        // A compaction must be able to read the batch, even after a delete horizon has enlarged it.
+        bytes.max(REWRITTEN_BYTES_MIN).min(buffer_bytes_max() / 2)
+    } else {
+        bytes.max(CHECKED_BYTES_MIN)
+    }
+}
+
 /// Returns the parts of a client's batch that the topic's settings make the leader validate.
 pub(super) fn record_check(config: &TopicConfig) -> RecordCheck {
     if config.cleanup_policy.compact {
         RecordCheck::Keys
-    } else if config.max_decompressed_message_bytes.is_some()
+    } else if config.validates_records
+        || config.max_decompressed_message_bytes.is_some()
+        // The header has only the newest timestamp.
         || config.message_timestamp_before_max_ms < i64::MAX
     {
-        // The header has only the newest timestamp.
         RecordCheck::Records
     } else {
         RecordCheck::Header
@@ -120,9 +131,10 @@ mod tests {
 
     #[test]
     fn a_lower_bound_for_timestamps_applies_to_each_record() {
-        assert_eq!(record_check(&config(&[])), RecordCheck::Header);
+        let disabled = ("record.validation.enable", "false");
+        assert_eq!(record_check(&config(&[disabled])), RecordCheck::Header);
         assert_eq!(
-            record_check(&config(&[("message.timestamp.before.max.ms", "1000")])),
+            record_check(&config(&[disabled, ("message.timestamp.before.max.ms", "1000")])),
             RecordCheck::Records
         );
     }
@@ -130,7 +142,9 @@ mod tests {
     #[test]
     fn defaults_equal_those_of_kafka() {
         let config = TopicConfig::default();
-        let options = LogOptions::default();
+        let mut options = LogOptions::default();
+        options.rules.records = RecordCheck::Records;
+        options.rules.max_decompressed_bytes = CHECKED_BYTES_MIN;
         assert_eq!(log_options(&config, options.tail_bytes), options);
         let retention = retention(&config).unwrap();
         assert_eq!((retention.max_age_ms, retention.max_bytes), (Some(7 * 24 * 3_600_000), None));

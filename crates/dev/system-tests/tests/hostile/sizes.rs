@@ -53,7 +53,7 @@ fn read_memory_bytes() -> u64 {
     (read_shares() * 64 * MIB + 32 * MIB) as u64
 }
 
-/// Two topics whose batches are decompressed, and one whose batches are not.
+/// Two topics whose batches are rewritten, and one with the default settings.
 const COMPACTED: &str = "compacted";
 const CONVERTED: &str = "converted";
 const STORED: &str = "stored";
@@ -170,6 +170,7 @@ async fn decompression_bombs_do_not_stop_a_broker() {
         // Records without keys. Each could cause its own error.
         (COMPACTED, batch(Compression::Zstd, 300_000, None, 0)),
         (CONVERTED, batch(Compression::Zstd, 1, None, 60 * MIB)),
+        (STORED, batch(Compression::Zstd, 1, None, 60 * MIB)),
     ];
     let bystander = Bystander::start(test.kafka.port);
     bystander.wait_for_writes(20).await;

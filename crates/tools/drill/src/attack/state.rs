@@ -37,7 +37,8 @@ pub(super) enum FilledPool {
 
 /// Returns the requests that store large records, huge compressed ones, a large job, a large key
 /// and a large offset. Send them before the worst requests. Only the leader accepts the batches,
-/// and only the coordinator of the group accepts the offset.
+/// and only with `record.validation.enable=false`. Only the coordinator of the group accepts the
+/// offset.
 ///
 /// # Errors
 /// Returns an error if a request cannot be encoded.

@@ -157,8 +157,9 @@ async fn prepare(
     let certificates = run.cluster.security_directory()?;
     let (client, brokers) = (patient_client(&run.observer), run.cluster.broker_urls()?);
     let bootstrap = kafka_addresses(&run.observer).await?;
-    let create = async |name: &str| {
+    let create = async |name: &str, validates: bool| {
         let request = CreateTopicRequest {
+            configs: [("record.validation.enable".to_owned(), validates.to_string())].into(),
             topic_name: name.to_owned(),
             num_partitions: Some(bystander::PARTITIONS.into()),
             replication_factor: Some(brokers.len().min(3) as i64),
@@ -166,10 +167,10 @@ async fn prepare(
         };
         client.call(&api::create_topic(&request)).await
     };
-    create(bystander::KAFKA_TOPIC).await?;
-    create(bystander::REST_TOPIC).await?;
+    create(bystander::KAFKA_TOPIC, true).await?;
+    create(bystander::REST_TOPIC, true).await?;
     let name = format!("{ATTACKER}-data");
-    let topic_id = create(&name).await?.topic_id.0;
+    let topic_id = create(&name, false).await?.topic_id.0;
     let own = OwnResources {
         topic: name.clone(),
         topic_id,

@@ -72,10 +72,10 @@ mod tests {
         let disk = SimDisk::new();
         let partition = leader_with(&disk, &[], &[1, 2, 3]);
         let batch = BatchBuilder::default().record(0, None, None).build(Offset(0)).unwrap().into();
-        let mut ack = partition.produce(batch, Acks::All).unwrap().ack.expect("it ack for the others");
+        let mut ack = partition.produce(batch, Acks::All).unwrap().ack.expect("it waits for the others");
         panic_under_the_lock(&partition);
         for _ in 0..2 {
-            assert!(matches!(produce(&partition), Err(PartitionError::Storage(_))));
+            assert!(matches!(produce(&partition), Err(PartitionError::NothingAppended(_))));
         }
         assert!(matches!(ack.try_recv(), Ok(Err(PartitionError::Storage(_)))));
         assert!(partition.storage_error().unwrap().contains("panicked"));

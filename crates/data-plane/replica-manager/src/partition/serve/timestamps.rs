@@ -1,4 +1,4 @@
-//! Corrects the maximum timestamp in a batch header if it does not match the records.
+//! Corrects the maximum timestamp in a batch header for topics that do not validate records.
 
 use bytes::Bytes;
 use commit_log::RejectedBatch;
@@ -26,7 +26,7 @@ impl Partition {
         if !rest.is_empty() || !self.needs_timestamp_check(sent.header()) {
             return Ok(batch);
         }
-        let max_bytes = self.lock().running()?.log.options().rules.max_decompressed_bytes;
+        let max_bytes = self.batch_rules()?.max_decompressed_bytes;
         let invalid = |error: InvalidBatch| PartitionError::Refused(RejectedBatch::Invalid(error));
         let corrected = correct_max_timestamp(&sent, max_bytes).map_err(invalid)?;
         Ok(corrected.map_or(batch, Bytes::from))

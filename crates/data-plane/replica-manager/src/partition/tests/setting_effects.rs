@@ -77,6 +77,7 @@ const EFFECTS: &[Effect] = &[
     Effect { others: COMPACTED, ..effect("min.compaction.lag.ms", ["0", "4000000000000"], after_compaction) },
     effect("min.insync.replicas", ["1", "2"], accepted_with_one_replica),
     effect("read.only", ["false", "true"], accepted_batches),
+    effect("record.validation.enable", ["false", "true"], accepts_undecodable_batch),
     Effect { others: COPIED, ..effect("remote.copy.lag.bytes", ["0", "-1"], copies_records) },
     Effect { others: UNLIMITED_LAG, ..effect("remote.copy.lag.ms", ["1000", "-1"], copies_records) },
     Effect { others: EXPIRED, ..effect("remote.log.copy.disable", ["false", "true"], after_retention) },
@@ -225,6 +226,14 @@ fn accepted_batches(settings: &Configs) -> String {
 fn accepts_compressed_record(settings: &Configs) -> String {
     let batch = BatchBuilder::new(Compression::Gzip).record(1_000, None, Some(&value())).build(Offset(0));
     leader_with_configs(settings).produce(batch.unwrap().into(), Acks::All).is_ok().to_string()
+}
+
+fn accepts_undecodable_batch(settings: &Configs) -> String {
+    let mut bytes = record(1_000, b"not gzip", None).to_vec();
+    bytes[22] |= 1;
+    // This updates the CRC.
+    let bytes = Batch::split_first(&bytes).unwrap().0.with_max_timestamp(1_000);
+    leader_with_configs(settings).produce(bytes.into(), Acks::All).is_ok().to_string()
 }
 
 /// Returns whether share groups can write dead letters to the topic.

@@ -26,7 +26,7 @@ use transport::Stream;
 
 use super::{
     BrokerFixture, WAIT_TIMEOUT,
-    metadata::{create_topic, find_topic},
+    metadata::{create_topic, find_topic, set_topic_config},
 };
 
 /// A connection that sends only the requests of the test.
@@ -135,6 +135,7 @@ pub(crate) fn batch(values: &[&str]) -> Bytes {
 
 /// Writes a batch to partition 0 whose records are not the gzip data that its header announces.
 pub(crate) async fn produce_undecodable(broker: &BrokerFixture, topic: &str) {
+    set_topic_config(&broker.cluster, topic, "record.validation.enable", "false").await;
     let mut bytes = batch(&["not gzip"]).to_vec();
     bytes[22] |= 1;
     // This also updates the CRC.

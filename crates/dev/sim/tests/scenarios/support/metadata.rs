@@ -40,6 +40,13 @@ pub(crate) async fn delete_topic(cluster: &SimCluster, name: &str) {
     cluster.call(api::delete_topic(name)).await;
 }
 
+/// Changes a setting of a topic, and waits until the brokers have it.
+pub(crate) async fn set_topic_config(cluster: &SimCluster, topic: &str, name: &str, value: &str) {
+    let configs = [(name.to_owned(), Some(value.to_owned()))].into();
+    cluster.call(api::alter_topic(topic, &AlterTopicRequest { configs, ..Default::default() })).await;
+    sim::sleep_ms(PUSH_MS).await;
+}
+
 /// Increases the number of partitions of a topic.
 pub(crate) async fn add_partitions(cluster: &SimCluster, name: &str, partitions: i64) {
     let request = AlterTopicRequest { num_partitions: Some(partitions), ..Default::default() };

@@ -126,6 +126,13 @@ async fn assert_huge_records_are_refused(cluster: &SecureCluster, token: &Token)
     }
 }
 
+async fn set_record_validation(cluster: &SecureCluster, is_enabled: bool) {
+    let body = json!({"configs": {"record.validation.enable": is_enabled.to_string()}});
+    let (port, path) = (cluster.metadata_port(), paths::topic(EXISTING.topic));
+    let (status, response) = cluster.send(port, Sender::Administrator, "PATCH", &path, Some(&body)).await;
+    assert_eq!(status, 200, "{response}");
+}
+
 /// Runs an attack, and checks that the honest user is served during it and before its result is
 /// dropped.
 async fn with_bystander<T>(cluster: &SecureCluster, token: &Token, attack: impl Future<Output = T>) -> T {
@@ -158,6 +165,8 @@ async fn the_worst_requests_of_each_api_and_route_stay_within_the_memory_limit()
     let honest = Grants::from(types.map(|it| (Operation::All, it, "*")));
     let mut all = honest.clone();
     all.insert((Operation::All, ResourceType::Cluster, CLUSTER_NAME));
+    // The broker has this change when it has the users.
+    set_record_validation(&cluster, false).await;
     let tokens = cluster.add_users([Grants::new(), honest.clone(), all.clone()].into()).await;
     let attackers = [(Some(&tokens[&all]), true), (Some(&tokens[&Grants::new()]), false), (None, false)]
         .map(|(token, has_permissions)| (cluster.attacker(token), has_permissions));
@@ -172,6 +181,7 @@ async fn the_worst_requests_of_each_api_and_route_stay_within_the_memory_limit()
         let reply = attackers[0].0.send(&cluster.address(request.port), &mut None, &request).await.unwrap();
         assert!(reply.status.is_none_or(|status| status < 300), "{}: {reply:?}", request.name);
     }
+    set_record_validation(&cluster, true).await;
     assert_huge_records_are_refused(&cluster, &tokens[&honest]).await;
     let requests = attack::worst_requests(&own).unwrap();
     let mut deviations = Vec::new();
