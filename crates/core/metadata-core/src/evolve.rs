@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use access::AclBinding;
-use common::{MetadataVersion, Partition, PartitionId, Topic, TopicId, TopicName};
+use common::{Broker, MetadataVersion, Partition, PartitionId, Topic, TopicId, TopicName};
 
 use crate::{
     Event, PreviousValue, State,
-    state::{DeletedTopic, Delta},
+    state::{DeletedTopic, Delta, LostDisk},
 };
 
 impl State {
@@ -46,9 +46,7 @@ impl State {
             Event::PartitionsChanged { topic_name, topic_id, partitions } => {
                 self.change_partitions(topic_name, *topic_id, partitions)
             }
-            Event::BrokerRegistered { broker } => {
-                self.brokers.insert(broker.clone()).map(|before| PreviousValue::Broker(Box::new(before)))
-            }
+            Event::BrokerRegistered { broker } => self.register_broker(broker),
             Event::BrokerStatusChanged { broker_id, broker_epoch, status } => {
                 self.brokers.set_status(*broker_id, *broker_epoch, *status).map(PreviousValue::Status)
             }
@@ -94,6 +92,19 @@ impl State {
         }
     }
 
+    fn register_broker(&mut self, broker: &Broker) -> Option<PreviousValue> {
+        let before = self.brokers.insert(broker.clone())?;
+        if let Some(lost) = LostDisk::of_registration(&before, broker) {
+            self.deleted_topics.add_lost_disk(lost);
+        }
+        Some(PreviousValue::Broker(Box::new(before)))
+    }
+
+    /// Adds a deleted topic to a state that is being built from an image.
+    pub fn insert_deleted_topic(&mut self, deleted: DeletedTopic) {
+        self.deleted_topics.insert(deleted);
+    }
+
     fn change_acls(&mut self, added: &[AclBinding], removed: &[AclBinding]) {
         let acls = &mut self.access.acls;
         for binding in removed {
@@ -121,8 +132,8 @@ impl State {
         self.topics.get(name.as_str()).filter(|topic| topic.topic_id == id)?;
         let topic = self.remove_topic(name)?;
         if let Some(restorable_until_ms) = restorable_until_ms {
-            let (topic, deleted_at) = (Arc::clone(&topic), self.version);
-            self.deleted_topics.insert(DeletedTopic { topic, deleted_at, restorable_until_ms });
+            let (topic, deleted_at, lost_disks) = (Arc::clone(&topic), self.version, Vec::new());
+            self.deleted_topics.insert(DeletedTopic { topic, deleted_at, restorable_until_ms, lost_disks });
         }
         Some(topic)
     }

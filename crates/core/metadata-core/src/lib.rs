@@ -47,7 +47,7 @@ pub use sender::{Allowance, Sender};
 pub use sessions::BrokerSessions;
 pub use snapshot::Record;
 pub use state::{
-    AccessControl, BrokerConfigs, BrokerPool, DeletedTopic, DeletedTopics, GroupConfigs, MetadataPool,
-    OwnedObject, State,
+    AccessControl, BrokerConfigs, BrokerPool, DeletedTopic, DeletedTopics, GroupConfigs, LostDisk,
+    MetadataPool, OwnedObject, State,
 };
 pub use stop_impact::StopImpact;

@@ -144,8 +144,8 @@ pub enum Rejection {
     BrokerHoldsReplicas { broker_id: BrokerId, replicas: usize },
     /// A deleted topic cannot be restored without the broker.
     #[error(
-        "broker {broker_id} has the last complete replica of the deleted topic `{topic_name}`; restore the \
-         topic and drain the broker again, or run `dmq topic delete {topic_id} --purge`"
+        "broker {broker_id} may have the last complete replica of the deleted topic `{topic_name}`; \
+         restore the topic and drain the broker again, or run `dmq topic delete {topic_id} --purge`"
     )]
     BrokerHoldsDeletedTopic {
         broker_id: BrokerId,

@@ -217,6 +217,7 @@ impl State {
             }
             // The topic may have been purged, so missing logs are not reported.
             deleted.topic = recover_topic(&deleted.topic, logs, &mut Vec::new());
+            deleted.lost_disks.clear();
             self.deleted_topics.insert(deleted);
         }
         restored

@@ -4,10 +4,10 @@
 use std::sync::Arc;
 
 use access::{User, users::DecoyKey};
-use common::{MetadataVersion, Partition, Topic, TopicId, TopicName};
+use common::{Broker, MetadataVersion, Partition, Topic, TopicId, TopicName};
 use serde::Deserialize;
 
-use crate::{Event, PreviousValue, State, state::Delta};
+use crate::{Event, LostDisk, PreviousValue, State, state::Delta};
 
 impl PreviousValue {
     /// Reads the JSON form of the value that `event` replaced. Its type depends on the event.
@@ -77,7 +77,7 @@ impl State {
                 self.change_partitions(topic_name, *topic_id, &before);
             }
             (Event::BrokerRegistered { .. } | Event::BrokerRemoved { .. }, PreviousValue::Broker(before)) => {
-                self.brokers.insert(*before);
+                self.revert_broker(event, *before);
             }
             (Event::BrokerRegistered { broker }, _) => {
                 self.brokers.remove(broker.broker_id);
@@ -120,6 +120,15 @@ impl State {
             // The event had no effect.
             _ => {}
         }
+    }
+
+    fn revert_broker(&mut self, event: &Event, before: Broker) {
+        if let Event::BrokerRegistered { broker } = event
+            && let Some(lost) = LostDisk::of_registration(&before, broker)
+        {
+            self.deleted_topics.remove_lost_disk(lost);
+        }
+        self.brokers.insert(before);
     }
 
     /// Removes the partitions after the first `count`.

@@ -13,7 +13,7 @@ use common::{
     BrokerId, BrokerStatus, ClusterId, Endpoint, MetadataVersion, Partition, limits::REPLICATION_FACTOR_MAX,
 };
 use http_api::{AccessImage, ClusterImage, ClusterMetadata, DeltaSet, quotas::QuotaInfo};
-use metadata_core::{DeletedTopic, Event, MetadataPosition, State, recovery::is_recovered_between};
+use metadata_core::{Event, MetadataPosition, State, recovery::is_recovered_between};
 use runtime::lock::abort_if_poisoned;
 use thiserror::Error;
 use tokio::sync::Notify;
@@ -296,11 +296,8 @@ fn build(image: ClusterImage) -> State {
     if image.feature_level > 0 {
         state.evolve(image.version, &Event::FeatureLevelChanged { level: image.feature_level });
     }
-    for DeletedTopic { topic, deleted_at, restorable_until_ms } in image.deleted_topics {
-        let (topic_name, topic_id) = (topic.topic_name.clone(), topic.topic_id);
-        state.evolve(deleted_at, &Event::TopicCreated { topic });
-        let restorable_until_ms = Some(restorable_until_ms);
-        state.evolve(deleted_at, &Event::TopicDeleted { topic_name, topic_id, restorable_until_ms });
+    for deleted in image.deleted_topics {
+        state.insert_deleted_topic(deleted);
     }
     // Sets the version, too.
     state.evolve(image.version, &Event::FeatureLevelChanged { level: state.feature_level() });

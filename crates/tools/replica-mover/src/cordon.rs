@@ -1,6 +1,6 @@
 //! Cordons, which keep new replicas away from brokers, and the checks before a broker is removed.
 
-use common::{BrokerId, Partition};
+use common::{Broker, BrokerId};
 use explain::text::count;
 use http_api::{
     ClusterImage,
@@ -65,19 +65,13 @@ pub async fn uncordon(
 /// Describes each deleted topic that cannot be restored without these brokers. A drain does not
 /// move the replicas of deleted topics.
 pub fn describe_deleted_topics(image: &ClusterImage, ids: &[BrokerId]) -> Vec<String> {
-    let disk_lost_at = |id: &BrokerId| image.brokers.iter().find(|it| it.broker_id == *id)?.disk_lost_at;
-    let needs_brokers = |deleted: &DeletedTopic, partition: &Partition| {
-        let complete = partition.isr.iter().chain(&partition.eligible_leader_replicas);
-        let mut complete = complete.filter(|id| deleted.survives(disk_lost_at(id))).peekable();
-        complete.peek().is_some() && complete.all(|id| ids.contains(id))
-    };
-    let needed = image.deleted_topics.iter();
-    let needed =
-        needed.filter(|deleted| deleted.topic.partitions.iter().any(|it| needs_brokers(deleted, it)));
+    let brokers: Vec<Broker> = image.brokers.iter().cloned().map(Broker::from).collect();
+    let broker = |id| brokers.iter().find(|it| it.broker_id == id);
+    let needed = image.deleted_topics.iter().filter(|deleted| deleted.needs_brokers(ids, broker));
     let describe = |DeletedTopic { topic, .. }: &DeletedTopic| {
         format!(
-            "no other broker has all records of the deleted topic `{}`; restore it and drain again, or run \
-             `dmq topic delete {} --purge`",
+            "no other broker is known to have all records of the deleted topic `{}`; restore it and drain \
+             again, or run `dmq topic delete {} --purge`",
             topic.topic_name, topic.topic_id
         )
     };

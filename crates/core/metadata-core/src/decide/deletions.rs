@@ -147,8 +147,7 @@ pub(super) fn restore(state: &State, topic_id: TopicId, name: &TopicName) -> Dec
 
 /// Returns a partition of a restored topic, and elects its leader.
 ///
-/// Replicas that have lost their disk since the deletion leave the ISR. If the partition was
-/// being reassigned, it keeps both the original and the new replicas.
+/// If the partition was being reassigned, it keeps both the original and the new replicas.
 fn restored_partition(
     state: &State,
     deleted: &DeletedTopic,
@@ -159,8 +158,9 @@ fn restored_partition(
         let detail = format!("partition {}: all brokers that stored it were removed", former.id);
         return Err(Rejection::InvalidAssignment { detail });
     }
+    let complete = complete_replicas(state, deleted, rules, former);
     let with_data =
-        |ids: &[BrokerId]| ids.iter().copied().filter(|id| has_data(state, deleted, *id)).collect::<Vec<_>>();
+        |ids: &[BrokerId]| ids.iter().copied().filter(|id| complete.contains(id)).collect::<Vec<_>>();
     let leader_epoch = former.leader_epoch.next();
     let restored = Partition {
         leader: None,
@@ -179,19 +179,31 @@ fn restored_partition(
     Ok(led.or(settled).unwrap_or(restored))
 }
 
-/// Whether a broker still has the disk that it had when the topic was deleted.
-fn has_data(state: &State, deleted: &DeletedTopic, broker_id: BrokerId) -> bool {
-    deleted.survives(state.broker(broker_id).and_then(|broker| broker.disk_lost_at))
+/// Returns the replicas that can lead a restored partition.
+///
+/// A broker that has restarted and then withdrawn another replica may have outdated files, so its
+/// replica catches up with one of the others. Without others it stays, like the last ISR member of
+/// a live topic. The broker does not replace it with an empty log while it is in the ISR.
+fn complete_replicas(
+    state: &State,
+    deleted: &DeletedTopic,
+    rules: ElectionRules,
+    former: &Partition,
+) -> Vec<BrokerId> {
+    let (mut complete, doubtful): (Vec<_>, Vec<_>) = deleted.electable(former).partition(|id| {
+        let lost = state.broker(*id).and_then(|broker| broker.disk_lost_at);
+        lost.is_none_or(|lost| deleted.is_deleted_after(lost))
+    });
+    // An unclean election does not wait for the others, and could choose an empty replica.
+    if complete.is_empty() || rules.unclean && !complete.iter().any(|id| state.brokers.is_online(*id)) {
+        complete.extend(doubtful);
+    }
+    complete
 }
 
 /// Checks that all deleted topics can be restored without a broker. A drain does not move them.
 pub(super) fn check_other_replicas(state: &State, broker_id: BrokerId) -> Result<(), Rejection> {
-    let needs_broker = |deleted: &&DeletedTopic| {
-        deleted.topic.partitions.iter().any(|partition| {
-            let complete = partition.isr.iter().chain(&partition.eligible_leader_replicas);
-            complete.filter(|id| has_data(state, deleted, **id)).eq([&broker_id])
-        })
-    };
+    let needs_broker = |deleted: &&DeletedTopic| deleted.needs_brokers(&[broker_id], |id| state.broker(id));
     let Some(DeletedTopic { topic, .. }) = state.deleted_topics().iter().find(needs_broker) else {
         return Ok(());
     };

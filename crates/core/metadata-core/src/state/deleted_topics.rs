@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use common::{
-    BrokerEpoch, BrokerId, CowMap, MetadataVersion, Topic, TopicId,
+    Broker, BrokerEpoch, BrokerId, CowMap, MetadataVersion, Partition, Topic, TopicId,
     limits::{DELETED_PARTITIONS_MAX, DELETED_TOPICS_MAX},
 };
 use serde::{Deserialize, Serialize};
@@ -21,12 +21,67 @@ pub struct DeletedTopic {
     pub deleted_at: MetadataVersion,
     /// The time until which the topic can be restored, in Unix milliseconds.
     pub restorable_until_ms: u64,
+    /// The brokers of the topic that have registered with another or an older disk since the
+    /// deletion. Their replicas are not in sync.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub lost_disks: Vec<LostDisk>,
+}
+
+/// The first registration in which a broker lacked the disk that it had at a deletion.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct LostDisk {
+    pub broker_id: BrokerId,
+    pub broker_epoch: BrokerEpoch,
+}
+
+impl LostDisk {
+    /// Returns the loss that a registration shows. A loss that a running broker reports affects
+    /// only single replicas.
+    pub(crate) fn of_registration(before: &Broker, after: &Broker) -> Option<Self> {
+        let Broker { broker_id, broker_epoch, disk_lost_at, .. } = *after;
+        (broker_epoch != before.broker_epoch && disk_lost_at == Some(broker_epoch))
+            .then_some(Self { broker_id, broker_epoch })
+    }
 }
 
 impl DeletedTopic {
-    /// Whether a broker with this last loss of a disk still has its records of the topic.
-    pub fn survives(&self, disk_lost_at: Option<BrokerEpoch>) -> bool {
-        disk_lost_at.is_none_or(|lost| u64::try_from(lost.0).is_ok_and(|lost| lost < self.deleted_at.0))
+    /// Whether the `leaving` brokers may have the last copy of a record. Any replica may have it,
+    /// unless a complete replica remains. `broker` returns a registration.
+    pub fn needs_brokers<'a>(
+        &self,
+        leaving: &[BrokerId],
+        broker: impl Fn(BrokerId) -> Option<&'a Broker>,
+    ) -> bool {
+        // A loss can have happened at any time between its epoch and the next registration.
+        let is_intact = |broker: &Broker| {
+            let epoch = broker.broker_epoch;
+            broker.disk_lost_at.is_none_or(|lost| lost < epoch && self.is_deleted_after(epoch))
+        };
+        let remains = |id| !leaving.contains(&id) && broker(id).is_some_and(is_intact);
+        self.topic.partitions.iter().any(|partition| {
+            partition.replicas.iter().any(|id| leaving.contains(id))
+                && !self.electable(partition).any(remains)
+        })
+    }
+
+    /// Returns the ISR members and eligible replicas that are not on a lost disk.
+    pub(crate) fn electable(&self, partition: &Partition) -> impl Iterator<Item = BrokerId> {
+        let former = partition.isr.iter().chain(&partition.eligible_leader_replicas);
+        former.copied().filter(|id| !self.has_lost_disk(*id))
+    }
+
+    /// Whether the deletion is later than the registration with this epoch.
+    pub(crate) fn is_deleted_after(&self, epoch: BrokerEpoch) -> bool {
+        u64::try_from(epoch.0).is_ok_and(|epoch| epoch < self.deleted_at.0)
+    }
+
+    fn has_lost_disk(&self, broker: BrokerId) -> bool {
+        self.lost_disks.iter().any(|lost| lost.broker_id == broker)
+    }
+
+    fn has_replica(&self, broker: BrokerId) -> bool {
+        self.topic.partitions.iter().any(|partition| partition.replicas.contains(&broker))
     }
 }
 
@@ -73,9 +128,7 @@ impl DeletedTopics {
 
     /// Removes a broker's replicas, because its disk may be empty if it registers again.
     pub(crate) fn remove_broker(&mut self, broker: BrokerId) {
-        let has_replica =
-            |deleted: &&DeletedTopic| deleted.topic.partitions.iter().any(|it| it.replicas.contains(&broker));
-        let affected: Vec<DeletedTopic> = self.iter().filter(has_replica).cloned().collect();
+        let affected: Vec<_> = self.iter().filter(|it| it.has_replica(broker)).cloned().collect();
         for mut deleted in affected {
             for partition in &mut Arc::make_mut(&mut deleted.topic).partitions {
                 partition.replicas.retain(|id| *id != broker);
@@ -87,9 +140,29 @@ impl DeletedTopics {
         }
     }
 
+    pub(crate) fn add_lost_disk(&mut self, lost: LostDisk) {
+        let is_first =
+            |it: &&DeletedTopic| it.has_replica(lost.broker_id) && !it.has_lost_disk(lost.broker_id);
+        let affected: Vec<_> = self.iter().filter(is_first).cloned().collect();
+        for mut deleted in affected {
+            deleted.lost_disks.push(lost);
+            self.insert(deleted);
+        }
+    }
+
+    pub(crate) fn remove_lost_disk(&mut self, lost: LostDisk) {
+        let affected: Vec<_> = self.iter().filter(|it| it.lost_disks.contains(&lost)).cloned().collect();
+        for mut deleted in affected {
+            deleted.lost_disks.retain(|other| *other != lost);
+            self.insert(deleted);
+        }
+    }
+
     pub(crate) fn digest(&self) -> u64 {
         let add = |hash: Digest, deleted: &DeletedTopic| {
             let hash = hash.word(digest::topic(&deleted.topic));
+            let lost = deleted.lost_disks.iter();
+            let hash = lost.fold(hash, |hash, it| hash.int(it.broker_id.0).int(it.broker_epoch.0));
             let partitions = deleted.topic.partitions.iter();
             partitions
                 .fold(hash, |hash, it| hash.word(digest::partition(deleted.topic.topic_id, it)))

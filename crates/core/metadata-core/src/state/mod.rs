@@ -24,7 +24,7 @@ pub use self::{
     access::AccessControl,
     broker_configs::BrokerConfigs,
     capacity::{BrokerLoad, BrokerPool, topic_image_bytes},
-    deleted_topics::{DeletedTopic, DeletedTopics},
+    deleted_topics::{DeletedTopic, DeletedTopics, LostDisk},
     group_configs::{GroupConfigConflict, GroupConfigs},
     owners::{MetadataPool, OwnedObject},
 };

@@ -575,7 +575,12 @@ pub(crate) fn rejections() -> Vec<Sample<Rejection>> {
 }
 
 fn deleted_topic() -> DeletedTopic {
-    DeletedTopic { topic: topic(), deleted_at: MetadataVersion(40), restorable_until_ms: 1_760_086_400_000 }
+    DeletedTopic {
+        topic: topic(),
+        deleted_at: MetadataVersion(40),
+        restorable_until_ms: 1_760_086_400_000,
+        lost_disks: Vec::new(),
+    }
 }
 
 pub(crate) fn records() -> Vec<Sample<Record>> {

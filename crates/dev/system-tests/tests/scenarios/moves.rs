@@ -302,3 +302,23 @@ async fn a_console_that_stops_during_a_drain_removes_its_throttle() {
     assert_eq!(topic.partitions[0].replicas.iter().map(|id| id.0).collect::<Vec<_>>(), [103, 102]);
     assert_eq!(throttle(&cluster).await, [None, None]);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn check_empty_does_not_count_a_deleted_replica_on_a_lost_disk() {
+    let mut cluster =
+        Cluster::start(dmq(), Storage::Sqlite, |spec| (spec.nodes, spec.brokers) = (1, 2)).await;
+    let metadata = cluster.observer().urls().join(",");
+    assert_eq!(run(&metadata, &["topic", "create", "orders", "--assignment", "101,102"]).await.exit, 0);
+    cluster.wait_until_in_sync("orders").await;
+    assert_eq!(run(&metadata, &["topic", "delete", "orders"]).await.exit, 0);
+    let check = async |id| run(&metadata, &["broker", "check-empty", id]).await;
+    assert_eq!(check("101").await.exit, 0, "broker 102 has all records");
+
+    cluster.terminate("broker-102").await;
+    fs::remove_dir_all(cluster.directory().join("broker-102")).unwrap();
+    cluster.restart("broker-102").await;
+    cluster.wait_until_ready().await;
+    let needed = check("101").await;
+    assert!(needed.exit == 1 && needed.stderr.contains("the deleted topic `orders`"), "{}", needed.stderr);
+    assert_eq!(check("102").await.exit, 0);
+}
