@@ -87,8 +87,10 @@ pub struct PutKeyRequest {
     /// New value: any JSON of at most 64 KiB.
     #[schema(value_type = serde_json::Value)]
     pub value: Box<RawValue>,
-    /// Write only if the key has this revision. 0: only if it does not exist.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// Write only if the key has this revision. 0: only if it does not exist. `null` is refused,
+    /// because it usually comes from a failed read.
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "present")]
+    #[schema(nullable = false)]
     pub if_revision: Option<Revision>,
     /// The session that owns the key. The key is deleted when the session ends.
     #[serde(default, skip_serializing_if = "Option::is_none")]

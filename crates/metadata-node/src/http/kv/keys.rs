@@ -75,20 +75,13 @@ pub(crate) async fn get(
     let mut revisions = client.kv().watch_revision();
     let mut after = query.after_revision;
     let mut pause = Duration::ZERO;
-    loop {
+    while Instant::now() < deadline {
         revisions.borrow_and_update();
-        let ((entry, is_changed, revision), stale_ms) = client.kv().read(|kv, history| {
-            let is_changed = after.is_none_or(|after| has_changed(kv, history, &key, after));
-            (kv.get(key.as_str()).cloned(), is_changed, kv.revision())
+        let ((is_changed, revision), _) = client.kv().read(|kv, history| {
+            (after.is_none_or(|after| has_changed(kv, history, &key, after)), kv.revision())
         });
-        let is_over = is_changed || Instant::now() >= deadline;
-        if is_over {
-            if !wait.is_zero() {
-                // The client can lose its permission while the request waits.
-                client.require(Operation::Read, key.as_str())?;
-            }
-            let entry = entry.ok_or_else(|| unknown_key(&key, revision, stale_ms))?;
-            return Ok(Json(KeyInfo { stale_ms, ..KeyInfo::new(&key, &entry) }));
+        if is_changed {
+            break;
         }
         // The next search skips the changes that were already examined.
         after = after.max(Some(revision));
@@ -97,6 +90,16 @@ pub(crate) async fn get(
         // If nothing changes before the deadline, the response contains the current value.
         let _ = timeout_at(deadline, revisions.changed()).await;
     }
+    if !wait.is_zero() {
+        // During the wait, the node can lose its majority, and the client its permission.
+        let max_staleness_ms = query.max_staleness_ms;
+        client.wait_for_state(ReadRequirements { max_staleness_ms, ..ReadRequirements::default() }).await?;
+        client.require(Operation::Read, key.as_str())?;
+    }
+    let ((entry, revision), stale_ms) =
+        client.kv().read(|kv, _| (kv.get(key.as_str()).cloned(), kv.revision()));
+    let entry = entry.ok_or_else(|| unknown_key(&key, revision, stale_ms))?;
+    Ok(Json(KeyInfo { stale_ms, ..KeyInfo::new(&key, &entry) }))
 }
 
 /// Whether a key has changed after a revision. Returns true if this cannot be determined.

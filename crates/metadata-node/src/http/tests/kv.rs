@@ -95,6 +95,8 @@ fn keys_are_written_read_and_deleted() {
         let outdated = put(&node, "app/db", json!({"value": 1, "ifRevision": 0})).await;
         let problem = outdated.expect_problem(ErrorCode::RevisionMismatch);
         assert_eq!(problem.fields["revision"], revision);
+        let unknown = put(&node, "app/db", json!({"value": 1, "ifRevision": null})).await;
+        assert!(unknown.status.is_client_error(), "{unknown:?}");
         put(&node, "app/db", json!({"value": 1, "ifRevision": revision})).await.expect_status(200);
         put(&node, "other", json!({"value": null})).await.expect_status(200);
         let list = node.get(&format!("{KEYS}?prefix=app/")).await.expect_status(200);
@@ -400,6 +402,9 @@ fn without_a_majority_plain_reads_report_their_age() {
         let read = alone.get(&format!("{KEYS}/a")).await.expect_status(200);
         assert!(read["staleMs"].as_u64().unwrap() >= outage_ms, "{read} after an outage of {outage_ms} ms");
         alone.get(&format!("{KEYS}/a?maxStalenessMs=1")).await.expect_problem(ErrorCode::QuorumUnavailable);
+        let late = format!("afterRevision={}&maxWaitMs=60000&maxStalenessMs=50000", written["revision"]);
+        alone.get(&format!("{KEYS}/a?maxStalenessMs=50000")).await.expect_status(200);
+        alone.get(&format!("{KEYS}/a?{late}")).await.expect_problem(ErrorCode::QuorumUnavailable);
         let refused = put(&alone, "a", json!({"value": 2})).await;
         assert!(matches!(refused.status.as_u16(), 503 | 504), "{refused:?}");
     });
