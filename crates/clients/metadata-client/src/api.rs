@@ -35,7 +35,10 @@ use http_api::{
     members::{AddMemberRequest, MembersResponse, TransferLeaderRequest, TransferLeaderResponse},
     paths,
     producer_ids::{AllocateProducerIdsRequest, AllocateProducerIdsResponse},
-    query::{ClusterQuery, Consistency, DiffQuery, HistoryQuery, RaftEventsQuery, RaftLogQuery, ReadQuery},
+    query::{
+        ClusterQuery, Consistency, DeleteTopicQuery, DiffQuery, HistoryQuery, RaftEventsQuery, RaftLogQuery,
+        ReadQuery,
+    },
     quotas::{AlterQuotasRequest, QuotaList},
     raft::RaftEvent,
     reassignments::{ReassignRequest, ReassignResponse, ReassignmentInfo},
@@ -142,6 +145,11 @@ pub fn alter_topic(name: &str, request: &AlterTopicRequest) -> Call<TopicInfo> {
 /// Deletes a topic.
 pub fn delete_topic(name: &str) -> Call<()> {
     Call::write(Method::DELETE, paths::topic(name))
+}
+
+/// Deletes a topic with its records. It takes no room from the deleted topics that can be restored.
+pub fn delete_and_purge_topic(name: &str) -> Call<()> {
+    delete_topic(name).query(&DeleteTopicQuery { purge: true, redirect: false })
 }
 
 /// Returns the deleted topics that can be restored. The oldest deletion comes first.

@@ -46,6 +46,12 @@ impl FromRequestParts<Arc<Api>> for RequireLeader {
 
     async fn from_request_parts(parts: &mut Parts, api: &Arc<Api>) -> Result<Self, ProblemResponse> {
         let WriteQuery { redirect } = parse_query(parts)?;
+        Self::check(parts, api, redirect)
+    }
+}
+
+impl RequireLeader {
+    fn check(parts: &Parts, api: &Api, redirect: bool) -> ApiResult<Self> {
         let hint = api.consensus.leader();
         if hint.is_self {
             return Ok(Self(hint));
@@ -80,14 +86,20 @@ impl FromRequestParts<Arc<Api>> for Proposer {
     type Rejection = ProblemResponse;
 
     async fn from_request_parts(parts: &mut Parts, api: &Arc<Api>) -> Result<Self, ProblemResponse> {
-        let RequireLeader(hint) = RequireLeader::from_request_parts(parts, api).await?;
-        let request_id = idempotency_key(parts)?;
-        let author = Author::from_request_parts(parts, api).await?;
-        Ok(Self { api: Arc::clone(api), hint, author, request_id })
+        let WriteQuery { redirect } = parse_query(parts)?;
+        Self::new(parts, api, redirect).await
     }
 }
 
 impl Proposer {
+    /// Creates the proposer of a request whose query the caller has parsed.
+    pub(crate) async fn new(parts: &mut Parts, api: &Arc<Api>, redirect: bool) -> ApiResult<Self> {
+        let RequireLeader(hint) = RequireLeader::check(parts, api, redirect)?;
+        let request_id = idempotency_key(parts)?;
+        let author = Author::from_request_parts(parts, api).await?;
+        Ok(Self { api: Arc::clone(api), hint, author, request_id })
+    }
+
     /// The term in which this node leads.
     pub(crate) fn term(&self) -> Term {
         self.hint.term

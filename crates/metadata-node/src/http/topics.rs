@@ -7,7 +7,7 @@ use auth::Permissions;
 use axum::{
     Json,
     extract::State,
-    http::{StatusCode, header},
+    http::{StatusCode, header, request::Parts},
     response::{IntoResponse, Response},
 };
 use common::{
@@ -16,7 +16,7 @@ use common::{
 };
 use http_api::{
     AlterTopicRequest, CreateTopicRequest, ErrorCode, PartitionLeader, Problem, TopicInfo, paths,
-    query::{ReadQuery, WriteQuery},
+    query::{DeleteTopicQuery, ReadQuery, WriteQuery},
     topics::TopicRef,
 };
 use http_server::JsonBody;
@@ -182,10 +182,10 @@ pub(super) async fn alter(
 
 /// Delete a topic
 ///
-/// The topic can be restored until its `deletion.retention.ms` has elapsed.
+/// Without `purge`, the topic can be restored until its `deletion.retention.ms` has elapsed.
 #[utoipa::path(
     delete, operation_id = "deleteTopic", path = paths::TOPIC, tag = "topics",
-    params(WriteQuery, ("name" = String, Path)),
+    params(DeleteTopicQuery, ("name" = String, Path)),
     responses(
         (status = 204, description = "The topic was deleted"),
         (status = 403, description = "Internal topic, or the topic has `deletion.protection=true`",
@@ -196,12 +196,20 @@ pub(super) async fn alter(
     )
 )]
 pub(super) async fn delete(
-    proposer: Proposer,
+    State(api): State<Arc<Api>>,
+    permissions: Permissions,
+    QueryParams(query): QueryParams<DeleteTopicQuery>,
     PathParams(name): PathParams<String>,
+    mut parts: Parts,
 ) -> ApiResult<StatusCode> {
+    let proposer = Proposer::new(&mut parts, &api, query.redirect).await?;
+    if query.purge && !permissions.cluster(Operation::Alter) {
+        let detail = format!("purging topic `{name}` needs Alter on the cluster; it was not deleted");
+        return Err(ProblemResponse::from_code(ErrorCode::PermissionDenied, detail));
+    }
     let topic_name = existing_name(&name)?;
     proposer.charge_partitions(proposer.partition_count(&topic_name))?;
-    let time_ms = Some(clock::unix_ms());
+    let time_ms = (!query.purge).then(clock::unix_ms);
     match proposer.propose(Command::DeleteTopic { topic_name, time_ms }).await?.0 {
         CommandOutcome::TopicDeleted => Ok(StatusCode::NO_CONTENT),
         other => Err(unexpected_outcome(&other)),

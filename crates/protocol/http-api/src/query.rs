@@ -55,6 +55,21 @@ pub struct WriteQuery {
     pub redirect: bool,
 }
 
+/// Parameters of `DELETE /api/v1/metadata/topics/{name}`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub struct DeleteTopicQuery {
+    /// Delete the records too, so that the topic cannot be restored. Needs Alter on the cluster.
+    #[serde(default)]
+    #[param(required = false)]
+    pub purge: bool,
+    /// If this node is not the leader, respond with 307 and the leader's address instead of 503.
+    #[serde(default)]
+    #[param(required = false)]
+    pub redirect: bool,
+}
+
 /// Parameters of `GET /api/v1/metadata/history`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]

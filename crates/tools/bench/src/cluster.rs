@@ -12,6 +12,8 @@ use drill::{DrillCluster, DrillError, broker_name, kafka_addresses, progress};
 use kafka_client::{Address, Cluster, ClusterOptions, ConnectionOptions, NewTopic};
 use local_cluster::wait_for;
 
+use crate::data::create_temporary_topic;
+
 /// Deadline for everything that happens between two measurements.
 pub(super) const DEADLINE: Duration = Duration::from_secs(120);
 
@@ -103,7 +105,7 @@ impl BenchCluster {
             partitions: i32::try_from(partitions).ok(),
             ..NewTopic::default()
         };
-        cluster.create_topic(&topic).await?;
+        create_temporary_topic(&cluster, topic).await?;
         self.created_topics.borrow_mut().push(name.clone());
         for id in cluster.topic(&name).await?.partition_ids() {
             cluster.await_leader(&name, id).await?;

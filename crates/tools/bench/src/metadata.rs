@@ -7,7 +7,7 @@ use std::{
 
 use clap::ValueEnum;
 use common::{BrokerId, BrokerStatus};
-use drill::{DrillCluster, DrillError, progress, topics};
+use drill::{DrillCluster, DrillError, progress};
 use http_api::paths;
 use metadata_client::{MetadataClient, api};
 use serde_json::json;
@@ -291,13 +291,15 @@ impl MetadataBench {
         let names = topics.map(|topic| topic.topic_name.to_string());
         let own: Vec<String> = names.filter(|name| name.starts_with(&self.prefix)).collect();
         progress!("deleting {} topics", own.len());
+        // All clients send the same number of requests. The surplus ones must not match a topic.
+        let unused = format!("{}-none", self.prefix);
         let per_client = own.len().div_ceil(64) as u64;
         let request = move |client: usize, n: u64, bytes: &mut Vec<u8>| {
             let name = own.get(client * per_client as usize + n as usize);
-            write_request(bytes, "DELETE", &paths::topic(name.map_or("none", String::as_str)), "");
+            write_request(bytes, "DELETE", &api::delete_and_purge_topic(name.unwrap_or(&unused)).path, "");
         };
         http_load::run(self.leader, 64, LoadLimit::Requests(per_client), 204, request).await?;
-        Ok(topics::purge(&self.client, |name| name.starts_with(&self.prefix)).await?)
+        Ok(())
     }
 }
 

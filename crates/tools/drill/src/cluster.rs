@@ -311,21 +311,17 @@ impl DrillCluster {
     /// Returns an error if the controller does not respond.
     pub async fn delete_drill_topics(&self, earlier: &[String]) -> Result<(), DrillError> {
         let client = patient_client(&self.observer()?);
-        let mut deleted = Vec::new();
         // Requests from the workloads that are still in flight can create and delete topics.
         let gone = wait_for("the topics of the drill are deleted", EXIT_DEADLINE, async || {
             let mut own = self.drill_topics().await.map_err(|error| error.to_string())?;
             own.retain(|name| !earlier.contains(name));
             for name in &own {
                 // Ignore errors: if the topic still exists, the next attempt finds it again.
-                let _ = client.call(&api::delete_topic(name)).await;
+                let _ = topics::delete(&client, name).await;
             }
-            let result = if own.is_empty() { Ok(()) } else { Err(format!("topics {own:?} still existed")) };
-            deleted.extend(own);
-            result
+            if own.is_empty() { Ok(()) } else { Err(format!("topics {own:?} still existed")) }
         });
-        gone.await.map_err(DrillError::failed)?;
-        Ok(topics::purge(&client, |name| deleted.iter().any(|own| own == name)).await?)
+        gone.await.map_err(DrillError::failed)
     }
 
     /// Stores the result of a drill that began at `started_at`, in Unix milliseconds. The history

@@ -5,10 +5,6 @@ use std::collections::BTreeMap;
 
 use common::{Offset, PartitionId};
 use explain::history::Workload;
-use http_api::{
-    query::{Consistency, ReadQuery},
-    topics::DeletedTopic,
-};
 use kafka_client::{Cluster, ClusterError, OffsetSpec, TopicPartition};
 use metadata_client::{CallError, MetadataClient, api};
 
@@ -31,19 +27,5 @@ pub(crate) fn is_of_drill(name: &str) -> bool {
 /// Deletes a topic and purges its records. Otherwise, the topic would remain restorable and keep
 /// using disk space.
 pub async fn delete(client: &MetadataClient, name: &str) -> Result<(), CallError> {
-    client.call(&api::delete_topic(name)).await?;
-    purge(client, |deleted| deleted == name).await
-}
-
-/// Deletes the records of the deleted topics that `is_own` selects by name.
-pub async fn purge(client: &MetadataClient, is_own: impl Fn(&str) -> bool) -> Result<(), CallError> {
-    // A follower may not have applied the latest deletions yet.
-    let latest = ReadQuery { consistency: Consistency::Linearizable };
-    let deleted = client.call(&api::deleted_topics().query(&latest)).await?;
-    for DeletedTopic { topic, .. } in deleted {
-        if is_own(topic.topic_name.as_str()) {
-            client.call(&api::purge_topic(topic.topic_id)).await?;
-        }
-    }
-    Ok(())
+    client.call(&api::delete_and_purge_topic(name)).await
 }

@@ -10,6 +10,7 @@ use clap::Args;
 use common::{BrokerStatus, TopicId};
 use http_api::{
     ErrorCode,
+    query::{Consistency, ReadQuery},
     topics::{DeletedTopic, RestoreTopicRequest},
 };
 use metadata_client::{CallError, MetadataClient, api};
@@ -68,28 +69,25 @@ impl DeleteArgs {
             say!("deleted topic `{name}`");
             return Ok(());
         }
-        let deleted = match client.call(&api::topic(name)).await {
+        // An outdated node could describe an earlier topic with this name.
+        let latest = ReadQuery { consistency: Consistency::Linearizable };
+        let deleted = match client.call(&api::topic(name).query(&latest)).await {
             Ok(topic) => {
-                let earlier = client.call(&api::deleted_topics()).await?;
+                let earlier = client.call(&api::deleted_topics().query(&latest)).await?;
                 // An empty topic that a client has recreated only blocks the undo.
                 if earlier.iter().any(|it| has_name_or_id(it, name)) && !is_unused(connection, &topic).await?
                 {
                     return Err(ambiguous(name));
                 }
-                client.call(&api::delete_topic(name)).await.map(|()| topic.topic_id)
+                client.call(&api::delete_and_purge_topic(name)).await
             }
             Err(error) => Err(error),
         };
-        let id = match deleted {
+        match deleted {
             Err(error) if error.code() == Some(ErrorCode::UnknownTopic) => {
                 return if purge_deleted(client, name).await? { Ok(()) } else { self.accept_missing(error) };
             }
             deleted => deleted?,
-        };
-        match client.call(&api::purge_topic(id)).await {
-            // The records are already gone: see `deletion.retention.ms`.
-            Err(error) if error.code() == Some(ErrorCode::UnknownTopic) => {}
-            purged => purged?,
         }
         wait_for_brokers(client).await;
         say!("deleted topic `{name}` and its records");

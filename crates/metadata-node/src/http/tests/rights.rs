@@ -70,6 +70,41 @@ async fn node_with_a_user() -> TestNode {
 }
 
 #[tokio::test]
+async fn a_purging_deletion_needs_alter_on_the_cluster() {
+    let node = node_with_a_user().await;
+    let allow = async |operation: &str, kind: &str, name: &str| {
+        let acl = json!({
+            "resourceType": kind, "resourceName": name, "principal": "User:alice",
+            "operation": operation, "permission": "ALLOW",
+        });
+        node.post("/api/v1/metadata/acls", &json!({"add": [acl]})).await.expect_status(200);
+    };
+    let delete = async |target: &str| {
+        let router = secure_router(&node, AuthorizationMode::Enforce);
+        send(&router, &Method::DELETE, &format!("{TOPICS}/{target}"), Some(ALICE)).await.0
+    };
+    allow("DELETE", "TOPIC", "*").await;
+    assert_eq!(delete("payroll").await, StatusCode::NO_CONTENT);
+    assert_eq!(delete("orders?purge=true").await, StatusCode::FORBIDDEN);
+    allow("ALTER", "CLUSTER", "kafka-cluster").await;
+    assert_eq!(delete("orders?purge=true").await, StatusCode::NO_CONTENT);
+}
+
+#[tokio::test]
+async fn a_purging_deletion_displaces_no_deleted_topic() {
+    let node = node_with_a_user().await;
+    let delete = async |path: &str| node.send_empty(Method::DELETE, path).await.expect_status(204);
+    for number in 0..common::limits::DELETED_TOPICS_MAX {
+        let topic = json!({"topicName": format!("t{number}"), "numPartitions": 1, "replicationFactor": 1});
+        node.post(TOPICS, &topic).await.expect_status(201);
+        delete(&format!("{TOPICS}/t{number}")).await;
+    }
+    let before = node.get(http_api::paths::DELETED_TOPICS).await.expect_status(200);
+    delete(&format!("{TOPICS}/orders?purge=true")).await;
+    assert_eq!(node.get(http_api::paths::DELETED_TOPICS).await.expect_status(200), before);
+}
+
+#[tokio::test]
 async fn each_request_needs_a_permission() {
     let node = node_with_a_user().await;
     let router = secure_router(&node, AuthorizationMode::Enforce);

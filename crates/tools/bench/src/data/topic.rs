@@ -12,6 +12,23 @@ const DELETION_RETENTION: &str = "deletion.retention.ms";
 /// The topic setting that forbids the deletion of records.
 const PROTECTION: &str = "deletion.protection";
 
+/// Creates a topic that cannot be restored. Its deletion frees the disk space, and displaces no
+/// other deleted topic.
+pub(crate) async fn create_temporary_topic(
+    cluster: &Cluster,
+    mut topic: NewTopic,
+) -> Result<(), ClusterError> {
+    topic.configs.insert(DELETION_RETENTION.to_owned(), "0".to_owned());
+    match cluster.create_topic(&topic).await {
+        // Apache Kafka does not support the setting.
+        Err(ClusterError::Refused { code: ErrorCode::INVALID_CONFIG, .. }) => {
+            topic.configs.remove(DELETION_RETENTION);
+            cluster.create_topic(&topic).await
+        }
+        created => created,
+    }
+}
+
 /// The topic of a benchmark.
 #[derive(Debug, Clone)]
 pub struct TopicOptions {
@@ -38,23 +55,16 @@ impl TopicOptions {
     /// Creates the topic if necessary, and waits until all partitions have leaders.
     pub(super) async fn prepare(&self, cluster: &Cluster) -> Result<BenchTopic, DrillError> {
         let name = self.name.clone().unwrap_or_else(|| format!("bench-{}", uuid::Uuid::new_v4().simple()));
-        let mut new_topic = NewTopic {
+        let new_topic = NewTopic {
             name: name.clone(),
             partitions: Some(self.partitions),
             replication_factor: Some(self.replication_factor),
             configs: self.configs.clone(),
         };
-        if self.name.is_none() {
-            // Disable restoring, so that deleting the topic also deletes its records.
-            new_topic.configs.insert(DELETION_RETENTION.to_owned(), "0".to_owned());
-        }
-        let mut created = cluster.create_topic(&new_topic).await;
-        if let Err(ClusterError::Refused { code: ErrorCode::INVALID_CONFIG, .. }) = created
-            && new_topic.configs.remove(DELETION_RETENTION).is_some()
-        {
-            // Retry without the setting, which Apache Kafka does not support.
-            created = cluster.create_topic(&new_topic).await;
-        }
+        let created = match self.name {
+            Some(_) => cluster.create_topic(&new_topic).await,
+            None => create_temporary_topic(cluster, new_topic).await,
+        };
         match created {
             Ok(()) => progress!("created topic `{name}`"),
             Err(ClusterError::Refused { code: ErrorCode::TOPIC_ALREADY_EXISTS, .. }) => {}

@@ -163,7 +163,7 @@ impl Writer {
                 }
             }
             if number % KEPT_TOPIC_INTERVAL != 0 {
-                self.write(&topic, Write::Delete, api::delete_topic(&topic), |()| id).await;
+                self.write(&topic, Write::Delete, api::delete_and_purge_topic(&topic), |()| id).await;
             }
         }
     }

@@ -84,8 +84,8 @@ pub(super) async fn delete_topics(observer: &Observer, history: &MetadataHistory
     own.sort_unstable();
     for topic in client.call(&api::topics()).await? {
         if own.binary_search(&topic.topic_name.as_str()).is_ok() {
-            client.call(&api::delete_topic(topic.topic_name.as_str())).await?;
+            topics::delete(&client, topic.topic_name.as_str()).await?;
         }
     }
-    Ok(topics::purge(&client, |name| own.binary_search(&name).is_ok()).await?)
+    Ok(())
 }
