@@ -5,6 +5,7 @@ use std::{fs, path::Path};
 
 use broker::Settings;
 use common::{BrokerId, TopicName};
+use http_api::storage::StoredLogList;
 use kafka_wire::{
     ErrorCode,
     messages::{
@@ -262,4 +263,50 @@ async fn a_restored_topic_waits_for_its_missing_disk() {
     let broker = BrokerFixture::start_ready(settings(&quorum, root.path())).await;
     eventually("the partition has its records", async || values(&broker, lost) == ["before"]).await;
     broker.stop().await.unwrap();
+}
+
+/// As the leader, the broker would assign the offsets of the lost records again.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_broker_with_an_older_copy_of_its_second_disk_does_not_lead() {
+    let (quorum, root) = (Quorum::start(1).await, tempfile::tempdir().unwrap());
+    quorum.state().stores_stamps = true;
+    let [second, copy] = ["b", "copy"].map(|name| root.path().join(name));
+    let broker = BrokerFixture::start_ready(settings(&quorum, root.path())).await;
+    let topic_id = quorum.create_topic("orders", 2, &[101]);
+    for partition in 0..2 {
+        produce_when_possible(&broker, partition, "before").await;
+    }
+    broker.stop().await.unwrap();
+    assert!(std::process::Command::new("cp").arg("-R").args([&second, &copy]).status().unwrap().success());
+    let broker = BrokerFixture::start_ready(settings(&quorum, root.path())).await;
+    produce_when_possible(&broker, partition_in(&second, "orders").unwrap(), "lost").await;
+    broker.stop().await.unwrap();
+
+    fs::remove_dir_all(&second).unwrap();
+    fs::rename(&copy, &second).unwrap();
+    let broker = BrokerFixture::start(settings(&quorum, root.path())).await;
+    eventually("the broker registers", async || broker.link_status().broker_epoch.is_some()).await;
+    let topic = quorum.state().metadata.topic_by_id(topic_id).cloned().unwrap();
+    assert!(topic.partitions.iter().all(|it| it.leader.is_none() && it.isr.is_empty()), "{topic:?}");
+    broker.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_disk_that_is_not_mounted_is_reported_to_a_recovery() {
+    let (quorum, root) = (Quorum::start(1).await, tempfile::tempdir().unwrap());
+    BrokerFixture::start_ready(settings(&quorum, root.path())).await.stop().await.unwrap();
+    let unreadable = async || {
+        let metadata_nodes = vec!["http://127.0.0.1:1".to_owned()];
+        let broker =
+            BrokerFixture::start(Settings { metadata_nodes, ..settings(&quorum, root.path()) }).await;
+        let found: StoredLogList = broker.get(http_api::paths::STORAGE_LOGS).await.json().unwrap();
+        broker.stop().await.unwrap();
+        found.unreadable.concat()
+    };
+    let [second, away] = ["b", "away"].map(|name| root.path().join(name));
+    fs::rename(&second, &away).unwrap();
+    assert!(unreadable().await.contains("may not be mounted"));
+    fs::remove_dir_all(&second).unwrap();
+    fs::rename(&away, &second).unwrap();
+    assert_eq!(unreadable().await, "");
 }

@@ -112,7 +112,7 @@ fn no_leader(complete: &[BrokerId], absent: &[BrokerId], partitions: &[String]) 
     } else if complete.is_empty() {
         let text = format!(
             "{subject}: no replica is known to have all records, because disks were lost or restored from \
-             older copies; restore the newest disk, or accept the loss of records"
+             older copies; restore the newest disk if you have it, then accept the loss of records"
         );
         let elect = |name: &String| format!("dmq topic elect --unclean {name}   # accepts the loss");
         (text, partitions.iter().take(COMMANDS_MAX).map(elect).collect())

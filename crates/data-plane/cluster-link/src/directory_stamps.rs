@@ -9,14 +9,10 @@
 //! A process can exit after it sends the registration but before it receives the response. The file
 //! therefore contains the last confirmed stamp and all later ones.
 
-use std::{
-    fs::{self, File},
-    io,
-    path::{Path, PathBuf},
-};
+use std::path::{Path, PathBuf};
 
 use common::{DirectoryStamp, limits::DIRECTORY_STAMPS_MAX};
-use runtime::atomic_file;
+use runtime::atomic_file::{self, WriteError};
 
 const FILE_NAME: &str = "directory-stamps";
 const FORMAT_VERSION: u32 = 1;
@@ -62,15 +58,13 @@ impl DirectoryStamps {
         this
     }
 
-    /// Removes the stamps in `data_dir` durably, so that it counts as an older copy. Blocks.
+    /// Replaces the stamps in `data_dir` durably, so that it counts as an older copy. Removing them
+    /// is not enough: the controllers do not check a registration without stamps. Blocks.
     ///
     /// # Errors
     /// Returns the error of the operating system.
-    pub fn remove(data_dir: &Path) -> io::Result<()> {
-        match fs::remove_file(data_dir.join(FILE_NAME)) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            result => result.and_then(|()| File::open(data_dir)?.sync_all()),
-        }
+    pub fn reset(data_dir: &Path, new: DirectoryStamp) -> Result<(), WriteError> {
+        atomic_file::write(&data_dir.join(FILE_NAME), FORMAT_VERSION, format!("{new}\n").as_bytes())
     }
 
     /// Returns the stamps for the registration. The list is empty only if no stamp could be written

@@ -10,9 +10,13 @@
 //! knows which directories may have outdated replicas. The broker also registers a new directory
 //! stamp, which is stored only in the new files. If those files are missing at the next start, the
 //! controllers treat the first directory as an older copy.
+//!
+//! The broker also registers as an older copy if another directory is one, see `paired_stamps`.
+
+mod paired_stamps;
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     fs, io,
     path::{Path, PathBuf},
 };
@@ -22,6 +26,7 @@ use common::{BrokerId, ClusterId, DirectoryId, DirectoryStamp};
 use runtime::atomic_file;
 use uuid::Uuid;
 
+use self::paired_stamps::PairedStamps;
 use crate::data_dir::{DataDir, DataDirError};
 
 const FILE_NAME: &str = "data-directories";
@@ -33,6 +38,9 @@ const REVISION: &str = "revision";
 
 /// The key of the directory stamp in the file.
 const STAMP: &str = "stamp";
+
+/// The key of each placeholder in the file.
+const PLACEHOLDER: &str = "placeholder";
 
 /// The revision increment for a startup that changes the file. It is large because a directory that
 /// is missing at startup can hold a later revision from the previous process, which must not
@@ -97,15 +105,17 @@ impl DataDirs {
         let first = DataDir::open(&absolute(first), cluster_id, broker_id)?;
         let mut known = KnownDirs::read(&first, first.path())?;
         let (mut available, mut offline, mut is_copy) = (Vec::new(), Vec::new(), false);
+        let (first_stamps, mut other_stamps) = (PairedStamps::read(&first)?, Vec::new());
         for path in others.iter().map(|path| absolute(path)) {
             let opened = open_readable(&path, cluster_id, broker_id)
-                .and_then(|dir| Ok((KnownDirs::read(&first, dir.path())?, dir)));
+                .and_then(|dir| Ok((KnownDirs::read(&first, dir.path())?, PairedStamps::read(&dir)?, dir)));
             match opened {
-                Ok((copy, dir)) => {
+                Ok((copy, stamps, dir)) => {
                     if copy.replaces(&known) {
                         (known, is_copy) = (copy, true);
                     }
                     available.push(dir);
+                    other_stamps.push(stamps);
                 }
                 Err(error) if error.is_disk_failure() => {
                     tracing::error!(event = "data_dir.offline", "{error}; its replicas are not available");
@@ -127,20 +137,19 @@ impl DataDirs {
         available.sort_by_key(|dir| known.state(dir.identity().directory_id));
         let is_more_current = |dir: &DataDir| known.state(dir.identity().directory_id) < known.first_state;
         let first_position = available.partition_point(is_more_current);
-        let is_outdated = known.first_state != Presence::Present && first_position == 0;
+        let lacks_current_dirs = known.first_state != Presence::Present && first_position == 0;
+        let is_outdated = known.report_older_copies(&first_stamps, &other_stamps) || lacks_current_dirs;
         if is_outdated {
             known.stamp = None;
         }
         known.update(&available, is_copy || is_outdated)?;
         if is_outdated {
-            // The directories with the current replicas are missing.
-            DirectoryStamps::remove(first.path()).map_err(|source| {
-                let path = first.path().to_owned();
-                DataDirError::Io { path, action: "remove its stamps", source }
-            })?;
+            DirectoryStamps::reset(first.path(), DirectoryStamp(Uuid::new_v4()))?;
         } else if let Some(stamp) = known.stamp {
             DirectoryStamps::add(first.path(), stamp);
         }
+        // This removes the evidence of an older copy, so the reset must be durable first.
+        first_stamps.renew(other_stamps);
         if known.has_missing() {
             tracing::warn!(
                 event = "data_dir.missing",
@@ -190,6 +199,9 @@ pub struct KnownDirs {
     states: BTreeMap<DirectoryId, Presence>,
     /// The other directories that were available at startup.
     ids: BTreeMap<PathBuf, DirectoryId>,
+    /// The directories that appeared while another one was missing, and have not been used yet.
+    /// They are usually empty mount points, which disappear when the disk is mounted.
+    placeholders: BTreeSet<DirectoryId>,
     /// Incremented with each change to the file.
     revision: u64,
     /// The directory stamp generated at the last failure that was not recorded in the first
@@ -208,6 +220,7 @@ impl KnownDirs {
             names_first: false,
             states: BTreeMap::new(),
             ids: BTreeMap::new(),
+            placeholders: BTreeSet::new(),
             revision: 0,
             stamp: None,
         };
@@ -217,6 +230,8 @@ impl KnownDirs {
                 known.revision = value.parse().unwrap_or_default();
             } else if name == STAMP {
                 known.stamp = value.parse().ok();
+            } else if name == PLACEHOLDER {
+                known.placeholders.extend(value.parse::<DirectoryId>().ok());
             } else if let Ok(id) = name.parse() {
                 known.states.insert(id, Presence::parse(value));
             }
@@ -238,6 +253,22 @@ impl KnownDirs {
         self.states.get(&id).copied().unwrap_or(Presence::Missing)
     }
 
+    /// Logs each directory that is an older copy, and returns whether there is one. Forgotten
+    /// directories do not count, because the cluster does not rely on their replicas.
+    fn report_older_copies(&self, first: &PairedStamps, others: &[PairedStamps]) -> bool {
+        let mut has_older_copy = false;
+        for other in others.iter().filter(|it| self.states.contains_key(&it.id) && !first.matches(it)) {
+            tracing::warn!(
+                event = "data_dir.older_copy",
+                "data directory {} or {} is an older copy, so records may be missing",
+                other.dir.display(),
+                first.dir.display(),
+            );
+            has_older_copy = true;
+        }
+        has_older_copy
+    }
+
     /// Records which directories are available now. This must happen before any data is stored in a
     /// new directory. `is_changed` means that the file in the first directory has different
     /// content.
@@ -248,6 +279,9 @@ impl KnownDirs {
         self.first_state = self.first_state.min(Presence::Returned);
         if next == self.states && !is_changed {
             return Ok(());
+        }
+        if next.values().any(|state| *state == Presence::Missing) {
+            self.placeholders.extend(next.keys().filter(|id| !self.states.contains_key(id)));
         }
         self.states = next;
         self.revision = self.revision.saturating_add(REVISIONS_PER_START);
@@ -263,6 +297,7 @@ impl KnownDirs {
             return Ok(());
         }
         returned.into_iter().for_each(|state| *state = Presence::Present);
+        confirmed.placeholders.retain(|id| self.state(*id) == Presence::Missing);
         self.store(confirmed, Self::write)?;
         if self.first_state == Presence::Present {
             // The file is back in the first directory, with a higher revision.
@@ -330,10 +365,17 @@ impl KnownDirs {
         self.states.values().any(|state| *state == Presence::Missing)
     }
 
+    /// Returns the missing directories that the broker has used, other than the first one.
+    pub(crate) fn missing_used(&self) -> Vec<DirectoryId> {
+        let used = self.states.keys().filter(|id| !self.placeholders.contains(id));
+        used.copied().filter(|id| self.state(*id) == Presence::Missing).collect()
+    }
+
     /// Forgets the missing directories, because the cluster no longer relies on their replicas.
     /// Blocks.
     pub fn forget_missing(&mut self) {
         self.states.retain(|_, state| *state != Presence::Missing);
+        self.placeholders.retain(|id| self.states.contains_key(id));
         if let Err(error) = self.write() {
             tracing::warn!(event = "data_dir.not_forgotten", "{error}");
         }
@@ -370,7 +412,9 @@ impl KnownDirs {
         let states = self.states.iter().chain([(&self.first_id, &self.first_state)]);
         let states: String = states.map(|(id, state)| format!("{id} {}\n", state.as_str())).collect();
         let stamp = self.stamp.map(|stamp| format!("{STAMP} {stamp}\n")).unwrap_or_default();
-        format!("{REVISION} {}\n{stamp}{states}", self.revision)
+        let placeholders: String =
+            self.placeholders.iter().map(|id| format!("{PLACEHOLDER} {id}\n")).collect();
+        format!("{REVISION} {}\n{stamp}{states}{placeholders}", self.revision)
     }
 }
 

@@ -43,6 +43,9 @@ pub(super) async fn logs(
     unreadable.extend(
         log_dirs.filter_map(|dir| Some(format!("{} is not available: {}", dir.path.display(), dir.error?))),
     );
+    let missing = context.directories.status().missing_dirs.into_iter();
+    unreadable
+        .extend(missing.map(|id| format!("data directory {id} is missing; its disk may not be mounted")));
     let roots = data_dirs(&context);
     let refused = blocking::run(move || refusal_file::is_refused(&roots, position.version)).await;
     Ok(Json(StoredLogList {

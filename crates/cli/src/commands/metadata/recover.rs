@@ -55,8 +55,8 @@ pub(crate) struct RecoverArgs {
     /// File containing the backup's encryption key
     #[arg(long, value_name = "FILE", requires = "backup")]
     key_file: Option<PathBuf>,
-    /// Continue although brokers do not respond, logs are missing, or the keys are outdated. The
-    /// missing records and changes are lost
+    /// Continue although brokers do not respond, disks or logs are missing, or the keys are
+    /// outdated. The missing records and changes are lost
     #[arg(long)]
     allow_missing: bool,
     /// Show what would be recovered, and change nothing
@@ -124,7 +124,7 @@ struct Survivors {
     term: u64,
     /// The highest known id of a metadata node.
     last_node: Option<NodeId>,
-    /// Logs that cannot be read.
+    /// Logs and data directories that are missing or cannot be read.
     unreadable: Vec<String>,
     /// The quorums to which the logs belong, each with one of its brokers.
     quorums: BTreeMap<QuorumId, BrokerId>,
@@ -167,6 +167,7 @@ impl RecoverArgs {
             let advice = format!("give the nodes new ids in services.json, beginning with {next}");
             return Err(Failure::usage(format!("node id {id} may have been used before; {advice}")));
         }
+        survivors.find_missing_disks(&state);
         let brokers: Vec<BrokerLogs> = survivors.brokers.values().cloned().collect();
         // JavaScript can represent ids below 2^53 exactly.
         let first_producer_id = fastrand::i64(0..1 << 53);
@@ -290,6 +291,25 @@ impl Survivors {
             ));
         }
         gaps
+    }
+
+    /// Finds brokers that may run without their first disk. A broker reports its other missing
+    /// disks, but only the first one has the list.
+    fn find_missing_disks(&mut self, copy: &State) {
+        for (id, found) in &self.brokers {
+            let expected = copy.broker(*id).and_then(|broker| broker.directory_id);
+            let problem = match expected.zip(found.directory_id) {
+                Some((expected, found)) if expected != found => {
+                    format!("its first data directory has the id {found} instead of {expected}")
+                }
+                // The broker may have joined after the copy.
+                None if found.logs.is_empty() && !self.positions.contains_key(id) => {
+                    "its data directory is empty".to_owned()
+                }
+                _ => continue,
+            };
+            self.unreadable.push(format!("broker {id}: {problem}; its disk may not be mounted"));
+        }
     }
 
     /// Uses the keys of a database, unless another one is newer.

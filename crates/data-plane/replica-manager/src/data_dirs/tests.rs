@@ -80,7 +80,8 @@ fn a_first_directory_that_failed_counts_as_an_older_copy_without_the_others() {
     assert!(stamps().contains(&stamp));
     // The outdated replicas have not been renamed yet.
     drop(open(root.path(), &[]).unwrap());
-    assert_eq!(stamps(), "");
+    assert!(!stamps().contains(&stamp));
+    assert_eq!(stamps().lines().skip(1).count(), 1, "only a new stamp is left");
 }
 
 /// The other directories recorded the failure of the first one, but were missing at the next
@@ -205,4 +206,85 @@ fn the_first_directory_stays_the_first_one() {
 fn a_directory_cannot_be_used_twice() {
     let root = tempfile::tempdir().unwrap();
     assert!(matches!(open(root.path(), &["a"]), Err(DataDirError::InUse { .. })));
+}
+
+/// Starts with the directories `a` and `b`. Returns whether the registered stamp is lost.
+fn starts_as_older_copy(root: &Path) -> bool {
+    let (first, registered) = (root.join("a"), DirectoryStamp(Uuid::new_v4()));
+    fs::create_dir_all(&first).unwrap();
+    DirectoryStamps::add(&first, registered);
+    open(root, &["b"]).unwrap().known.confirm_available().unwrap();
+    !DirectoryStamps::add(&first, DirectoryStamp(Uuid::new_v4())).all().contains(&registered)
+}
+
+/// Runs `action` while writes of a file fail.
+fn without_writes(file: &Path, action: impl FnOnce()) {
+    let temporary = file.with_extension("tmp");
+    fs::create_dir(&temporary).unwrap();
+    action();
+    fs::remove_dir(&temporary).unwrap();
+}
+
+/// Returns directories of which `b` predates the last start.
+fn with_older_copy() -> tempfile::TempDir {
+    let root = tempfile::tempdir().unwrap();
+    let file = root.path().join("b").join(paired_stamps::FILE_NAME);
+    assert!(!starts_as_older_copy(root.path()));
+    let copy = fs::read(&file).unwrap();
+    assert!(!starts_as_older_copy(root.path()));
+    fs::write(file, copy).unwrap();
+    root
+}
+
+#[test]
+fn an_older_copy_is_reported_once_although_starts_are_interrupted() {
+    for unwritten in ["a", "b"] {
+        let root = with_older_copy();
+        let root = root.path();
+        without_writes(&root.join("a/directory-stamps"), || drop(open(root, &["b"]).unwrap_err()));
+        let file = root.join(unwritten).join(paired_stamps::FILE_NAME);
+        without_writes(&file, || assert!(starts_as_older_copy(root)));
+        assert!(!starts_as_older_copy(root));
+        without_writes(&file, || (0..3).for_each(|_| assert!(!starts_as_older_copy(root))));
+        assert!(!starts_as_older_copy(root));
+    }
+}
+
+#[test]
+fn an_older_copy_that_returns_is_reported_unless_it_was_forgotten() {
+    for is_forgotten in [false, true] {
+        let root = with_older_copy();
+        let mut dirs = open(root.path(), &[]).unwrap();
+        if is_forgotten {
+            dirs.known.forget_missing();
+        }
+        drop(dirs);
+        assert_eq!(starts_as_older_copy(root.path()), !is_forgotten);
+    }
+}
+
+#[test]
+fn a_disk_that_is_mounted_late_is_neither_missing_nor_an_older_copy() {
+    for (name, missing) in [("a", 0), ("b", 1)] {
+        let root = tempfile::tempdir().unwrap();
+        let (root, dir, away) = (root.path(), root.path().join(name), root.path().join("away"));
+        assert!(!starts_as_older_copy(root));
+        fs::rename(&dir, &away).unwrap();
+        for _ in 0..3 {
+            assert_eq!(open(root, &["b"]).unwrap().known.missing_used().len(), missing);
+        }
+        fs::remove_dir_all(&dir).unwrap();
+        fs::rename(&away, &dir).unwrap();
+        assert!(!starts_as_older_copy(root));
+        assert_eq!(open(root, &["b"]).unwrap().known.missing_used(), []);
+    }
+}
+
+#[test]
+fn a_replacement_disk_counts_as_missing_once_it_was_used() {
+    let root = tempfile::tempdir().unwrap();
+    for name in ["b", "d"] {
+        open(root.path(), &[name]).unwrap().known.confirm_available().unwrap();
+    }
+    assert_eq!(open(root.path(), &[]).unwrap().known.missing_used().len(), 2);
 }

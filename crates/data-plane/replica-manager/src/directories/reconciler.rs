@@ -15,7 +15,9 @@ use cluster_link::{
     image::SharedImage,
 };
 use commit_log::LogFiles;
-use common::{BackOff, BrokerId, DirectoryStamp, IncarnationId, PartitionId, Topic, TopicId, TopicName};
+use common::{
+    BackOff, BrokerId, DirectoryId, DirectoryStamp, IncarnationId, PartitionId, Topic, TopicId, TopicName,
+};
 use metadata_client::{CallError, MetadataClient, api};
 use metadata_core::{DeletedTopic, State};
 use replica::PartitionMetadata;
@@ -79,6 +81,8 @@ pub struct DirectoryStatus {
     /// The number of replicas that are not in the metadata, plus the number of displaced
     /// directories.
     pub strays: usize,
+    /// The data directories that are missing and may have replicas that the cluster needs.
+    pub missing_dirs: Vec<DirectoryId>,
     /// The last disk error. Cleared when the disk works again.
     pub error: Option<String>,
     /// Whether the directories have matched the metadata at least once.
@@ -721,6 +725,7 @@ impl DirectoryReconciler {
     fn publish(&self) {
         let mut status = lock(&self.monitor.status);
         status.replicas = self.dirs.replica_count();
+        status.missing_dirs = self.known.missing_used();
         status.deleted = self.removals.len();
         status.strays = self.dirs.stray_count() + self.unknown_topics;
     }

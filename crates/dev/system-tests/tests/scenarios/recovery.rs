@@ -438,3 +438,18 @@ async fn check_database_variable(cluster: &mut Cluster, first: &str, second: &st
     let refused = shell.run(&["raft", "reset-term", "--id", first, "--id", second]).await;
     assert!(refused.exit == 2 && refused.stderr.contains("only one --id"), "{}", refused.stderr);
 }
+
+/// The disk may have topics that were created after the copy.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_recovery_refuses_an_empty_mount_point() {
+    let mut own = SmallCluster::start().await;
+    own.stop().await;
+    let recover = format!("metadata recover --id 4 --database 1=sqlite:{}", own.database().display());
+    replace_nodes(&own.cluster.local().services_file());
+    fs::remove_dir_all(own.cluster.directory().join(BROKER)).unwrap();
+    own.cluster.restart(BROKER).await;
+    own.stored_logs().await;
+    let (exit, output) = own.try_run(&recover).await;
+    assert!(exit == 1 && output.contains("its disk may not be mounted"), "{output}");
+    own.run(&format!("{recover} --allow-missing")).await;
+}
