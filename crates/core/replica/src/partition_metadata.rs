@@ -18,8 +18,8 @@ pub struct PartitionMetadata {
 }
 
 impl PartitionMetadata {
-    /// Returns a proposal for `me` to leave the ISR because its disk failed or its replica will be
-    /// rebuilt. Producers then no longer wait for it, and another replica leads.
+    /// Returns a proposal for `me` to leave the ISR because its disk failed. Producers then no
+    /// longer wait for it, and another replica leads.
     ///
     /// `None` if `me` is the last member, because committed records are read from it. Also `None`
     /// if another member is not ONLINE, because the controller would reject the proposal. The
@@ -51,13 +51,6 @@ impl PartitionMetadata {
     pub fn relies_on(&self, replica: BrokerId) -> bool {
         let Partition { isr, eligible_leader_replicas, .. } = &self.partition;
         isr.contains(&replica) || eligible_leader_replicas.contains(&replica)
-    }
-
-    /// Whether `me` can leave the ISR without blocking commits: at least `min.insync.replicas`
-    /// other members remain.
-    pub fn is_dispensable(&self, me: BrokerId, settings: &ReplicaSettings) -> bool {
-        let isr = &self.partition.isr;
-        isr.contains(&me) && isr.len() > settings.min_insync_replicas.max(1)
     }
 
     /// Whether `me` can delete its records and refetch them, because no other broker relies on them

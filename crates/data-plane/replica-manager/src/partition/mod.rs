@@ -9,7 +9,7 @@
 //!       serve/             |    ^                                          serve/follow
 //!                          v    |
 //!        durability/  flush and checkpoint threads
-//!       maintenance/  retention, compaction, scrub, repair, rebuild, failed disks
+//!       maintenance/  retention, compaction, scrub, repair, failed disks
 //! ```
 //!
 //! - `partition` is one replica, `state` is the data behind its lock, and `table` finds a

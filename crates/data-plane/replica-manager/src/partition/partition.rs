@@ -204,7 +204,7 @@ impl Partition {
             self.continue_after_copied(&state.desired, &mut log);
         }
         // Only committed records are compacted, and the stored high watermark can be older.
-        let high_watermark = high_watermark.max(log.compacted_until());
+        let high_watermark = high_watermark.max(log.highest_compacted());
         let (replica, effects) =
             Replica::new(me, settings, metadata, &LogView(&log), high_watermark, now.monotonic_ms);
         let (retention, unsynced_records_max) = (retention(&config), unsynced_records_max(&config));
@@ -219,7 +219,7 @@ impl Partition {
             unsynced_records_max,
             disk_error: None,
             in_role_since_ms: now.monotonic_ms,
-            rebuilding: false,
+            repair_error: None,
             is_older_copy,
             unsure,
             oldest_transaction: None,

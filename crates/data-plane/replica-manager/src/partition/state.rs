@@ -88,9 +88,8 @@ pub(super) struct Running {
     pub(super) disk_error: Option<String>,
     /// The time at which the replica got its role, on the monotonic clock.
     pub(super) in_role_since_ms: i64,
-    /// Whether the replica is leaving the ISR so that it can be rebuilt, see
-    /// [`rebuild`](super::maintenance::rebuild).
-    pub(super) rebuilding: bool,
+    /// Why the last attempt to restore missing records failed.
+    pub(super) repair_error: Option<Box<str>>,
     /// Whether the log lacks committed records although the controllers rely on it, see
     /// [`older_copy`](super::maintenance::older_copy).
     pub(super) is_older_copy: bool,
@@ -150,10 +149,10 @@ impl Running {
 }
 
 impl PartitionState {
-    /// Whether the topic is compacted, or the log has records from a time at which it was.
+    /// Whether the topic is compacted, or the log may have records from a time at which it was.
     pub(super) fn is_compacted(&self) -> bool {
         self.desired.config.cleanup_policy.compact
-            || matches!(&self.stage, Stage::Running(it) if it.log.compacted_until() > it.log.log_start())
+            || matches!(&self.stage, Stage::Running(it) if it.log.was_ever_compacted())
     }
 
     /// Returns the log and its role, if the log is open.

@@ -1,5 +1,8 @@
 //! Fetches records that are damaged on this disk from other replicas. A follower asks the leader,
 //! and a leader asks the other members of the ISR.
+//!
+//! Only the damaged offsets are replaced, so replicas with damage at different offsets repair each
+//! other. `log/repair.rs` of `commit-log` explains why this is safe for compacted logs.
 
 use std::{ops::Range, sync::Arc, time::Duration};
 
@@ -13,7 +16,10 @@ use kafka_wire::{
         fetch::{FetchPartition, FetchTopic, PartitionData},
     },
 };
-use record_batch::{Batch, BatchError};
+use record_batch::{
+    AbortedFilter, Attributes, Batch, BatchError, BatchHeader, BuildError, ProducerId, encode_without_records,
+};
+use replica::Isolation;
 use runtime::{StopSignal, blocking};
 
 use super::fetcher::FetcherContext;
@@ -41,14 +47,20 @@ pub(super) struct Repairer {
 enum RepairError {
     #[error("no other replica is available")]
     Alone,
+    #[error("the address of broker {0} is unknown")]
+    NoAddress(BrokerId),
     #[error(transparent)]
     Call(#[from] RequestError),
     #[error("broker {0} responded with {1:?}")]
     Refused(BrokerId, ErrorCode),
     #[error("broker {0} does not have the records; retrying later")]
     Lacks(BrokerId),
-    #[error("other replicas have not deleted the first records, so the log must be rebuilt")]
-    NotDeleted,
+    #[error("broker {0} cannot read them either")]
+    AlsoDamaged(BrokerId),
+    #[error("{}", .0.join("; "))]
+    AllFailed(Vec<String>),
+    #[error(transparent)]
+    Build(#[from] BuildError),
     #[error("the records from broker {0} are invalid: {1}")]
     Unreadable(BrokerId, BatchError),
     #[error(transparent)]
@@ -75,6 +87,7 @@ impl Repairer {
             let due = queued.into_iter().map(|partition| (partition, 1)).chain(std::mem::take(&mut later));
             for (partition, attempt) in due {
                 let Some(repaired) = stop.or(self.repair(&partition)).await else { return };
+                partition.set_repair_error(repaired.as_ref().err().map(ToString::to_string));
                 if let Err(error) = repaired {
                     // A replica can stay away for days.
                     if attempt.is_power_of_two() {
@@ -90,26 +103,24 @@ impl Repairer {
     }
 
     async fn repair(&self, partition: &Arc<Partition>) -> Result<(), RepairError> {
-        let mut failure = RepairError::Alone;
         // A follower gets the start with its next fetch.
         if partition.lacks_start() && partition.followed_leader().is_none() {
             for source in self.sources(partition) {
-                failure =
-                    self.adopt_log_start(source, partition).await.err().unwrap_or(RepairError::NotDeleted);
+                // If the records are still missing, the attempt to fetch them reports the error.
+                let _ = self.adopt_log_start(source, partition).await;
             }
         }
-        while let Some(range) = partition.missing_range() {
-            let mut result = Err(RepairError::Alone);
+        'ranges: while let Some(range) = partition.missing_range() {
+            let mut errors = Vec::new();
             for source in self.sources(partition) {
-                result = self.repair_from(source, partition, range.clone()).await;
-                if result.is_ok() {
-                    break;
+                match self.repair_from(source, partition, range.clone()).await {
+                    Ok(()) => continue 'ranges,
+                    Err(error) => errors.push(error.to_string()),
                 }
             }
-            result?;
+            return Err(if errors.is_empty() { RepairError::Alone } else { RepairError::AllFailed(errors) });
         }
-        // A compacted log waits for its rebuild, or for a replica that knows the start.
-        if partition.lacks_start() { Err(failure) } else { Ok(()) }
+        Ok(())
     }
 
     /// Returns the brokers to fetch from: the leader, or the other members of the ISR if this
@@ -145,7 +156,9 @@ impl Repairer {
     async fn adopt_log_start(&self, source: BrokerId, partition: &Arc<Partition>) -> Result<(), RepairError> {
         // Only successful responses contain the start.
         let Some(committed) = partition.high_watermark() else { return Ok(()) };
-        let start = Offset(self.read(source, partition, committed).await?.log_start_offset);
+        let start = Offset(
+            self.read(source, partition, committed, Isolation::ReadUncommitted).await?.log_start_offset,
+        );
         let partition = Arc::clone(partition);
         Ok(blocking::run(move || partition.adopt_log_start(start)).await?)
     }
@@ -156,8 +169,9 @@ impl Repairer {
         source: BrokerId,
         partition: &Partition,
         from: Offset,
+        isolation: Isolation,
     ) -> Result<PartitionData, RepairError> {
-        let address = self.context.image.kafka_address_of(source).ok_or(RepairError::Alone)?;
+        let address = self.context.image.kafka_address_of(source).ok_or(RepairError::NoAddress(source))?;
         let address = Address::from(address);
         let options = ConnectionOptions {
             client_id: format!("dmq-broker-{}-repair", self.context.options.broker_id),
@@ -166,9 +180,12 @@ impl Repairer {
             ..ConnectionOptions::default()
         };
         let connection = Connection::open(&address, &options).await?;
-        let response = connection.call(&request(partition, from)).await?;
+        let response = connection.call(&request(partition, from, isolation)).await?;
         let data = response.responses.into_iter().flat_map(|topic| topic.partitions).next();
         let data = data.ok_or(RepairError::Refused(source, response.error_code))?;
+        if data.error_code == ErrorCode::KAFKA_STORAGE_ERROR {
+            return Err(RepairError::AlsoDamaged(source));
+        }
         if !data.error_code.is_none() {
             return Err(RepairError::Refused(source, data.error_code));
         }
@@ -184,20 +201,68 @@ impl Repairer {
     ) -> Result<(Range<Offset>, Bytes), RepairError> {
         // A deletion can end within the range.
         let from = range.start.max(partition.local_start().unwrap_or_default());
-        let data = self.read(source, partition, from).await?;
-        let records = data.records.bytes().cloned().unwrap_or_default();
-        let first =
-            first_batches(&records, &range).map_err(|error| RepairError::Unreadable(source, error))?;
-        match first {
-            (until, bytes) if until > range.start => Ok((range.start..until, bytes)),
-            // The source has no records in the range, and will not get any.
-            _ if records.is_empty() && data.high_watermark >= range.end.0 => Ok((range, Bytes::new())),
-            _ => Err(RepairError::Lacks(source)),
+        let bounds = partition.compaction_bounds()?;
+        let mut isolation =
+            if bounds.is_some() { Isolation::ReadCommitted } else { Isolation::ReadUncommitted };
+        let mut data = self.read(source, partition, from, isolation).await?;
+        if let Some((compacted, last_stable)) = bounds {
+            // A source from an old snapshot can have records whose tombstones are gone here.
+            if data.high_watermark < compacted.0 {
+                return Err(RepairError::Lacks(source));
+            }
+            // Neither log is compacted here, and the open transaction may wait for this repair.
+            if from >= last_stable.max(Offset(data.last_stable_offset)) {
+                isolation = Isolation::ReadUncommitted;
+                data = self.read(source, partition, from, isolation).await?;
+            }
         }
+        let records = data.records.bytes().cloned().unwrap_or_default();
+        let (until, mut bytes) =
+            first_batches(&records, &range).map_err(|error| RepairError::Unreadable(source, error))?;
+        if until <= range.start {
+            // Only a later batch proves a gap. A read is also empty if damage follows the gap.
+            return if from >= range.end {
+                Ok((range, Bytes::new()))
+            } else {
+                Err(RepairError::Lacks(source))
+            };
+        }
+        if isolation == Isolation::ReadCommitted {
+            let aborted = data.aborted_transactions.iter().flatten();
+            let aborted = aborted.map(|it| (ProducerId(it.producer_id), Offset(it.first_offset)));
+            bytes = without_aborted(source, &bytes, AbortedFilter::new(aborted))?;
+        }
+        Ok((range.start..until, bytes))
     }
 }
 
-fn request(partition: &Partition, from: Offset) -> FetchRequest {
+/// Removes aborted records, which a compacted log may no longer recognize as aborted. Empty batches
+/// keep their sequence numbers, but leave their transaction, because its marker may be gone.
+fn without_aborted(
+    source: BrokerId,
+    records: &[u8],
+    mut aborted: AbortedFilter,
+) -> Result<Bytes, RepairError> {
+    let unreadable = |error| RepairError::Unreadable(source, error);
+    let mut kept = Vec::with_capacity(records.len());
+    for batch in Batch::all(records) {
+        let batch = batch.map_err(unreadable)?;
+        batch.check_crc().map_err(unreadable)?;
+        let header = *batch.header();
+        let is_hidden = aborted.hides(&batch, PIECE_BYTES.unsigned_abs() as usize).map_err(unreadable)?;
+        if !header.attributes.is_control() && (is_hidden || header.record_count == 0) {
+            kept.extend(encode_without_records(&BatchHeader {
+                attributes: Attributes::default(),
+                ..header
+            })?);
+        } else {
+            kept.extend_from_slice(batch.bytes());
+        }
+    }
+    Ok(kept.into())
+}
+
+fn request(partition: &Partition, from: Offset, isolation: Isolation) -> FetchRequest {
     let name = partition.name();
     let partition_request = FetchPartition {
         partition: name.partition.0,
@@ -212,13 +277,15 @@ fn request(partition: &Partition, from: Offset) -> FetchRequest {
     };
     FetchRequest {
         max_bytes: PIECE_BYTES,
+        isolation_level: (isolation == Isolation::ReadCommitted).into(),
         topics: vec![topic],
         rack_id: RACK.to_owned(),
         ..FetchRequest::default()
     }
 }
 
-/// Returns the complete batches in `range`, and the offset up to which they are complete.
+/// Returns the complete batches in `range`, and the offset up to which they are complete. The first
+/// batch can begin before the range. The log accepts that only at its start.
 fn first_batches(records: &Bytes, range: &Range<Offset>) -> Result<(Offset, Bytes), BatchError> {
     let (mut until, mut bytes) = (range.start, 0..0);
     for batch in Batch::all(records) {
@@ -231,9 +298,10 @@ fn first_batches(records: &Bytes, range: &Range<Offset>) -> Result<(Offset, Byte
         if base >= range.end {
             return Ok((range.end, records.slice(bytes)));
         }
-        if base < range.start && bytes.is_empty() {
-            // The fetch started within a batch.
-            bytes = size..size;
+        let adds_nothing = next <= range.start || (base < range.start && batch.header().record_count == 0);
+        if adds_nothing && bytes.is_empty() {
+            bytes = bytes.end + size..bytes.end + size;
+            until = until.max(next.min(range.end));
             continue;
         }
         if next > range.end {
@@ -247,7 +315,9 @@ fn first_batches(records: &Bytes, range: &Range<Offset>) -> Result<(Offset, Byte
 
 #[cfg(test)]
 mod tests {
-    use record_batch::{BatchBuilder, Compression, NewRecord};
+    use record_batch::{
+        BatchBuilder, Compression, ControlRecord, NewRecord, ProducerStamp, TransactionResult,
+    };
 
     use super::*;
 
@@ -268,6 +338,22 @@ mod tests {
     }
 
     #[test]
+    fn aborted_records_are_not_restored_in_a_compacted_log() {
+        let stamp = ProducerStamp { id: ProducerId(7), epoch: 0, base_sequence: 3 };
+        let mut data = BatchBuilder::default().producer(stamp).transactional();
+        data.record(0, Some(b"k"), Some(b"v"));
+        let abort = ControlRecord { result: TransactionResult::Abort, coordinator_epoch: 0 };
+        let marker = BatchBuilder::end_transaction(stamp, abort, 0);
+        let all = [data.build(Offset(0)), marker.build(Offset(1)), data.build(Offset(2))].map(Result::unwrap);
+        let aborted = AbortedFilter::new([(stamp.id, Offset(0))]);
+        let kept = without_aborted(BrokerId(2), &all.concat(), aborted).unwrap();
+        let (first, rest) = Batch::split_first(&kept).unwrap();
+        assert_eq!((first.header().record_count, first.header().producer()), (0, Some(stamp)));
+        assert!(!first.header().attributes.is_transactional());
+        assert_eq!(rest, all[1..].concat());
+    }
+
+    #[test]
     fn only_whole_batches_in_the_range_are_used() {
         let (records, size) = batches(&[8, 10, 12, 14, 20]);
         let first = |from, to| {
@@ -279,5 +365,12 @@ mod tests {
         assert_eq!(first(10, 30), (22, 4), "the source may have more batches");
         assert_eq!(first(10, 13), (12, 1), "a batch across the end of the range is ignored");
         assert_eq!(first(30, 40), (30, 0));
+    }
+
+    #[test]
+    fn a_batch_across_the_start_of_the_range_is_kept() {
+        let (records, size) = batches(&[6, 8, 10, 12, 14]);
+        let first = first_batches(&records, &(Offset(11)..Offset(14))).unwrap();
+        assert_eq!(first, (Offset(14), records.slice(2 * size..4 * size)));
     }
 }

@@ -15,8 +15,7 @@ const OFFSETS_TOPIC: &str = "__consumer_offsets";
 const GROUP: &str = "readers";
 const DEADLINE: Duration = Duration::from_secs(60);
 
-/// Another broker takes over the group with its offsets. The damaged replica is rebuilt and returns
-/// to the ISR.
+/// The damaged replica is repaired, and the group keeps its offsets.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn committed_offsets_survive_bit_rot() {
     let settings = ["log.scrub.interval.ms=1", "offsets.topic.num.partitions=1"].map(str::to_owned);
@@ -29,7 +28,7 @@ async fn committed_offsets_survive_bit_rot() {
     flip_a_bit(&cluster, damaged);
     let http = reqwest::Client::new();
     let url = cluster.config().brokers.iter().find(|config| config.id == damaged).unwrap().url.clone();
-    eventually("bit rot is found and the log is rebuilt", DEADLINE, async || {
+    eventually("bit rot is found and the log is repaired", DEADLINE, async || {
         let metrics = Scrape::fetch(&http, &url).await;
         let of = |name: &str| metrics.value(name).unwrap_or_default();
         let (found, repaired) = (of("dmq_log_damages_total"), of("dmq_log_repairs_total"));

@@ -50,7 +50,8 @@ impl TransactionCleaner {
                         self.unneeded_markers.push(aborted.last);
                         true
                     }
-                    None => true,
+                    // A log that has copied only an empty batch does not list its transaction.
+                    None => !self.committed.remove(&producer.id),
                 },
                 // An earlier compaction removed the marker's record, or its type is unknown. In the
                 // latter case, the marker is kept.

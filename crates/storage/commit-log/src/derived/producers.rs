@@ -333,7 +333,8 @@ impl Producers {
             last_offset: header.last_offset(),
             timestamp_ms: header.max_timestamp_ms,
         });
-        let begins = header.attributes.is_transactional() && entry.open.is_none();
+        // Compaction empties only batches of ended transactions, and a repair may omit the marker.
+        let begins = header.attributes.is_transactional() && header.record_count != 0 && entry.open.is_none();
         if begins {
             entry.open = Some(header.base_offset);
         }

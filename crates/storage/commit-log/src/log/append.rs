@@ -202,6 +202,7 @@ impl Log {
         let copy = is_shared.then(|| Bytes::copy_from_slice(records));
         let records = copy.as_ref().unwrap_or(records);
         let mut batches = Vec::new();
+        let mut lacks_batches = false;
         let begins_at = self.begins_within(records);
         let (mut end, mut latest) =
             (begins_at.unwrap_or_else(|| self.end_of_segments()), self.latest_epoch());
@@ -220,6 +221,7 @@ impl Log {
             if let Some(latest) = latest.filter(|latest| header.leader_epoch < *latest) {
                 return Err(ReplicaError::EpochWentBack { base, epoch: header.leader_epoch, latest });
             }
+            lacks_batches |= base > end || (header.record_count == 0 && !header.attributes.is_control());
             end = header.next_offset();
             latest = latest.max(Some(header.leader_epoch));
             batches.push((BatchSummary::of(&batch)?, records.slice_ref(batch.bytes())));
@@ -229,6 +231,11 @@ impl Log {
         }
         self.guards.invalidate();
         self.begin_changes()?;
+        if lacks_batches && !self.was_ever_compacted() {
+            // A repair must know that aborted transactions may be gone, under any later policy.
+            self.finish_swap()?;
+            self.set_cleaned(self.compaction.cleaned)?;
+        }
         let mut staged = StagedBatches { batches: Vec::with_capacity(batches.len()), is_shared };
         for (applied, bytes) in &batches {
             self.stage(&mut staged, applied, bytes)?;

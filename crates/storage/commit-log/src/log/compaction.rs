@@ -73,11 +73,29 @@ impl Default for CompactionOptions {
     }
 }
 
+/// The content of the file `cleaned`.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct CleanedOffsets {
+    /// All records below this offset were compacted.
+    until: Offset,
+    /// The highest value of `until` so far. Only a truncation lowers it.
+    highest: Offset,
+}
+
+impl CleanedOffsets {
+    pub(super) fn moved_to(self, until: Offset) -> Self {
+        Self { until, highest: self.highest.max(until) }
+    }
+
+    fn truncated(self, end: Offset) -> Self {
+        Self { until: self.until.min(end), highest: self.highest.min(end) }
+    }
+}
+
 /// The progress of compaction.
 #[derive(Debug, Default)]
 pub(super) struct CompactionState {
-    /// All records below this offset were compacted.
-    pub(super) cleaned: Offset,
+    pub(super) cleaned: CleanedOffsets,
     /// Whether the log has ever been compacted, in which case the file `cleaned` exists.
     pub(super) was_ever_compacted: bool,
     /// The number of truncations so far. Steps of a job planned before the latest truncation are
@@ -144,7 +162,7 @@ impl CompactionJob {
     }
 
     /// Keeps the tombstones and markers that other replicas may still need. `compacted_until` is
-    /// the lowest [`Log::compacted_until`] of these replicas. Call this before the first step.
+    /// the lowest [`Log::compacted_for_replicas`] among them. Call this before the first step.
     pub fn keep_for_replicas(&mut self, compacted_until: Offset) {
         // A batch that was copied from another log can have a delete horizon before its first
         // compaction here.
@@ -375,7 +393,7 @@ impl Log {
     ) -> Result<Option<CompactionJob>, LogError> {
         let now_ms = now_ms.into();
         self.finish_swap()?;
-        if self.compaction.running.strong_count() > 0 || !self.missing.is_empty() {
+        if self.compaction.is_running() || !self.missing.is_empty() {
             return Ok(None);
         }
         let checkpoint = self.context.checkpoint.current();
@@ -396,7 +414,7 @@ impl Log {
             .cloned()
             .collect();
         let first_dirty =
-            self.compaction.cleaned.max(self.segments.first().map_or(Offset(0), |first| first.base));
+            self.compacted_until().max(self.segments.first().map_or(Offset(0), |first| first.base));
         if !self.is_due(&segments, first_dirty, settings, now_ms)? {
             return Ok(None);
         }
@@ -469,7 +487,7 @@ impl Log {
     }
 
     /// Stores the offset up to which the log was compacted.
-    pub(super) fn set_cleaned(&mut self, cleaned: Offset) -> Result<(), LogError> {
+    pub(super) fn set_cleaned(&mut self, cleaned: CleanedOffsets) -> Result<(), LogError> {
         self.fence_on_error(|| write_cleaned(&self.files, &self.dir, cleaned))?;
         (self.compaction.cleaned, self.compaction.was_ever_compacted) = (cleaned, true);
         Ok(())
@@ -477,43 +495,66 @@ impl Log {
 
     /// Returns the offset up to which the log was compacted (Kafka's cleaner checkpoint).
     pub fn compacted_until(&self) -> Offset {
-        self.compaction.cleaned
+        self.compaction.cleaned.until
+    }
+
+    /// Returns the highest offset that a compaction has reached. A repair does not lower it.
+    pub fn highest_compacted(&self) -> Offset {
+        self.compaction.cleaned.highest
+    }
+
+    /// Returns the offset below which other replicas may remove tombstones and markers. A damaged
+    /// log needs them all, because its repair can restore the records that they apply to.
+    pub fn compacted_for_replicas(&self) -> Offset {
+        if self.missing.is_empty() { self.compacted_until() } else { Offset(0) }
+    }
+
+    /// Whether a compaction has ever processed this log, or batches that it has copied.
+    pub fn was_ever_compacted(&self) -> bool {
+        self.compaction.was_ever_compacted
     }
 
     /// Prepares for a truncation to `end`, which may remove records that were already compacted.
     pub(super) fn truncate_cleaned(&mut self, end: Offset) -> Result<(), LogError> {
         self.compaction.truncations += 1;
-        if self.compaction.cleaned > end { self.set_cleaned(end) } else { Ok(()) }
+        let cleaned = self.compaction.cleaned;
+        if cleaned.highest > end { self.set_cleaned(cleaned.truncated(end)) } else { Ok(()) }
     }
 }
 
 /// Writes the file `cleaned`.
-pub(super) fn write_cleaned(files: &OpenFiles, dir: &Path, cleaned: Offset) -> Result<(), DiskError> {
+pub(super) fn write_cleaned(files: &OpenFiles, dir: &Path, cleaned: CleanedOffsets) -> Result<(), DiskError> {
     let path = dir.join(CLEANED_NAME);
-    let bytes = seal(*CLEANED_MAGIC, &cleaned.0.to_be_bytes());
+    let mut body = cleaned.until.0.to_be_bytes().to_vec();
+    if cleaned.highest > cleaned.until {
+        body.extend_from_slice(&cleaned.highest.0.to_be_bytes());
+    }
+    let bytes = seal(*CLEANED_MAGIC, &body);
     files.replace(&path, &bytes).map_err(DiskError::during("replace", &path))
 }
 
 /// Reads the file `cleaned`. Returns offset 0 if it is damaged.
-pub(super) fn read_cleaned(files: &OpenFiles, dir: &Path) -> Result<Offset, DiskError> {
+pub(super) fn read_cleaned(files: &OpenFiles, dir: &Path) -> Result<CleanedOffsets, DiskError> {
     let bytes = read_small(files, &dir.join(CLEANED_NAME), *CLEANED_MAGIC)?;
-    let offset = bytes.and_then(|bytes| Reader::new(unseal(*CLEANED_MAGIC, &bytes)?).i64());
-    Ok(Offset(offset.unwrap_or(0).max(0)))
+    let body = bytes.as_ref().and_then(|bytes| unseal(*CLEANED_MAGIC, bytes));
+    let mut reader = Reader::new(body.unwrap_or_default());
+    let until = Offset(reader.i64().unwrap_or(0).max(0));
+    Ok(CleanedOffsets { until, highest: Offset(reader.i64().unwrap_or(0)).max(until) })
 }
 
 /// Removes aborted transactions from the derived state if compaction has removed their markers. The
 /// stored state may predate that compaction. A consumer that is notified of such a transaction
-/// would skip all later records of the producer.
+/// would skip all later records of the producer. Markers in `skipped` are not checked.
 pub(super) fn forget_transactions_without_marker(
     files: &OpenFiles,
     segments: &[Segment],
-    missing: &[Range<Offset>],
+    skipped: &[Range<Offset>],
     derived: &mut DerivedState,
 ) -> Result<(), LogError> {
     let mut gone = Vec::new();
     for aborted in derived.transactions.aborted(&(Offset(0)..Offset(i64::MAX))) {
         let marker = aborted.last;
-        if !missing.iter().any(|missing| missing.contains(&marker)) && !has_marker(files, segments, marker)? {
+        if !skipped.iter().any(|range| range.contains(&marker)) && !has_marker(files, segments, marker)? {
             gone.push(marker);
         }
     }
@@ -540,10 +581,14 @@ fn has_marker(files: &OpenFiles, segments: &[Segment], marker: Offset) -> Result
 }
 
 impl CompactionState {
+    pub(super) fn is_running(&self) -> bool {
+        self.running.strong_count() > 0
+    }
+
     /// Creates the state from the file `cleaned`, if it exists.
-    pub(super) fn new(cleaned: Option<Offset>, end: Offset) -> Self {
+    pub(super) fn new(cleaned: Option<CleanedOffsets>, end: Offset) -> Self {
         Self {
-            cleaned: cleaned.unwrap_or_default().min(end),
+            cleaned: cleaned.unwrap_or_default().truncated(end),
             was_ever_compacted: cleaned.is_some(),
             ..Self::default()
         }

@@ -26,7 +26,9 @@ use common::Offset;
 
 use super::{
     Log,
-    compaction::{CLEANED_NAME, CompactionState, forget_transactions_without_marker, read_cleaned},
+    compaction::{
+        CLEANED_NAME, CleanedOffsets, CompactionState, forget_transactions_without_marker, read_cleaned,
+    },
     deferred_syncs::DeferredSyncs,
     deleted_files::{DELETED_SUFFIX, DeletedFiles},
     flush::FlushState,
@@ -110,7 +112,7 @@ pub(super) struct LogRecovery {
     was_fenced: bool,
     is_unsure: bool,
     /// The offset up to which the log was compacted, if it ever was.
-    cleaned: Option<Offset>,
+    cleaned: Option<CleanedOffsets>,
     /// The checkpoint is missing. The state of the log at the start of the scan may be unknown too.
     checkpoint_lost: bool,
     has_empty_checkpoint: bool,

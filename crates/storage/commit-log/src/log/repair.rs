@@ -3,15 +3,23 @@
 //!
 //! **Crash safety.** A missing range is stored durably before it is reported. It is removed only
 //! after its batches are in place. After a crash in between, the range is filled again.
+//!
+//! **Compacted logs.** The other replica may be compacted less far or further than this one. This
+//! is safe because tombstones and markers remain until all replicas are compacted beyond them:
+//!
+//! - If it provides a deleted record, this log still has the tombstone. The next compaction begins
+//!   at the start of the log, so it removes the record before the tombstone.
+//! - If it no longer has a tombstone, this log no longer has the deleted records.
 
 use std::{ops::Range, sync::Arc};
 
 use bytes::Bytes;
-use common::Offset;
-use record_batch::{Batch, BatchError};
+use common::{LeaderEpoch, Offset};
+use record_batch::{Batch, BatchBuilder, BatchError, BatchHeader, encode_placeholder};
 
 use super::{
     Log,
+    compaction::forget_transactions_without_marker,
     ranges::{add_ranges, uncovered},
     segment_swap::SegmentSwap,
     state::JobContext,
@@ -23,6 +31,9 @@ use crate::{
 
 /// Number of bytes to copy at a time.
 const COPY_BYTES: usize = 1 << 20;
+
+/// The number of offsets that fit into a segment, whose index stores them in 31 bits.
+const SEGMENT_OFFSETS_MAX: i64 = 1 << 31;
 
 /// The reason why batches cannot fill a missing range. The log is unchanged.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -41,6 +52,12 @@ pub enum FillError {
         end: Offset,
         range: Range<Offset>,
     },
+    /// Both jobs would write the same temporary files.
+    #[error("a compaction is still running; retry")]
+    Compacting,
+    /// The first batch does not fit into the segment of the batch that it replaces.
+    #[error("offsets {} to {} do not fit into one segment", .0.start, .0.end)]
+    TooWide(Range<Offset>),
     /// A log operation failed.
     #[error(transparent)]
     Log(#[from] LogError),
@@ -52,7 +69,12 @@ pub struct FillJob {
     context: Arc<JobContext>,
     truncations: u64,
     range: Range<Offset>,
+    /// Base offset of the new segment.
+    base: Offset,
     records: Bytes,
+    /// An empty batch for the last offset of the range, unless `records` ends there. Without it,
+    /// the next start could mistake the gap for a lost segment.
+    placeholder: Vec<u8>,
     /// The segments that overlap the range. The first may have batches before it, and the last may
     /// have batches after it.
     old: Vec<Segment>,
@@ -60,7 +82,7 @@ pub struct FillJob {
     front: Vec<Range<Offset>>,
     back: Vec<Range<Offset>>,
     /// Base offset of a separate segment for the batches after the range, if a gap remains before
-    /// them.
+    /// them or they do not fit.
     back_base: Option<Offset>,
 }
 
@@ -75,30 +97,32 @@ pub struct FilledRange {
 }
 
 impl FillJob {
+    /// Returns the offsets that the job fills.
+    pub fn range(&self) -> Range<Offset> {
+        self.range.clone()
+    }
+
     /// Writes new segments. An error does not affect the log. After [`LogError::Damaged`], confirm
     /// the results of [`find_damage`](Self::find_damage), or each further job fails again.
     pub fn run(&self) -> Result<FilledRange, LogError> {
         self.context.check()?;
-        let base = self.old.first().map_or(self.range.start, |old| old.base.min(self.range.start));
         let mut new = Vec::new();
-        if !(self.old.is_empty() && self.records.is_empty()) {
-            let mut writer = self.writer(base)?;
-            self.copy(&mut writer, self.old.first(), &self.front)?;
-            for batch in Batch::all(&self.records) {
-                let batch = batch.map_err(|error| self.unreadable(&error))?;
-                writer.push(&batch)?;
-            }
-            if let Some(back_base) = self.back_base {
-                let mut after = self.writer(back_base)?;
-                self.copy(&mut after, self.old.last(), &self.back)?;
-                new.push(after.finish()?);
-            } else {
-                self.copy(&mut writer, self.old.last(), &self.back)?;
-            }
-            new.insert(0, writer.finish()?);
-            let dir = &self.context.dir;
-            self.context.files.disk().sync_dir(dir).map_err(DiskError::during("sync", dir))?;
+        let mut writer = self.writer(self.base)?;
+        self.copy(&mut writer, self.old.first(), &self.front)?;
+        for batch in Batch::all(&self.records).chain(Batch::all(&self.placeholder)) {
+            let batch = batch.map_err(|error| self.unreadable(&error))?;
+            writer.push(&batch)?;
         }
+        if let Some(back_base) = self.back_base {
+            let mut after = self.writer(back_base)?;
+            self.copy(&mut after, self.old.last(), &self.back)?;
+            new.push(after.finish()?);
+        } else {
+            self.copy(&mut writer, self.old.last(), &self.back)?;
+        }
+        new.insert(0, writer.finish()?);
+        let dir = &self.context.dir;
+        self.context.files.disk().sync_dir(dir).map_err(DiskError::during("sync", dir))?;
         Ok(FilledRange {
             truncations: self.truncations,
             range: self.range.clone(),
@@ -221,10 +245,10 @@ impl Log {
 
     /// Creates a job that fills missing offsets. `records` contains all batches that another
     /// replica has in `range`, which must begin at the start of a missing range. Fill a large range
-    /// in parts of a few MiB.
+    /// in parts of a few MiB. The job fills only as many offsets as fit into one segment.
     ///
-    /// Do not fill a compacted log; [reset](Log::reset) it and refetch it in full instead. The
-    /// other replica may still have records whose tombstones were removed here.
+    /// For a compacted log, `records` must not contain aborted records below the last stable
+    /// offset, because this log may have forgotten their transactions.
     pub fn plan_fill(&mut self, range: Range<Offset>, records: Bytes) -> Result<FillJob, FillError> {
         self.finish_swap()?;
         let whole =
@@ -232,31 +256,93 @@ impl Log {
         let Some(whole) = whole.filter(|_| !range.is_empty()).cloned() else {
             return Err(FillError::NotMissing(range));
         };
-        check_records(&range, &records)?;
+        let start = self.fill_start(&range, &records);
+        let headers = check_records(&(start..range.end), &records)?;
+        let around = self.segments.get(self.segment_of(start)).filter(|old| old.end > start);
+        let base = around.map_or(start, |old| old.base.min(start));
+        let limit = Offset(base.0.saturating_add(SEGMENT_OFFSETS_MAX));
+        let fitting = headers.iter().take_while(|header| header.next_offset() <= limit);
+        let records = records.slice(..fitting.clone().map(BatchHeader::size_bytes).sum::<usize>());
+        let last = fitting.last().copied();
+        let until = match last {
+            _ if range.end <= limit => range.end,
+            Some(last) => last.next_offset(),
+            None => headers.first().map_or(limit, |first| first.base_offset.min(limit)),
+        };
+        if until <= range.start {
+            return Err(FillError::TooWide(base..range.end));
+        }
+        let range = range.start..until;
+        if self.compaction.is_running() {
+            return Err(FillError::Compacting);
+        }
         self.begin_changes()?;
+        if self.compacted_until() > range.start {
+            // Not `range.start`: the rule for markers assumes that later records replaced none.
+            self.set_cleaned(self.compaction.cleaned.moved_to(Offset(0)))?;
+        }
         if self.segments.last().is_some_and(|last| last.base < range.end) {
             // Only the last segment accepts appends, and only the others can be replaced.
             self.roll(self.log_end())?;
         }
         self.flush()?;
-        let across = self.segments.iter().skip(self.segment_of(range.start));
+        let across = self.segments.iter().skip(self.segment_of(start));
         let old: Vec<Segment> = across
-            .filter(|old| old.base < range.end && (old.base >= range.start || old.end > range.start))
+            .filter(|old| old.base < range.end && (old.base >= start || old.end > start))
             .cloned()
             .collect();
-        let base = old.first().map_or(range.start, |old| old.base);
         let end = old.last().map_or(range.start, |old| old.end);
         let back = uncovered(&self.missing, whole.end..end.max(whole.end));
         Ok(FillJob {
+            placeholder: self.placeholder(&range, last)?,
             context: Arc::clone(&self.context),
             truncations: self.compaction.truncations,
-            front: uncovered(&self.missing, base.min(range.start)..range.start),
-            back_base: (range.end < whole.end && !back.is_empty()).then_some(whole.end),
+            front: uncovered(&self.missing, base..start),
+            back_base: ((range.end < whole.end || end > limit) && !back.is_empty()).then_some(whole.end),
+            base,
             back,
             old,
             range,
             records,
         })
+    }
+
+    /// Returns the lowest offset that `records` may have. The log can start within a batch.
+    fn fill_start(&self, range: &Range<Offset>, records: &[u8]) -> Offset {
+        let first = BatchHeader::parse(records).ok().filter(|first| {
+            range.start <= self.log_start()
+                && first.check_offsets().is_ok()
+                && first.next_offset() > range.start
+        });
+        first.map_or(range.start, |first| first.base_offset.min(range.start))
+    }
+
+    /// Encodes the batch that must follow `last`, the last batch in `range`, if one is needed.
+    fn placeholder(&self, range: &Range<Offset>, last: Option<BatchHeader>) -> Result<Vec<u8>, FillError> {
+        if last.is_some_and(|last| last.next_offset() == range.end) {
+            return Ok(Vec::new());
+        }
+        let offset = Offset(range.end.0 - 1);
+        // Epochs must not decrease, and the derived state can lack those of restored batches.
+        let before = last.or_else(|| self.header_before(range.start));
+        let epoch = before.map(|it| it.leader_epoch).max(self.epoch_at(offset)).unwrap_or(LeaderEpoch(0));
+        let timestamp_ms = before.map_or(0, |it| it.max_timestamp_ms);
+        let failed = |error: record_batch::BuildError| {
+            LogError::from(Damage { segment: range.start, range: range.clone(), reason: error.to_string() })
+        };
+        let batch =
+            BatchBuilder::default().leader_epoch(epoch).record(timestamp_ms, None, None).build(offset);
+        Ok(encode_placeholder(&BatchHeader::parse(&batch.map_err(failed)?)?).map_err(failed)?)
+    }
+
+    /// Returns the header of the batch that ends at `end`, if there is a readable one.
+    fn header_before(&self, end: Offset) -> Option<BatchHeader> {
+        let last = Offset(end.0 - 1);
+        let segment =
+            self.segments.get(self.segment_of(last)).filter(|it| (it.base..it.end).contains(&last))?;
+        let index = segment.find_offset(&self.files, last).ok()?;
+        let bytes = segment.read_one(&self.files, index).ok()?.ok()?;
+        BatchHeader::parse(&bytes).ok().filter(|header| header.next_offset() == end)
     }
 
     /// Installs the batches that fill a missing range. Returns `false` if the log has changed in
@@ -280,6 +366,10 @@ impl Log {
             whole.start = range.end;
         }
         missing.retain(|missing| !missing.is_empty());
+        if self.was_ever_compacted() {
+            let elsewhere = [Offset(0)..range.start, range.end..Offset(i64::MAX)];
+            forget_transactions_without_marker(&self.files, &self.segments, &elsewhere, &mut self.derived)?;
+        }
         self.reapply_after_fill(&missing)?;
         self.set_missing(missing)?;
         self.forget_unapplied()?;
@@ -300,9 +390,9 @@ impl Log {
     }
 }
 
-/// Validates the CRC, the order and the range of the batches.
-fn check_records(range: &Range<Offset>, records: &[u8]) -> Result<(), FillError> {
-    let mut next = range.start;
+/// Validates the CRC, the order and the range of the batches. Returns their headers.
+fn check_records(range: &Range<Offset>, records: &[u8]) -> Result<Vec<BatchHeader>, FillError> {
+    let (mut next, mut headers) = (range.start, Vec::new());
     for batch in Batch::all(records) {
         let batch = batch?;
         batch.check_crc()?;
@@ -313,6 +403,7 @@ fn check_records(range: &Range<Offset>, records: &[u8]) -> Result<(), FillError>
             return Err(FillError::Outside { base, end, range: range.clone() });
         }
         next = end;
+        headers.push(*header);
     }
-    Ok(())
+    Ok(headers)
 }

@@ -10,7 +10,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use common::Offset;
 
-use super::{Log, compaction::write_cleaned, state::JobContext, swap_file::SwapFile};
+use super::{
+    Log,
+    compaction::{CleanedOffsets, write_cleaned},
+    state::JobContext,
+    swap_file::SwapFile,
+};
 use crate::{
     error::{DiskError, Fence, LogError},
     segment::Segment,
@@ -21,10 +26,10 @@ use crate::{
 pub(super) struct DiskSteps {
     /// Write this offset to `cleaned` first: the log was already compacted up to this offset. From
     /// then on, transaction markers may be missing.
-    pub(super) cleaned_before: Option<Offset>,
+    pub(super) cleaned_before: Option<CleanedOffsets>,
     pub(super) swap: Option<SwapFile>,
     /// Write this offset to `cleaned` at the end.
-    pub(super) cleaned: Option<Offset>,
+    pub(super) cleaned: Option<CleanedOffsets>,
 }
 
 /// Locked while the steps are performed.
@@ -95,7 +100,8 @@ impl Log {
     pub(super) fn plan_swap(&mut self, swap: SegmentSwap) -> Result<Option<SwapJob>, LogError> {
         self.finish_swap()?;
         let SegmentSwap { old, new, step } = &swap;
-        let cleaned = step.as_ref().and_then(|step| step.cleaned);
+        let cleaned =
+            step.as_ref().and_then(|step| step.cleaned).map(|until| self.compaction.cleaned.moved_to(until));
         let mut steps = DiskSteps { cleaned, ..DiskSteps::default() };
         if let Some(first) = old.first().or_else(|| new.first()) {
             let at = self.segments.partition_point(|segment| segment.base < first.base);
@@ -140,7 +146,9 @@ impl Log {
         if let Some(CompactionProgress { unneeded_markers, cleaned }) = step {
             self.derived.transactions.remove_aborted(&unneeded_markers);
             self.compaction.was_ever_compacted |= !old.is_empty() || cleaned.is_some();
-            self.compaction.cleaned = cleaned.unwrap_or(self.compaction.cleaned);
+            if let Some(until) = cleaned {
+                self.compaction.cleaned = self.compaction.cleaned.moved_to(until);
+            }
         }
         Ok(())
     }

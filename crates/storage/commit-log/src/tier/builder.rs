@@ -92,7 +92,10 @@ impl LogObjectBuilder {
                     self.footer.aborted.push(aborted);
                 }
             }
-            None if header.attributes.is_transactional() && !header.attributes.is_control() => {
+            None if header.attributes.is_transactional()
+                && !header.attributes.is_control()
+                && header.record_count != 0 =>
+            {
                 self.open.entry(producer.id).or_insert(header.base_offset);
             }
             None => {}

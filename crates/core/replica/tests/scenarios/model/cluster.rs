@@ -93,8 +93,8 @@ pub(crate) enum Step {
     LeaveIsr {
         node: u8,
     },
-    /// A broker detects that its log is damaged. If it has detected that before, it empties the log
-    /// once this is safe.
+    /// A broker decides to replace its log, as after the failure of a data directory. If it has
+    /// decided that before, it empties the log once `may_reset` allows it.
     Rebuild {
         node: u8,
     },
@@ -408,7 +408,10 @@ impl Cluster {
                 node.rebuilding = false;
                 self.clients.reset_high_watermark(index);
             }
-            _ => node.rebuilding = node.metadata.is_dispensable(me, &self.settings),
+            _ => {
+                let isr = &node.metadata.partition.isr;
+                node.rebuilding = isr.contains(&me) && isr.len() > self.settings.min_insync_replicas.max(1);
+            }
         }
     }
 

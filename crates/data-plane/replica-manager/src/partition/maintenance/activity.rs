@@ -103,7 +103,6 @@ impl PartitionState {
         let has_fault = self.storage_error().is_some()
             || log.fence().is_some()
             || !log.missing().is_empty()
-            || running.rebuilding
             || running.is_older_copy;
         let is_waiting = self.acks.len() > 0
             || log.durable().offset().min(running.replica.high_watermark()) < log.log_end()

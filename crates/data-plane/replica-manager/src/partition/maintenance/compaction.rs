@@ -68,10 +68,18 @@ impl Partition {
             return None;
         }
         let peers = self.services.peers()?;
-        let others = known.replicas.iter().filter(|id| **id != self.services.settings.broker_id);
-        let queries =
-            others.map(|id| peers.offset(*id, self.name(), known.leader_epoch, COMPACTED_TIMESTAMP));
-        let lowest = join_all(queries).await.into_iter().min().unwrap_or(Some(Offset(i64::MAX)))?;
+        let mut others = known.replicas.clone();
+        others.retain(|id| *id != self.services.settings.broker_id);
+        let mut lowest = Offset(i64::MAX);
+        // After its response, a replica can restore obsolete records from one that compacts them
+        // before its own response. The second round detects this.
+        for _ in 0..2 {
+            let query = |id: &_| peers.offset(*id, self.name(), known.leader_epoch, COMPACTED_TIMESTAMP);
+            let queries: Vec<_> = others.iter().map(query).collect();
+            for offset in join_all(queries).await {
+                lowest = lowest.min(offset?);
+            }
+        }
         // A replica that was added or emptied in the meantime may have copied older records.
         let latest = peers.latest_metadata(self.name(), Instant::now()).await?;
         (latest.partition_epoch == known.partition_epoch).then_some(lowest)

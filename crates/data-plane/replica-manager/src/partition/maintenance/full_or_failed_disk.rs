@@ -224,7 +224,7 @@ impl Partition {
         self.peek().storage_error().map(str::to_owned)
     }
 
-    /// Proposes to leave the ISR if the disk failed or the log has to be rebuilt.
+    /// Proposes to leave the ISR if the disk failed or the log is an older copy.
     pub(in crate::partition) fn propose_leaving_isr(self: &Arc<Self>) {
         let me = self.services.settings.broker_id;
         let mut state = self.lock();
@@ -328,10 +328,7 @@ impl PartitionState {
         if self.data_dir_failure.is_some() && !self.desired.metadata.partition.isr.contains(&me) {
             return self.restart_request(me);
         }
-        let is_rebuilding = matches!(&self.stage, Stage::Running(running) if running.rebuilding);
-        if self.storage_error().is_none() && !is_rebuilding {
-            return None;
-        }
+        self.storage_error()?;
         self.desired.metadata.isr_without(me)
     }
 

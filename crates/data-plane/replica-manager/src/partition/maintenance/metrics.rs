@@ -25,7 +25,7 @@ impl IntegrityMetrics {
         counter("dmq_log_damages", "Ranges of offsets whose records were damaged on disk", &self.damages);
         counter(
             "dmq_log_repairs",
-            "Damaged ranges of offsets that were restored from another replica, and logs that were rebuilt",
+            "Damaged ranges of offsets that were restored from another replica",
             &self.repairs,
         );
         counter(

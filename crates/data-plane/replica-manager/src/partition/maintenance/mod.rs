@@ -9,8 +9,7 @@
 //! - [`compaction`] keeps the newest record of each key.
 //! - [`compaction_pauses`] delays it during backups.
 //! - [`holds`] delays both for records that share groups and delay topics still need.
-//! - [`scrub`] searches for bit rot. [`repair`] fetches damaged records from another replica, and
-//!   [`rebuild`] fetches a whole compacted log again.
+//! - [`scrub`] searches for bit rot. [`repair`] fetches damaged records from another replica.
 //! - [`full_or_failed_disk`] reopens logs after their disk failed or filled up.
 //! - [`relocation`] moves a log to another data directory.
 //! - [`older_copy`] detects that the disk holds an older copy of the log.
@@ -30,7 +29,6 @@ pub(super) mod metrics;
 mod older_copy;
 pub(super) mod open_transactions;
 pub(super) mod paced_io;
-mod rebuild;
 mod relocation;
 mod repair;
 mod retention;

@@ -53,13 +53,41 @@ impl Partition {
         }
     }
 
-    /// Returns the first range of missing records that can be restored. `None` for a compacted log,
-    /// which is rebuilt instead.
+    /// Returns the first range of missing records.
     pub fn missing_range(&self) -> Option<Range<Offset>> {
+        self.lock().running().ok()?.log.missing().first().cloned()
+    }
+
+    /// Describes the damage to the log, or returns `None` if it is intact.
+    pub fn describe_damage(&self) -> Option<String> {
+        let mut state = self.peek();
+        let Running { log, repair_error, .. } = state.running().ok()?;
+        let first = log.missing().first()?;
+        let (start, end) = (first.start, first.end.0 - 1);
+        let failure =
+            repair_error.as_ref().map(|error| format!(" has failed so far ({error})")).unwrap_or_default();
+        let advice =
+            if lacks_start(log) { "; if no replica has them, skip them with `dmq topic trim`" } else { "" };
+        Some(format!(
+            "records at offsets {start} to {end} are damaged on disk: \
+             fetching them from another replica{failure}{advice}"
+        ))
+    }
+
+    /// Stores the result of a repair for [`describe_damage`](Self::describe_damage).
+    pub(crate) fn set_repair_error(&self, error: Option<String>) {
+        if let Ok(running) = self.lock().running() {
+            running.repair_error = error.map(Into::into);
+        }
+    }
+
+    /// Returns the offset up to which the log was ever compacted, and its last stable offset, which
+    /// compaction never passes. `None` if the log is not compacted.
+    pub(crate) fn compaction_bounds(&self) -> Result<Option<(Offset, Offset)>, PartitionError> {
         let mut state = self.lock();
-        let compacted = state.is_compacted();
-        let missing = state.running().ok()?.log.missing().first().cloned();
-        missing.filter(|_| !compacted)
+        let is_compacted = state.is_compacted();
+        let log = &state.running()?.log;
+        Ok(is_compacted.then(|| (log.highest_compacted(), log.last_stable(log.log_end()))))
     }
 
     /// Returns the first offset of the local log.
@@ -95,7 +123,7 @@ impl Partition {
     /// failed.
     pub fn fill(self: &Arc<Self>, range: Range<Offset>, records: Bytes) -> Result<bool, PartitionError> {
         let mut state = self.lock();
-        let job = state.running()?.log.plan_fill(range.clone(), records).map_err(refused)?;
+        let job = state.running()?.log.plan_fill(range, records).map_err(refused)?;
         drop(state);
         let filled = job.run();
         if let Err(LogError::Damaged(_)) = filled {
@@ -108,7 +136,7 @@ impl Partition {
         drop(state);
         if is_restored {
             self.services.integrity.repaired();
-            let (start, end) = (range.start, range.end);
+            let Range { start, end } = job.range();
             tracing::info!(
                 event = "partition.repaired", partition = %self.name(), %start, %end,
                 "restored damaged records",
@@ -119,7 +147,7 @@ impl Partition {
     }
 }
 
-pub(super) fn lacks_start(log: &Log) -> bool {
+fn lacks_start(log: &Log) -> bool {
     log.missing().first().is_some_and(|first| first.start <= log.log_start())
 }
 

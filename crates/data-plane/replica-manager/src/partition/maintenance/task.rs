@@ -203,7 +203,6 @@ impl MaintenanceTask {
                 self.partitions.schedule_open(&partition, dir);
             }
             partition.reopen_if_fenced();
-            partition.rebuild_if_damaged();
             partition.propose_leaving_isr();
             let last_check = std::mem::replace(&mut partition.peek().retention_check, self.retention_check);
             if retain || (!has_few && last_check != self.retention_check) || partition.has_deleted_records() {

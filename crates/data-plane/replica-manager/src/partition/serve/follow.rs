@@ -77,15 +77,13 @@ impl Partition {
         let is_moving_here = !in_isr && state.desired.metadata.partition.reassignment.is_some();
         let throttled =
             is_listed || (is_moving_here && self.services.config.get(broker_config::AUTO_BALANCE_ENABLE));
-        let is_counted_on = state.desired.metadata.relies_on(me);
         // A replica that is about to be recreated must not rejoin the ISR.
         let is_leaving = state.data_dir_failure.is_some() && !in_isr;
-        let Ok(Running { log, replica: Replica::Follower(follower), rebuilding, stored_log_start, .. }) =
-            state.running()
+        let Ok(Running { log, replica: Replica::Follower(follower), stored_log_start, .. }) = state.running()
         else {
             return NextFetch::Idle;
         };
-        if is_leaving || *rebuilding && !is_counted_on {
+        if is_leaving {
             return NextFetch::Idle;
         }
         let next = match received {

@@ -90,7 +90,7 @@ impl Partition {
             }
             OffsetSpec::LatestTiered => return Ok(tier.last_copied()),
             OffsetSpec::EarliestPendingUpload => return Ok(tier.first_not_copied(log.log_start())),
-            OffsetSpec::Compacted => return Ok(OffsetLookup::Known(log.compacted_until(), None)),
+            OffsetSpec::Compacted => return Ok(OffsetLookup::Known(log.compacted_for_replicas(), None)),
             OffsetSpec::Latest => {
                 let latest = leader.latest_offset(isolation, &LogView(log))?;
                 return Ok(OffsetLookup::Known(latest, Some(leader.leader_epoch())));
@@ -164,7 +164,7 @@ impl Partition {
                 OffsetLookup::Known(start, log.epoch_at(start))
             }
             OffsetSpec::LatestTiered | OffsetSpec::EarliestPendingUpload => OffsetLookup::NONE,
-            OffsetSpec::Compacted => OffsetLookup::Known(log.compacted_until().max(start), None),
+            OffsetSpec::Compacted => OffsetLookup::Known(log.compacted_for_replicas().max(start), None),
             OffsetSpec::Latest => OffsetLookup::Known(end, Some(replica.leader_epoch())),
             OffsetSpec::MaxTimestamp => OffsetLookup::Search(log.plan_timestamp(TimestampSpec::Max, end)),
             OffsetSpec::Since(timestamp_ms) => {

@@ -73,11 +73,7 @@ impl Partition {
         if is_client && state.desired.config.read_only {
             return Err(PartitionError::ReadOnly);
         }
-        let is_compacted = state.desired.config.cleanup_policy.compact;
         let running = state.running().map_err(PartitionError::before_append)?;
-        // Missing records of a compacted log are not restored individually. The log may be rebuilt
-        // instead.
-        let will_be_restored = !is_compacted || running.rebuilding;
         let may_be_retry = now.monotonic_ms - running.in_role_since_ms < RETRIES_MS;
         let producer = producer_of(&batch).filter(|_| is_client);
         if let Some(producer) = producer.filter(|producer| !producer.id.is_of_request())
@@ -97,8 +93,7 @@ impl Partition {
         if let Some(fence) = log.fence() {
             return Err(PartitionError::Storage(fence.to_string()).before_append());
         }
-        let is_restoring =
-            will_be_restored && may_be_retry && leader.isr().len() > 1 && log.has_unapplied_loss();
+        let is_restoring = may_be_retry && leader.isr().len() > 1 && log.has_unapplied_loss();
         if is_restoring && producer.is_some() {
             log.note_refused(&batch);
             let why = "lost records are being restored, and this batch may be one of them; retry";

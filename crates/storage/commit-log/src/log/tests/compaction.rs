@@ -450,3 +450,193 @@ fn unreadable_batch_does_not_stop_compaction() {
         "the unreadable batch remains, and the older record is removed"
     );
 }
+
+/// Damages the batch at `offset`. Returns the missing range, which includes the gap before it.
+fn lose(disk: &SimDisk, log: &mut Log, offset: i64) -> std::ops::Range<Offset> {
+    super::repair::damage_batch(disk, log, &(Offset(offset)..Offset(offset + 1)));
+    super::repair::scrub(log).unwrap();
+    log.missing()[0].clone()
+}
+
+fn fill(log: &mut Log, range: std::ops::Range<Offset>, records: Vec<u8>) {
+    let job = log.plan_fill(range, records.into()).unwrap();
+    assert!(log.install_filled(job.run().unwrap()).unwrap());
+}
+
+#[test]
+fn a_fill_does_not_let_a_record_outlive_its_tombstone() {
+    let (disk, mut model) = (SimDisk::new(), Model::default());
+    let (mut log, _) = open(&disk, options()).unwrap();
+    write(&mut log, &mut model, &record(b"a", Some(b"deleted")));
+    write(&mut log, &mut model, &record(b"b", Some(b"remains")));
+    let uncompacted = model.bytes_from(Offset(0));
+    write(&mut log, &mut model, &record(b"a", None));
+    roll(&mut log, &mut model);
+    let options_without_retention = CompactionOptions { delete_retention_ms: 0, ..ALWAYS };
+    compact_once(&mut log, &options_without_retention);
+    let range = lose(&disk, &mut log, 1);
+    assert_eq!(log.compacted_for_replicas(), Offset(0));
+    fill(&mut log, range, uncompacted);
+    drop(log);
+    disk.reboot(1);
+    let (mut log, _) = open(&disk, options()).unwrap();
+    roll(&mut log, &mut model);
+    compact_once(&mut log, &options_without_retention);
+    assert_eq!(records(&log), [(1, b"b".to_vec(), Some(b"remains".to_vec()))]);
+}
+
+#[test]
+fn a_fill_without_the_last_batch_of_a_segment_leaves_no_loss() {
+    let (disk, mut model) = (SimDisk::new(), Model::default());
+    let (mut log, _) = open(&disk, options()).unwrap();
+    write(&mut log, &mut model, &record(b"a", Some(b"remains")));
+    write(&mut log, &mut model, &record(b"filler", Some(b"obsolete")));
+    roll(&mut log, &mut model);
+    let range = lose(&disk, &mut log, 1);
+    fill(&mut log, range, Vec::new());
+    log.close().unwrap();
+    let (log, _) = open(&disk, options()).unwrap();
+    assert_eq!(log.missing(), []);
+    assert_eq!(records(&log).len(), 1);
+}
+
+#[test]
+fn a_fill_waits_for_a_running_compaction() {
+    let (disk, mut model) = (SimDisk::new(), Model::default());
+    let (mut log, _) = open(&disk, options()).unwrap();
+    roll(&mut log, &mut model);
+    let job = log.plan_compaction(&ALWAYS, 0, model.end).unwrap().unwrap();
+    let range = lose(&disk, &mut log, 0);
+    assert!(matches!(log.plan_fill(range.clone(), Bytes::new()), Err(crate::FillError::Compacting)));
+    drop(job);
+    fill(&mut log, range, Vec::new());
+}
+
+#[test]
+fn a_fill_without_an_abort_marker_forgets_its_transaction() {
+    let (disk, mut model) = (SimDisk::new(), Model::default());
+    let (mut log, _) = open(&disk, options()).unwrap();
+    let stamp = ProducerStamp { id: ProducerId(1), epoch: 0, base_sequence: 0 };
+    let abort = ControlRecord { result: TransactionResult::Abort, coordinator_epoch: 0 };
+    let mut data = BatchBuilder::default().producer(stamp).transactional();
+    data.record(0, Some(b"a"), Some(b"1"));
+    let mut next = BatchBuilder::default().producer(ProducerStamp { base_sequence: 1, ..stamp });
+    next.record(0, Some(b"a"), Some(b"2"));
+    for builder in [data, BatchBuilder::end_transaction(stamp, abort, 0), next] {
+        write(&mut log, &mut model, &builder.build(Offset(0)).unwrap().into());
+    }
+    roll(&mut log, &mut model);
+    compact_once(&mut log, &ALWAYS);
+    let aborted = |log: &Log| log.derived.transactions.aborted(&(Offset(0)..log.log_end())).len();
+    assert_eq!(aborted(&log), 1);
+    let range = lose(&disk, &mut log, 1);
+    fill(&mut log, range, Vec::new());
+    assert_eq!(aborted(&log), 0, "consumers would skip the producer's later transactions");
+}
+
+/// Returns a new follower that has fetched the whole log.
+fn copy_of(log: &Log, disk: &SimDisk) -> Log {
+    let (mut copy, _) = open(disk, options()).unwrap();
+    copy.append_replicated(&read_all(log, Offset(0), 1 << 20).unwrap().into()).unwrap();
+    copy.flush().unwrap();
+    copy
+}
+
+/// Returns a log with an aborted record at offset 0 and its marker.
+fn log_with_abort(disk: &SimDisk) -> Log {
+    let (mut log, _) = open(disk, options()).unwrap();
+    let stamp = ProducerStamp { id: ProducerId(1), epoch: 0, base_sequence: 0 };
+    let abort = ControlRecord { result: TransactionResult::Abort, coordinator_epoch: 0 };
+    let mut data = BatchBuilder::default().producer(stamp).transactional();
+    data.record(0, Some(b"a"), Some(b"1"));
+    for builder in [data, BatchBuilder::end_transaction(stamp, abort, 0)] {
+        append(&mut log, &[builder.build(Offset(0)).unwrap().into()], EPOCH).unwrap();
+    }
+    roll(&mut log, &mut Model::default());
+    log
+}
+
+#[test]
+fn a_fill_without_the_marker_of_an_empty_batch_leaves_no_open_transaction() {
+    let disk = SimDisk::new();
+    let mut log = log_with_abort(&disk);
+    compact_once(&mut log, &ALWAYS);
+    let range = lose(&disk, &mut log, 1);
+    fill(&mut log, range, Vec::new());
+    assert_eq!(copy_of(&log, &SimDisk::new()).last_stable(log.log_end()), log.log_end());
+    let mut object = crate::tier::LogObjectBuilder::new(Offset(0), &[]);
+    for batch in Batch::all(&read_all(&log, Offset(0), 1 << 20).unwrap()) {
+        object.push(&batch.unwrap()).unwrap();
+    }
+    assert!(object.finish().open.is_empty());
+}
+
+#[test]
+fn a_copy_keeps_the_abort_marker_of_an_empty_batch() {
+    let mut log = log_with_abort(&SimDisk::new());
+    compact_once(&mut log, &ALWAYS);
+    let mut copy = copy_of(&log, &SimDisk::new());
+    for _ in 0..3 {
+        roll(&mut copy, &mut Model::default());
+        compact_once(&mut copy, &CompactionOptions { delete_retention_ms: 0, ..ALWAYS });
+    }
+    assert_eq!(records(&copy), records(&log));
+}
+
+#[test]
+fn a_copy_of_a_compacted_log_counts_as_compacted() {
+    let mut log = log_with_abort(&SimDisk::new());
+    assert!(!copy_of(&log, &SimDisk::new()).was_ever_compacted());
+    compact_once(&mut log, &ALWAYS);
+    let disk = SimDisk::new();
+    drop(copy_of(&log, &disk));
+    disk.reboot(1);
+    assert!(open(&disk, options()).unwrap().0.was_ever_compacted());
+}
+
+#[test]
+fn a_fill_keeps_the_highest_compacted_offset() {
+    let disk = SimDisk::new();
+    let mut log = log_with_abort(&disk);
+    compact_once(&mut log, &ALWAYS);
+    let highest = log.compacted_until();
+    let range = lose(&disk, &mut log, 1);
+    fill(&mut log, range, Vec::new());
+    drop(log);
+    disk.reboot(1);
+    let (mut log, _) = open(&disk, options()).unwrap();
+    assert_eq!((log.compacted_until(), log.highest_compacted()), (Offset(0), highest));
+    log.truncate(Offset(1)).unwrap();
+    roll(&mut log, &mut Model::default());
+    drop(log);
+    assert_eq!(open(&disk, options()).unwrap().0.highest_compacted(), Offset(1));
+}
+
+#[test]
+fn a_fill_that_is_too_wide_for_a_segment_proceeds_in_parts() {
+    let disk = SimDisk::new();
+    let (mut log, _) = open(&disk, options()).unwrap();
+    let at = |offset| {
+        let mut builder = BatchBuilder::default().leader_epoch(EPOCH);
+        builder.record(0, Some(b"k"), Some(b"v")).build(Offset(offset)).unwrap()
+    };
+    let offsets = [0, 1, 2, 3, 4, 5, 6].map(|index: i64| index * 1_500_000_000);
+    log.append_replicated(&offsets.map(at).concat().into()).unwrap();
+    log.flush().unwrap();
+    let lost: Vec<_> = log.segments.iter().rev().skip(1).map(crate::segment::Segment::log_path).collect();
+    drop(log);
+    for path in lost {
+        disk.remove(&path).unwrap();
+    }
+    let (mut log, _) = open(&disk, options()).unwrap();
+    // The source is compacted further, so even one gap is too wide.
+    let kept = [0, 1, 5, 6].map(|index| offsets[index]);
+    while let Some(range) = log.missing().first().cloned() {
+        let batches = kept.into_iter().filter(|it| range.contains(&Offset(*it))).flat_map(at).collect();
+        fill(&mut log, range, batches);
+    }
+    log.close().unwrap();
+    let (log, _) = open(&disk, options()).unwrap();
+    assert_eq!(log.missing(), []);
+    assert_eq!(records(&log).iter().map(|record| record.0).collect::<Vec<_>>(), kept);
+}

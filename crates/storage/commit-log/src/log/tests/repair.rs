@@ -242,3 +242,21 @@ fn repair_can_be_interrupted_at_any_call() {
         }
     }
 }
+
+#[test]
+fn a_fill_restores_the_batch_that_contains_the_log_start() {
+    let (disk, mut log, model) = log_with_batches();
+    let next = log.segments[1].base;
+    let (first, _) = model.batches.iter().find(|(range, _)| range.end - range.start > 1).unwrap();
+    let start = first.start + 1;
+    log.advance_start(start, 8).unwrap();
+    drop(log);
+    disk.remove(&Path::new(DIR).join(file_name(Offset(0), "log"))).unwrap();
+    let (mut log, _) = open(&disk, options()).unwrap();
+    let job = log.plan_fill(start..next, replica_batches(&model, &(first.start..next))).unwrap();
+    assert!(log.install_filled(job.run().unwrap()).unwrap());
+    log.close().unwrap();
+    let (log, _) = open(&disk, options()).unwrap();
+    assert_eq!((log.log_start(), log.missing()), (start, &[][..]));
+    assert!(read_all(&log, start, 1_500).unwrap() == model.bytes_from(start));
+}
