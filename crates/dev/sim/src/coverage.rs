@@ -19,7 +19,7 @@ use tracing_subscriber::{
     util::SubscriberInitExt as _,
 };
 
-use crate::triggers::Logged;
+use crate::{effects::Effect, servers::closed_segments::LogKind, triggers::Logged};
 
 /// The log events of rare situations. Each must be reached by at least one run of a long search.
 const RARE: [&str; 18] = [
@@ -55,12 +55,15 @@ struct Observer;
 
 impl<S: Subscriber> Layer<S> for Observer {
     fn on_event(&self, event: &Event<'_>, _context: Context<'_, S>) {
-        event.record(&mut EventName);
+        event.record(&mut EventName::default());
     }
 }
 
-/// Looks for the name of an event among its fields.
-struct EventName;
+/// Looks for the name of an event among its fields, and counts repairs.
+#[derive(Default)]
+struct EventName {
+    is_repair: bool,
+}
 
 impl Visit for EventName {
     fn record_str(&mut self, field: &Field, value: &str) {
@@ -68,12 +71,21 @@ impl Visit for EventName {
             return;
         }
         Logged::add(value);
+        self.is_repair = value == "partition.repaired";
         if let Some(rare) = RARE.into_iter().find(|rare| *rare == value) {
             REACHED.lock().unwrap_or_else(PoisonError::into_inner).insert(rare);
         }
     }
 
-    fn record_debug(&mut self, _field: &Field, _value: &dyn Debug) {}
+    fn record_debug(&mut self, field: &Field, value: &dyn Debug) {
+        if self.is_repair && field.name() == "partition" {
+            match LogKind::of(&format!("{value:?}")) {
+                Some(LogKind::Cleanup) => Effect::CleanupLogsRepaired.count(1),
+                Some(LogKind::Internal) => Effect::InternalLogsRepaired.count(1),
+                None => {}
+            }
+        }
+    }
 }
 
 /// Starts observing log events in a process that does not write logs.

@@ -36,9 +36,14 @@ pub(crate) enum Effect {
     TasksRevoked,
     SegmentsDamaged,
     JournalsDamaged,
+    CleanupLogsDamaged,
+    CleanupLogsRepaired,
+    InternalLogsDamaged,
+    InternalLogsRepaired,
+    SegmentsLost,
 }
 
-const ALL: [Effect; 26] = [
+const ALL: [Effect; 31] = [
     Effect::SettingsChanged,
     Effect::RefusedByProtection,
     Effect::RecordsDeletedOnRequest,
@@ -65,6 +70,11 @@ const ALL: [Effect; 26] = [
     Effect::TasksRevoked,
     Effect::SegmentsDamaged,
     Effect::JournalsDamaged,
+    Effect::CleanupLogsDamaged,
+    Effect::CleanupLogsRepaired,
+    Effect::InternalLogsDamaged,
+    Effect::InternalLogsRepaired,
+    Effect::SegmentsLost,
 ];
 
 /// The number of times that each effect occurred.

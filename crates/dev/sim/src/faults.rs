@@ -57,6 +57,10 @@ pub(crate) enum Fault {
     BitRot,
     /// Bit rot in the newest replicated batch of each partition, where it looks like a torn write.
     BitRotAtEnd,
+    /// Bit rot in closed segments of a log with compaction or retention. `seed` chooses the bits.
+    SegmentRot { seed: u32 },
+    /// A broker loses power, and a closed segment of such a log. `seed` chooses the segment.
+    LostSegment { seed: u32, for_ms: u64 },
     /// The connection to the database breaks and cannot be restored.
     LostDatabase { for_ms: u64 },
     /// The wall clock jumps.
@@ -156,6 +160,11 @@ impl Fault {
         matches!(self, Self::DiskError { .. } | Self::PowerCutInDiskCall { .. })
     }
 
+    /// Whether this fault damages some of the records on the disk of a broker.
+    pub(crate) fn is_bit_rot(self) -> bool {
+        matches!(self, Self::BitRot | Self::BitRotAtEnd | Self::SegmentRot { .. } | Self::LostSegment { .. })
+    }
+
     /// Whether this is a fault of the object store, which must affect only tiered topics.
     pub(crate) fn is_of_store(self) -> bool {
         matches!(self, Self::ObjectStore { .. })
@@ -186,12 +195,14 @@ impl Fault {
             | Self::LostDatabase { for_ms }
             | Self::EmptyDatabase { for_ms }
             | Self::LostDisk { for_ms }
+            | Self::LostSegment { for_ms, .. }
             | Self::ObjectStore { for_ms, .. }
             | Self::OldDisk { for_ms } => for_ms,
             Self::Restart
             | Self::ResetConnections
             | Self::BitRot
             | Self::BitRotAtEnd
+            | Self::SegmentRot { .. }
             | Self::DiskError { .. }
             | Self::PowerCutInDiskCall { .. }
             | Self::MoveClock { .. } => 0,

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     faults::{Fault, PlannedFault, StoreFault, duration},
-    plan::{Plan, stream},
+    plan::{Plan, PlanKind, stream},
 };
 
 /// A part of the product that only some plans use. Each requires brokers.
@@ -30,6 +30,8 @@ pub(crate) enum Feature {
     Schemas,
     /// A streams group whose members change.
     Streams,
+    /// Bit rot also affects the topics of `cleanup` and compacted internal topics.
+    SegmentRot,
 }
 
 impl Plan {
@@ -67,7 +69,46 @@ impl Plan {
                 self.add_fault_of_broker(random, Fault::ObjectStore { fault, for_ms });
             }
         }
+        self.add_segment_rot();
         self.faults.sort_by_key(|planned| planned.at_ms);
+    }
+
+    /// In some plans with bit rot, damages further logs of the same broker.
+    fn add_segment_rot(&mut self) {
+        let random = &mut stream(self.seed, 58);
+        let Some(server) = self.faults.iter().find(|it| it.fault.is_bit_rot()).map(|it| it.server) else {
+            return;
+        };
+        let has_coordinators = self.kind() == PlanKind::Groups
+            || [
+                Feature::DelayTopic,
+                Feature::DeadLetters,
+                Feature::Schedule,
+                Feature::Schemas,
+                Feature::Streams,
+            ]
+            .into_iter()
+            .any(|it| self.has(it));
+        let has_segments = self.has(Feature::Cleanup) || has_coordinators && self.segment_ms.is_some();
+        if !has_segments || random.bool() {
+            return;
+        }
+        self.features.insert(Feature::SegmentRot);
+        let loses_segment = random.u8(0..3) == 0;
+        for number in 0..random.u8(3..=12) {
+            let (at_ms, seed) = (random.u64(7_000..self.duration_ms - 1), random.u32(..));
+            let fault = if loses_segment && number == 0 {
+                Fault::LostSegment { seed, for_ms: duration(random, 100..=2_000) }
+            } else {
+                Fault::SegmentRot { seed }
+            };
+            self.faults.push(PlannedFault { at_ms, server, fault });
+        }
+        // A broker asks for a restart if a reopened log lacks acknowledged records.
+        let restart = PlannedFault { at_ms: self.duration_ms - 1, server, fault: Fault::Restart };
+        if !self.faults.contains(&restart) {
+            self.faults.push(restart);
+        }
     }
 
     fn add_fault_of_broker(&mut self, random: &mut Rng, fault: Fault) {

@@ -166,7 +166,7 @@ impl Plan {
 
     /// Whether records on the disk of a broker are damaged.
     pub(crate) fn has_bit_rot(&self) -> bool {
-        self.faults_of_brokers().any(|fault| fault == Fault::BitRot) || self.has_bit_rot_at_end()
+        self.faults_of_brokers().any(Fault::is_bit_rot)
     }
 
     /// Whether the newest records of a broker are damaged just before all brokers lose power.
@@ -438,6 +438,19 @@ mod tests {
         let plans = (0..500).map(Plan::from_seed).filter(|plan| plan.keys);
         let kinds: BTreeSet<_> = plans.map(|plan| (plan.brokers > 0, plan.has_wrong_clocks())).collect();
         assert_eq!(kinds.len(), 4, "{kinds:?}");
+    }
+
+    #[test]
+    fn many_plans_damage_closed_segments_but_only_on_one_broker() {
+        let plans: Vec<_> =
+            (0..2_000).map(Plan::from_seed).filter(|it| it.has(Feature::SegmentRot)).collect();
+        assert!(plans.len() >= 100, "{}", plans.len());
+        for plan in plans {
+            let is_loss =
+                |it: Fault| it.is_bit_rot() || matches!(it, Fault::LostDisk { .. } | Fault::OldDisk { .. });
+            let losses = plan.faults.iter().filter(|planned| is_loss(planned.fault));
+            assert_eq!(losses.map(|planned| planned.server).collect::<BTreeSet<_>>().len(), 1);
+        }
     }
 
     #[test]

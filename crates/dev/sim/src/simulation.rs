@@ -1,6 +1,11 @@
 //! [`run`]: executes a plan.
 
-use std::{fs, io, net::Ipv4Addr, path::Path, sync::Arc};
+use std::{
+    fs, io,
+    net::Ipv4Addr,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 
 use commit_log::disk::sim::Fault as DiskFault;
 use fastrand::Rng;
@@ -92,6 +97,10 @@ pub(crate) struct Simulation<'a> {
     effective_faults: usize,
 }
 
+fn data_dir(directory: &Path, broker: u16) -> PathBuf {
+    directory.join(format!("broker-{broker}"))
+}
+
 fn machines(
     plan: &Plan,
     directory: &Path,
@@ -116,7 +125,7 @@ fn machines(
     }
     let bucket = Bucket::default();
     for id in plan.broker_ids() {
-        let data_dir = directory.join(format!("broker-{id}"));
+        let data_dir = data_dir(directory, id);
         let mut settings = broker::load_settings(id, &services, &data_dir, broker::settings_of_plan(plan))?;
         settings.simulated_store = plan.has(Feature::Tiers).then(|| bucket.connect());
         let server = Server::Broker(Box::new(BrokerServer::new(id, plan, settings, synced.clone())));
@@ -236,7 +245,7 @@ impl<'a> Simulation<'a> {
     /// Begins a fault.
     ///
     /// # Errors
-    /// Returns an error if the small files of a broker cannot be replaced.
+    /// Returns an error if the files of a broker cannot be replaced or damaged.
     fn apply(&mut self, planned: &PlannedFault) -> io::Result<()> {
         let now_ms = self.now_ms;
         let hosts: Vec<Ipv4Addr> =
@@ -251,6 +260,7 @@ impl<'a> Simulation<'a> {
             network.block(own, other, now_ms + for_ms);
             network.block(other, own, now_ms + for_ms);
         };
+        let data_dirs: Vec<_> = self.plan.broker_ids().map(|id| data_dir(self.directory, id)).collect();
         self.effective_faults += usize::from(machine.host.is_running());
         match planned.fault {
             Fault::Crash { for_ms } => machine.crash(now_ms, for_ms),
@@ -280,6 +290,17 @@ impl<'a> Simulation<'a> {
             Fault::ObjectStore { fault, for_ms } => machine.server.disturb_store(fault, now_ms + for_ms),
             Fault::BitRot => machine.server.damage_record(false),
             Fault::BitRotAtEnd => machine.server.damage_record(true),
+            Fault::SegmentRot { seed } => {
+                if let Server::Broker(broker) = &machine.server {
+                    broker.closed_segments(&data_dirs)?.flip_bits(&mut Rng::with_seed(seed.into()))?;
+                }
+            }
+            Fault::LostSegment { seed, for_ms } => {
+                machine.cut_power(now_ms, for_ms);
+                if let Server::Broker(broker) = &machine.server {
+                    broker.closed_segments(&data_dirs)?.lose_one(&mut Rng::with_seed(seed.into()))?;
+                }
+            }
             Fault::LostDatabase { for_ms } => machine.server.disconnect_database(now_ms + for_ms),
             Fault::MoveClock { by_ms } => machine.host.move_clock(by_ms),
             Fault::EmptyDatabase { for_ms } => machine.replace_database(now_ms, now_ms + for_ms),

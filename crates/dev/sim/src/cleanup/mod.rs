@@ -26,6 +26,9 @@ use crate::{
     topic_client::{ATTEMPT, Scan, TextRecord, TopicClient},
 };
 
+/// The names of the topics. The second one is compacted at first.
+pub(crate) const TOPICS: [&str; 2] = ["events", "table"];
+
 /// The only partition of each topic.
 const PARTITION: PartitionId = PartitionId(0);
 
@@ -41,8 +44,8 @@ const CLOCK_TOLERANCE_MS: i64 = 120_000;
 /// Uses two topics until the repair, and then checks all of their replicas.
 pub(crate) async fn run(client: &TopicClient) -> Result<(), String> {
     let tiering = if client.plan.has(Feature::Tiers) { Tiering::Copying } else { Tiering::Off };
-    let events = CheckedTopic::create(client, "events", Rules { tiering, ..Rules::KEEP }).await;
-    let table = CheckedTopic::create(client, "table", Rules::COMPACT).await;
+    let events = CheckedTopic::create(client, TOPICS[0], Rules { tiering, ..Rules::KEEP }).await;
+    let table = CheckedTopic::create(client, TOPICS[1], Rules::COMPACT).await;
     try_join!(events.run(), table.run(), Box::pin(backups::run(client, [&events, &table]))).map(drop)
 }
 

@@ -19,7 +19,9 @@ use runtime::{StartError, atomic_file};
 use settings::services_json::join_paths;
 
 use super::{
-    DiskContent, ServerMain, object_store,
+    DiskContent, ServerMain,
+    closed_segments::ClosedSegments,
+    object_store,
     observed_disk::{DiskObserver, ObservedDisk},
 };
 use crate::{
@@ -201,7 +203,8 @@ impl BrokerServer {
     /// Flips a bit in a record that other brokers have, too.
     pub(super) fn damage_record(&mut self) {
         let partition = PartitionId(self.random.u16(0..PARTITIONS).into());
-        let end = self.observer.replicated_end(partition).max(self.stored_high_watermark(partition));
+        let stored = stored_high_watermark(&self.settings.data_dir, &format!("{TOPIC}-{partition}"));
+        let end = self.observer.replicated_end(partition).max(stored);
         self.damage_batch(partition, &(Offset(0)..end.unwrap_or_default()));
     }
 
@@ -267,14 +270,9 @@ impl BrokerServer {
         })
     }
 
-    /// Reads the high watermark of a partition of [`TOPIC`] from the files of the broker.
-    fn stored_high_watermark(&self, partition: PartitionId) -> Option<Offset> {
-        let data_dir = &self.settings.data_dir;
-        let metadata =
-            fs::read_to_string(data_dir.join(format!("{TOPIC}-{partition}/partition.metadata"))).ok()?;
-        let prefix = format!("{} {partition} ", metadata.split_whitespace().last()?);
-        let lines = String::from_utf8(atomic_file::read(&data_dir.join("high-watermarks"), 1).ok()??).ok()?;
-        lines.lines().find_map(|line| line.strip_prefix(&prefix))?.parse().ok().map(Offset)
+    /// Returns the segments that may be damaged. `data_dirs` are those of all brokers.
+    pub(crate) fn closed_segments(&self, data_dirs: &[PathBuf]) -> io::Result<ClosedSegments<'_>> {
+        ClosedSegments::find(&self.disk, &self.settings.data_dir, data_dirs)
     }
 
     pub(super) fn fill_disk(&mut self, until_ms: u64) {
@@ -295,6 +293,14 @@ impl BrokerServer {
             self.disk.set_full(false);
         }
     }
+}
+
+/// Reads the high watermark of a partition, such as `table-0`, from the files of a broker.
+pub(super) fn stored_high_watermark(data_dir: &Path, partition: &str) -> Option<Offset> {
+    let metadata = fs::read_to_string(data_dir.join(partition).join("partition.metadata")).ok()?;
+    let prefix = format!("{} {} ", metadata.split_whitespace().last()?, partition.rsplit_once('-')?.1);
+    let lines = String::from_utf8(atomic_file::read(&data_dir.join("high-watermarks"), 1).ok()??).ok()?;
+    lines.lines().find_map(|line| line.strip_prefix(&prefix))?.parse().ok().map(Offset)
 }
 
 fn empty_disk() -> SimDisk {

@@ -1,6 +1,7 @@
 //! The servers of the cluster, and the faults of their disks.
 
 pub(crate) mod broker;
+pub(crate) mod closed_segments;
 mod metadata;
 pub(crate) mod object_store;
 mod observed_disk;

@@ -25,7 +25,7 @@ use super::observed_journal::{JournalWrites, ObservedJournal};
 use crate::{durability::SyncedRecords, records::TOPIC};
 
 /// The file in a real directory that names the corresponding directory of the simulated disk.
-const LINK: &str = "simulated-log";
+pub(super) const LINK: &str = "simulated-log";
 
 /// The state of each segment.
 type Segments = BTreeMap<PathBuf, SyncedSegment>;
@@ -215,7 +215,7 @@ fn first_batch(bytes: &[u8]) -> Option<BatchHeader> {
 
 /// Returns the next undamaged batch from `start` on, and the position at which it ends. The search
 /// continues after damaged bytes only if `skips_damage` is set.
-fn next_batch(bytes: &[u8], start: usize, skips_damage: bool) -> Option<(BatchHeader, usize)> {
+pub(super) fn next_batch(bytes: &[u8], start: usize, skips_damage: bool) -> Option<(BatchHeader, usize)> {
     let last = if skips_damage { bytes.len() } else { start };
     (start..=last).find_map(|position| {
         let header = first_batch(bytes.get(position..)?)?;
