@@ -18,7 +18,7 @@ use replica_manager::partition::{Partition, PartitionError, PartitionEvent};
 use runtime::blocking;
 use tokio::{
     sync::Notify,
-    time::{Instant, timeout, timeout_at},
+    time::{Instant, sleep, timeout, timeout_at},
 };
 
 use crate::context::Context;
@@ -29,6 +29,9 @@ const TRANSFER_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// How long the final request of an import waits for the followers.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// How often that request checks whether the followers have stored the log start.
+const START_CHECK_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Requests of at least this size wait until the preceding records are committed. Otherwise, the
 /// leader's log would grow faster than the followers can replicate it, and the final request would
@@ -105,6 +108,7 @@ pub(crate) async fn import(
         await_commit(&replica, log_end).await.map_err(problem)?;
         let own = Arc::clone(&replica);
         blocking::run(move || own.set_import_start(start)).await.map_err(problem)?;
+        await_start(&replica).await.map_err(problem)?;
     } else if query.finish_at.is_none()
         && let Some(start) = query.start
     {
@@ -130,6 +134,18 @@ async fn await_commit(replica: &Arc<Partition>, end: Offset) -> Result<(), Parti
     let _watch = replica.watch(PartitionEvent::Committed, &committed);
     while replica.high_watermark().is_none_or(|high_watermark| high_watermark < end) {
         timeout_at(deadline, committed.notified()).await.map_err(|_| PartitionError::TimedOut)?;
+    }
+    Ok(())
+}
+
+/// Waits until all in-sync replicas have the start of the log.
+async fn await_start(replica: &Partition) -> Result<(), PartitionError> {
+    let deadline = Instant::now() + COMMIT_TIMEOUT;
+    while !replica.is_start_replicated()? {
+        if Instant::now() >= deadline {
+            return Err(PartitionError::TimedOut);
+        }
+        sleep(START_CHECK_INTERVAL).await;
     }
     Ok(())
 }

@@ -11,7 +11,9 @@ use record_batch::{
     encode_without_records,
 };
 
-use crate::partition::{Partition, PartitionError, options::retention_limits, state::PartitionState};
+use crate::partition::{
+    Partition, PartitionError, options::retention_limits, state::PartitionState, tier::range::TierRange,
+};
 
 impl Partition {
     /// Appends batches at their original offsets. `end` is the log end offset that the caller
@@ -150,6 +152,19 @@ impl Partition {
         drop(state);
         job.map_or(Ok(0), |job| self.advance_log_start(job)).map(drop)
     }
+
+    /// Whether all in-sync replicas have stored the leader's log start. Until then, a failover can
+    /// bring back the records before it. Always true for a tiered log, whose local starts differ.
+    ///
+    /// # Errors
+    /// Returns [`PartitionError`] if this broker does not lead the partition.
+    pub fn is_start_replicated(&self) -> Result<bool, PartitionError> {
+        let (now, mut state) = (self.services.now(), self.lock());
+        let is_tiered = TierRange::of(&state.desired).is_used();
+        let (log, leader) = state.running()?.serving_leader(&self.services, now)?;
+        let mut in_sync = leader.followers().filter(|(id, _)| leader.may_be_in_isr(*id));
+        Ok(is_tiered || in_sync.all(|(_, follower)| follower.log_start >= log.log_start()))
+    }
 }
 
 /// Returns the offset of the first record, or the end of the first batch if it is empty.
@@ -229,6 +244,21 @@ mod tests {
         let builder = BatchBuilder::default().leader_epoch(LeaderEpoch(0)).producer(stamp);
         let mut builder = if transactional { builder.transactional() } else { builder };
         builder.record(1_000, None, Some(b"value")).build(Offset(offset)).unwrap()
+    }
+
+    #[test]
+    fn a_start_is_not_replicated_while_an_in_sync_replica_lacks_it() {
+        let settings: Configs = [("read.only".to_owned(), "true".to_owned())].into();
+        let replicas = [ME, common::BrokerId(2)];
+        for (isr, expected) in [(&replicas[..], false), (&[ME], true)] {
+            let partition = partition(&SimDisk::new(), &settings, &[], &replicas, isr);
+            partition.import(Offset(0), &stored(5, 0, false).into()).unwrap();
+            while partition.flush() {}
+            assert_eq!(partition.is_start_replicated(), Ok(true));
+            let job = partition.lock().running().unwrap().log.plan_log_start(Offset(5));
+            partition.advance_log_start(job).unwrap();
+            assert_eq!(partition.is_start_replicated(), Ok(expected));
+        }
     }
 
     #[test]
