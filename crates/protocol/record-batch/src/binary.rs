@@ -63,7 +63,9 @@ impl<'a> Reader<'a> {
 
     /// Reads a zigzag varint of at most 5 bytes, like `sint32` in Protocol Buffers.
     pub fn varint(&mut self) -> Option<i32> {
-        i32::try_from(self.varlong()?).ok()
+        let before = self.len();
+        // The Java client fails at a longer encoding, even of a small number.
+        i32::try_from(self.varlong()?).ok().filter(|_| before - self.len() <= 5)
     }
 
     /// Reads a zigzag varint of at most 10 bytes, like `sint64` in Protocol Buffers.
@@ -114,7 +116,7 @@ mod tests {
 
     proptest! {
         #[test]
-                fn varlong_round_trip(value: i64) {
+        fn varlong_round_trip(value: i64) {
             let mut out = Vec::new();
             put_varlong(&mut out, value);
             let mut reader = Reader::new(&out);

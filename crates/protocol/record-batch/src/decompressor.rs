@@ -12,7 +12,7 @@ use crate::{
     buffer_bytes_max,
     compressor::Compressor,
     framing::{Framing, SingleGzipMember, SingleLz4Frame},
-    snappy::SnappyReader,
+    snappy::{self, SnappyReader},
 };
 
 /// Size of the window. It grows only for a record that does not fit.
@@ -106,7 +106,12 @@ impl<'a> Decompressor<'a> {
                 Box::new(SingleLz4Frame::new(compressed).map_err(failed)?)
             }
             Compression::Gzip => Box::new(flate2::bufread::MultiGzDecoder::new(compressed)),
-            Compression::Snappy => Box::new(SnappyReader::new(compressed, limit.min(buffer_bytes_max()))),
+            Compression::Snappy => {
+                if framing == Framing::Strict {
+                    snappy::check_version(compressed).map_err(failed)?;
+                }
+                Box::new(SnappyReader::new(compressed, limit.min(buffer_bytes_max())))
+            }
             Compression::Lz4 => Box::new(lz4_flex::frame::FrameDecoder::new(compressed)),
             Compression::Zstd => {
                 let window_log = zstd_window_log(compressed);

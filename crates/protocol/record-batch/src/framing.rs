@@ -18,6 +18,11 @@ const HAS_CONTENT_SIZE: u8 = 1 << 3;
 const HAS_CONTENT_CHECKSUM: u8 = 1 << 2;
 const IS_UNCOMPRESSED: u32 = 1 << 31;
 
+// Limits of the LZ4 block format, in decompressed bytes.
+const MATCH_BYTES_MIN: usize = 4;
+const LAST_LITERALS_MIN: usize = 5;
+const LAST_MATCH_MARGIN: usize = 12;
+
 /// The forms of compressed data that a reader accepts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Framing {
@@ -52,7 +57,7 @@ pub(super) struct SingleLz4Frame<'a>(FrameDecoder<&'a [u8]>);
 impl<'a> SingleLz4Frame<'a> {
     pub(super) fn new(compressed: &'a [u8]) -> io::Result<Self> {
         if lz4_frame_bytes(compressed) != Some(compressed.len()) {
-            return Err(io::Error::other("the data is not exactly one LZ4 frame with independent blocks"));
+            return Err(io::Error::other("the data is not one valid LZ4 frame with independent blocks"));
         }
         Ok(Self(FrameDecoder::new(compressed)))
     }
@@ -71,13 +76,14 @@ impl Read for SingleLz4Frame<'_> {
 /// Returns the size of the first frame, or `None` if it is incomplete or a client cannot read it.
 fn lz4_frame_bytes(compressed: &[u8]) -> Option<usize> {
     let mut reader = Reader::new(compressed);
-    let (magic, [flags, _block_size]) = (u32::from_le_bytes(reader.take()?), reader.take()?);
+    let (magic, [flags, block_size]) = (u32::from_le_bytes(reader.take()?), reader.take()?);
     if magic != LZ4_MAGIC || flags & HAS_INDEPENDENT_BLOCKS == 0 {
         return None;
     }
     let bytes_if = |flag: u8, bytes: usize| if flags & flag == 0 { 0 } else { bytes };
     // The header ends with a checksum of one byte.
     reader.take_slice(bytes_if(HAS_CONTENT_SIZE, 8) + 1)?;
+    let block_bytes_max = 256_usize << (2 * ((block_size >> 4) & 7));
     let mut follows_empty_block = false;
     while let block @ 1.. = u32::from_le_bytes(reader.take()?) {
         if follows_empty_block {
@@ -85,11 +91,46 @@ fn lz4_frame_bytes(compressed: &[u8]) -> Option<usize> {
         }
         // A compressed block of one byte has only a token.
         follows_empty_block = block == IS_UNCOMPRESSED || block == 1;
-        reader.take_slice(usize::try_from(block & !IS_UNCOMPRESSED).ok()?)?;
+        let data = reader.take_slice(usize::try_from(block & !IS_UNCOMPRESSED).ok()?)?;
+        if block & IS_UNCOMPRESSED == 0 {
+            check_lz4_block(data, block_bytes_max)?;
+        }
         reader.take_slice(bytes_if(HAS_BLOCK_CHECKSUMS, 4))?;
     }
     reader.take_slice(bytes_if(HAS_CONTENT_CHECKSUM, 4))?;
     Some(compressed.len() - reader.len())
+}
+
+/// Checks the rules for the end of a block that liblz4 enforces and `lz4_flex` does not. Like
+/// liblz4, it measures the margin of the last match from the largest possible end of the block.
+fn check_lz4_block(block: &[u8], bytes_max: usize) -> Option<()> {
+    let mut reader = Reader::new(block);
+    let mut decompressed = 0;
+    loop {
+        let [token] = reader.take()?;
+        let literals = lz4_length(token >> 4, &mut reader)?;
+        reader.take_slice(literals)?;
+        if reader.is_empty() {
+            return (decompressed == 0 || literals >= LAST_LITERALS_MIN).then_some(());
+        }
+        let match_start = literals.checked_add(decompressed)?;
+        let distance = u16::from_le_bytes(reader.take()?);
+        if distance == 0 || match_start > bytes_max - LAST_MATCH_MARGIN {
+            return None;
+        }
+        decompressed = lz4_length(token & 15, &mut reader)?.checked_add(match_start + MATCH_BYTES_MIN)?;
+    }
+}
+
+/// Reads the rest of a length that begins in one half of a token.
+fn lz4_length(half: u8, reader: &mut Reader<'_>) -> Option<usize> {
+    let (mut length, mut continues) = (usize::from(half), half == 15);
+    while continues {
+        let [byte] = reader.take()?;
+        length = length.checked_add(usize::from(byte))?;
+        continues = byte == u8::MAX;
+    }
+    Some(length)
 }
 
 #[cfg(test)]
@@ -154,6 +195,46 @@ mod tests {
             assert!(is_valid(Compression::Lz4, &[unfinished, empty, END_MARK]));
             let hidden_block = &unfinished[7..];
             assert!(!is_valid(Compression::Lz4, &[unfinished, empty, hidden_block, END_MARK]));
+        }
+    }
+
+    #[test]
+    fn an_lz4_block_must_end_with_five_literals() {
+        let header = &lz4(FrameInfo::new())[..7];
+        let batch = BatchBuilder::new(Compression::None).record(1, None, Some(&[0; 12])).build(Offset(0));
+        // Six bytes precede the value, and the number of headers is a 13th zero.
+        let records = batch.unwrap().split_off(HEADER_BYTES);
+        for literals in 0..=8_u8 {
+            let zeros = vec![0; literals.into()];
+            let block = [&[0x78 - literals], &records[..7], &[1, 0, literals << 4], &zeros[..]].concat();
+            let size = u32::try_from(block.len()).unwrap().to_le_bytes();
+            let is_accepted = is_valid(Compression::Lz4, &[header, &size, &block, END_MARK]);
+            assert_eq!(is_accepted, literals >= 5, "{literals}");
+        }
+    }
+
+    #[test]
+    fn a_match_must_not_start_near_the_end_of_a_full_lz4_block() {
+        let block = b"\x40abcd\x04\x00\x50efghi";
+        assert!(super::check_lz4_block(block, 16).is_some());
+        assert!(super::check_lz4_block(block, 15).is_none());
+    }
+
+    #[test]
+    fn the_framing_of_snappy_needs_a_positive_version() {
+        let framed = batch(Compression::Snappy).split_off(HEADER_BYTES);
+        for version in -1..=2_i32 {
+            let parts: [&[u8]; 3] = [&framed[..8], &version.to_be_bytes(), &framed[12..]];
+            assert_eq!(is_valid(Compression::Snappy, &parts), version > 0, "{version}");
+        }
+    }
+
+    #[test]
+    fn the_length_of_a_record_has_at_most_five_bytes() {
+        let records = records();
+        for padding in 0..8 {
+            let length = [&[records[0] | 0x80], &[0x80; 8][..padding], &[0]].concat();
+            assert_eq!(is_valid(Compression::None, &[&length, &records[1..]]), length.len() <= 5);
         }
     }
 

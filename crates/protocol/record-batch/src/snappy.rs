@@ -8,7 +8,7 @@ use crate::binary::{Reader, length};
 /// Start of a stream with the framing of the Java library (Xerial), which Kafka's Java client uses.
 const XERIAL_MAGIC: [u8; 8] = [0x82, b'S', b'N', b'A', b'P', b'P', b'Y', 0];
 
-/// Size of the two version numbers after the magic. Readers ignore them.
+/// Size of the two version numbers after the magic.
 const XERIAL_VERSIONS_BYTES: usize = 8;
 
 /// Size of an uncompressed block in this framing.
@@ -17,6 +17,14 @@ const XERIAL_BLOCK_BYTES: usize = 32 * 1024;
 /// Upper bound of the compression ratio. The densest element of the format takes 3 bytes and copies
 /// 64 bytes.
 pub(super) const RATIO_MAX: usize = 22;
+
+/// Fails for a framing that the Java client refuses because of its version.
+pub(super) fn check_version(compressed: &[u8]) -> io::Result<()> {
+    match compressed.strip_prefix(&XERIAL_MAGIC).and_then(|rest| Reader::new(rest).i32()) {
+        Some(..=0) => Err(io::Error::other("the version of the framing is below 1")),
+        _ => Ok(()),
+    }
+}
 
 /// Decompresses one block at a time.
 #[derive(Debug)]
