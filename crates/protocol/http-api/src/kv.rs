@@ -93,7 +93,8 @@ pub struct PutKeyRequest {
     #[schema(nullable = false)]
     pub if_revision: Option<Revision>,
     /// The session that owns the key. The key is deleted when the session ends.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "present")]
+    #[schema(nullable = false)]
     pub session: Option<SessionId>,
     /// Delete the key this long after its last write, in ms.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -156,7 +157,8 @@ pub struct BatchCondition {
     /// Key.
     pub key: String,
     /// Expected revision of the key. 0: the key must not exist.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "present")]
+    #[schema(nullable = false)]
     pub revision: Option<Revision>,
     /// Expected value of the key. The JSON text must match exactly, ignoring whitespace.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "present")]
@@ -188,7 +190,8 @@ pub struct PutOperation {
     #[schema(value_type = serde_json::Value)]
     pub value: Box<RawValue>,
     /// The session that owns the key. The key is deleted when the session ends.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "present")]
+    #[schema(nullable = false)]
     pub session: Option<SessionId>,
     /// Delete the key this long after its last write, in ms.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -544,7 +547,6 @@ mod tests {
 
         for (json, code) in [
             (r#"{"if": [{"key": "a"}], "do": []}"#, ErrorCode::InvalidRequest),
-            (r#"{"if": [{"key": "a", "revision": null}], "do": []}"#, ErrorCode::InvalidRequest),
             (r#"{"do": [{"get": {"key": ""}}]}"#, ErrorCode::InvalidParameter),
             (r#"{"do": [{"put": {"key": "a", "value": "\ud800"}}]}"#, ErrorCode::InvalidRequest),
         ] {
@@ -552,6 +554,17 @@ mod tests {
             assert_eq!(KvBatch::try_from(request).unwrap_err().code, code, "{json}");
         }
         assert!(serde_json::from_str::<BatchRequest>(r#"{"do": [{"get": {"name": "a"}}]}"#).is_err());
+    }
+
+    #[test]
+    fn null_does_not_remove_a_condition_or_a_session() {
+        for json in [
+            r#"{"if": [{"key": "a", "revision": null}], "do": []}"#,
+            r#"{"if": [{"key": "a", "revision": null, "value": 1}], "do": []}"#,
+            r#"{"do": [{"put": {"key": "a", "value": 1, "session": null}}]}"#,
+        ] {
+            assert!(serde_json::from_str::<BatchRequest>(json).is_err(), "{json}");
+        }
     }
 
     #[test]

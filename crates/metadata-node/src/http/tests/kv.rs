@@ -95,8 +95,10 @@ fn keys_are_written_read_and_deleted() {
         let outdated = put(&node, "app/db", json!({"value": 1, "ifRevision": 0})).await;
         let problem = outdated.expect_problem(ErrorCode::RevisionMismatch);
         assert_eq!(problem.fields["revision"], revision);
-        let unknown = put(&node, "app/db", json!({"value": 1, "ifRevision": null})).await;
-        assert!(unknown.status.is_client_error(), "{unknown:?}");
+        for field in ["ifRevision", "session"] {
+            let unknown = put(&node, "app/db", json!({"value": 1, field: null})).await;
+            assert!(unknown.status.is_client_error(), "{unknown:?}");
+        }
         put(&node, "app/db", json!({"value": 1, "ifRevision": revision})).await.expect_status(200);
         put(&node, "other", json!({"value": null})).await.expect_status(200);
         let list = node.get(&format!("{KEYS}?prefix=app/")).await.expect_status(200);
