@@ -231,6 +231,45 @@ async fn a_first_directory_that_returns_alone_is_an_older_copy() {
     broker.stop().await.unwrap();
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_failed_disk_with_only_deleted_replicas_is_reported() {
+    check_loss_of_deleted_replica(false).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_start_without_the_disk_of_a_deleted_replica_is_reported() {
+    check_loss_of_deleted_replica(true).await;
+}
+
+/// Without the report, the broker with the last copy could be removed.
+async fn check_loss_of_deleted_replica(restarts: bool) {
+    let (quorum, root) = (Quorum::start(1).await, tempfile::tempdir().unwrap());
+    let mut broker = BrokerFixture::start_ready(settings(&quorum, root.path())).await;
+    quorum.register_broker(102);
+    let topic_id = quorum.create_topic("copies", 2, &[102, 101]);
+    let [other_dir, failed_dir] = ["a", "b"].map(|name| root.path().join(name));
+    wait_for_copies(&broker, [&other_dir, &failed_dir]).await;
+    let topic_name = TopicName::new("copies").unwrap();
+    quorum.apply(Command::DeleteTopic { topic_name, time_ms: Some(0) }).result.unwrap();
+    eventually("the topic is deleted", async || partition_in(&failed_dir, "copies").is_none()).await;
+    let needs_other_broker = || {
+        let state = quorum.state();
+        let deleted = state.metadata.deleted_topics().get(topic_id).unwrap();
+        deleted.needs_brokers(&[BrokerId(102)], |id| state.metadata.broker(id))
+    };
+    assert!(!needs_other_broker());
+
+    if restarts {
+        broker.stop().await.unwrap();
+        break_disk(&failed_dir);
+        broker = BrokerFixture::start(settings(&quorum, root.path())).await;
+    } else {
+        break_disk(&failed_dir);
+    }
+    eventually("the other broker has the last copy", async || needs_other_broker()).await;
+    broker.stop().await.unwrap();
+}
+
 /// An empty leader would lose the records of the topic.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restored_topic_waits_for_its_missing_disk() {

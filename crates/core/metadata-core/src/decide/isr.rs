@@ -8,6 +8,7 @@
 //!
 //! A replica that lacks committed records requests an empty ISR. It leaves the ISR even as the last
 //! member. A replica outside the ISR sends the same request before it restarts with an empty log.
+//! For a deleted topic, the change is rejected, but the broker's loss is recorded.
 //!
 //! A leader that may lack committed records requests an ISR of one eligible replica. That replica
 //! then leads, and the former leader stays eligible.
@@ -35,12 +36,22 @@ pub(super) fn alter(state: &State, sender: BrokerId, epoch: BrokerEpoch, changes
     let results: Vec<_> = results.collect();
     let mut events = changed.into_events();
     let has_withdrawal = changes.iter().any(|change| change.new_isr.is_empty());
-    if has_withdrawal && !events.is_empty() && broker.disk_lost_at != Some(epoch) {
-        // Record the loss, so that an unclean election prefers another replica.
+    let has_loss = (has_withdrawal && !events.is_empty())
+        || changes.iter().any(|change| withdraws_deleted_replica(state, broker, change));
+    if has_loss && broker.disk_lost_at != Some(epoch) {
+        // Record the loss, so that an unclean election prefers another replica, and the other
+        // brokers of a deleted topic cannot be removed.
         let broker = Broker { disk_lost_at: Some(epoch), ..broker.clone() };
         events.push(Event::BrokerRegistered { broker });
     }
     Ok((CommandOutcome::IsrChanges { results }, events))
+}
+
+/// Whether the change reports the loss of a replica on which a deleted topic relies.
+fn withdraws_deleted_replica(state: &State, sender: &Broker, change: &IsrChange) -> bool {
+    let deleted = state.deleted_topics().get(change.topic_id);
+    change.new_isr.is_empty()
+        && deleted.is_some_and(|it| it.complete_partition(change.partition, sender).is_some())
 }
 
 fn alter_one(

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use common::{
-    Broker, BrokerEpoch, BrokerId, CowMap, MetadataVersion, Partition, Topic, TopicId,
+    Broker, BrokerEpoch, BrokerId, CowMap, MetadataVersion, Partition, PartitionId, Topic, TopicId,
     limits::{DELETED_PARTITIONS_MAX, DELETED_TOPICS_MAX},
 };
 use serde::{Deserialize, Serialize};
@@ -53,16 +53,26 @@ impl DeletedTopic {
         leaving: &[BrokerId],
         broker: impl Fn(BrokerId) -> Option<&'a Broker>,
     ) -> bool {
-        // A loss can have happened at any time between its epoch and the next registration.
-        let is_intact = |broker: &Broker| {
-            let epoch = broker.broker_epoch;
-            broker.disk_lost_at.is_none_or(|lost| lost < epoch && self.is_deleted_after(epoch))
-        };
-        let remains = |id| !leaving.contains(&id) && broker(id).is_some_and(is_intact);
+        let remains = |id| !leaving.contains(&id) && broker(id).is_some_and(|it| self.is_intact(it));
         self.topic.partitions.iter().any(|partition| {
             partition.replicas.iter().any(|id| leaving.contains(id))
                 && !self.electable(partition).any(remains)
         })
+    }
+
+    /// Returns a partition if its replica on `broker` counts as a complete copy.
+    pub fn complete_partition(&self, id: PartitionId, broker: &Broker) -> Option<&Partition> {
+        if !self.is_intact(broker) {
+            return None;
+        }
+        let partition = self.topic.partitions.iter().find(|it| it.id == id)?;
+        self.electable(partition).any(|it| it == broker.broker_id).then_some(partition)
+    }
+
+    fn is_intact(&self, broker: &Broker) -> bool {
+        // A loss can have happened at any time between its epoch and the next registration.
+        let epoch = broker.broker_epoch;
+        broker.disk_lost_at.is_none_or(|lost| lost < epoch && self.is_deleted_after(epoch))
     }
 
     /// Returns the ISR members and eligible replicas that are not on a lost disk.

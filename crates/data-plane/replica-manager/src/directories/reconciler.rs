@@ -18,8 +18,9 @@ use commit_log::LogFiles;
 use common::{
     BackOff, BrokerId, DirectoryId, DirectoryStamp, IncarnationId, PartitionId, Topic, TopicId, TopicName,
 };
+use http_api::isr::AlterIsrRequest;
 use metadata_client::{CallError, MetadataClient, api};
-use metadata_core::{DeletedTopic, State};
+use metadata_core::{DeletedTopic, State, command::IsrChange};
 use replica::PartitionMetadata;
 use runtime::{StopSignal, blocking, lock::abort_if_poisoned};
 use settings::{TopicConfig, broker_config};
@@ -43,6 +44,9 @@ const SPACE_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// The interval between attempts to replace replicas on missing data directories. Their logs may be
 /// busy, or may receive new metadata later than this task does.
 const MISSING_CHECK_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The longest time for which the report of a lost replica delays other work.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The longest pause after a failed request for the history of a topic.
 const HISTORY_RETRY_PAUSE: Duration = Duration::from_secs(30);
@@ -136,6 +140,7 @@ pub struct DirectoryReconciler {
     /// The time at which each renamed directory is removed, in order.
     removals: VecDeque<(Instant, PathBuf)>,
     check_strays_at: Option<Instant>,
+    loss_reported_at: Option<Instant>,
     /// When to check the free disk space next. Set only while deleted topics remain on disk.
     check_space_at: Option<Instant>,
     /// Topics that were renamed, but whose directories could not be renamed.
@@ -180,6 +185,7 @@ impl DirectoryReconciler {
             retry_at: None,
             removals: VecDeque::new(),
             check_strays_at: None,
+            loss_reported_at: None,
             check_space_at: None,
             misnamed_topics: BTreeSet::new(),
             unknown_topics: 0,
@@ -210,6 +216,9 @@ impl DirectoryReconciler {
             let check_strays = changes.full || self.check_strays_at.is_some_and(|at| at <= Instant::now());
             let is_bulk = changes.topics.len() >= BULK_TOPICS;
             self = blocking::run(move || self.apply(changes)).await;
+            if stop.or(self.report_deleted_replica()).await.is_none() {
+                return;
+            }
             if is_bulk && stop.or(tokio::time::sleep(BULK_PAUSE)).await.is_none() {
                 return;
             }
@@ -398,6 +407,47 @@ impl DirectoryReconciler {
                 metadata.may_reset(me, None)
             }
         }
+    }
+
+    /// Reports a missing replica of a deleted topic, which has no partition that could report it.
+    /// The report is repeated until the metadata shows the loss.
+    async fn report_deleted_replica(&mut self) {
+        if self.loss_reported_at.is_some_and(|at| at.elapsed() < MISSING_CHECK_INTERVAL) {
+            return;
+        }
+        let Some(request) = self.image.read(|state| self.deleted_replica_withdrawal(state)) else { return };
+        let call = api::alter_isr(&request).sent_by(self.link.controller_proof());
+        let error = match tokio::time::timeout(REPORT_TIMEOUT, self.metadata.call(&call)).await {
+            Ok(result) => result.err().map(|error| error.to_string()),
+            Err(elapsed) => Some(elapsed.to_string()),
+        };
+        self.loss_reported_at = Some(Instant::now());
+        if let Some(error) = error {
+            tracing::warn!(
+                event = "replica.loss_not_reported", %error,
+                "cannot report a missing replica of a deleted topic",
+            );
+        }
+    }
+
+    /// One replica is enough, because the controller records the loss for the whole broker.
+    fn deleted_replica_withdrawal(&self, state: &State) -> Option<AlterIsrRequest> {
+        let broker = state.broker(self.options.broker_id).filter(|_| self.is_registered(state))?;
+        let change = self.missing.iter().find_map(|&(topic_id, id)| {
+            let deleted = state.deleted_topics().get(topic_id)?;
+            let partition = deleted.complete_partition(id, broker)?;
+            // A restoration raises the leader epoch, so a late request cannot change a live ISR.
+            Some(IsrChange {
+                topic_name: deleted.topic.topic_name.clone(),
+                topic_id,
+                partition: id,
+                leader_epoch: partition.leader_epoch,
+                partition_epoch: partition.partition_epoch,
+                new_isr: Vec::new(),
+            })
+        })?;
+        let (broker_id, broker_epoch) = (broker.broker_id, broker.broker_epoch);
+        Some(AlterIsrRequest { broker_id, broker_epoch, changes: vec![change] })
     }
 
     /// Replays the journals for logs without a partition. If this fails, they keep the entries.
