@@ -220,6 +220,7 @@ impl Partition {
             disk_error: None,
             in_role_since_ms: now.monotonic_ms,
             repair_error: None,
+            rebuild_check: None,
             is_older_copy,
             unsure,
             oldest_transaction: None,

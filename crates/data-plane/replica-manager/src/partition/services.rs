@@ -92,6 +92,8 @@ pub struct Services {
     pub(super) isr_proposals: PartitionQueue,
     pub(super) role_changes: PartitionQueue,
     pub(super) repairs: PartitionQueue,
+    /// Followers that need a read from their leader before they can empty their log.
+    pub(crate) rebuild_checks: PartitionQueue,
     /// Followers that still have records which their leader has deleted.
     pub(crate) follower_deletions: PartitionQueue,
     pub(super) age_checks: PartitionQueue,
@@ -165,6 +167,7 @@ impl Services {
             isr_proposals: PartitionQueue::default(),
             role_changes: PartitionQueue::default(),
             repairs: PartitionQueue::default(),
+            rebuild_checks: PartitionQueue::default(),
             follower_deletions: PartitionQueue::default(),
             age_checks: PartitionQueue::default(),
             has_all_partitions: AtomicBool::new(false),

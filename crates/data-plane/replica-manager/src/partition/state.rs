@@ -15,6 +15,7 @@ use super::{
     maintenance::{
         full_or_failed_disk::{OpenFailure, ReopenSchedule},
         open_transactions::OldestTransaction,
+        rebuild_check::RebuildCheck,
     },
     serve::{acks::AckQueue, lead::FollowerSession, producer_memory::ProducerMemory},
     services::Now,
@@ -98,6 +99,8 @@ pub(super) struct Running {
     /// Whether the log had records when it was opened, and has not caught up with a leader since.
     /// Its files may then come from a snapshot of any age.
     pub(super) may_be_restored: bool,
+    /// The latest check that the leader can replace such a log.
+    pub(super) rebuild_check: Option<Box<RebuildCheck>>,
     /// Whether a consumer has read from this follower since its last checkpoint (KIP-392).
     pub(super) has_served_consumers: bool,
     pub(super) oldest_transaction: Option<OldestTransaction>,

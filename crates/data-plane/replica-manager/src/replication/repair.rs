@@ -4,7 +4,7 @@
 //! Only the damaged offsets are replaced, so replicas with damage at different offsets repair each
 //! other. `log/repair.rs` of `commit-log` explains why this is safe for compacted logs.
 
-use std::{ops::Range, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, ops::Range, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use common::{BrokerId, Offset};
@@ -102,6 +102,31 @@ impl Repairer {
         }
     }
 
+    /// Reads from the leaders of followers that are about to empty their log. Partitions take
+    /// turns, so only one response is in memory.
+    pub(super) async fn check_rebuilds(self, stop: StopSignal) {
+        while let Some(partitions) = stop.or(self.services.rebuild_checks.take()).await {
+            // A leader that hangs costs one timeout. The next fetch queues its partitions again.
+            let mut unreachable = BTreeSet::new();
+            for partition in partitions {
+                let Some(check) = partition.pending_rebuild_check() else { continue };
+                if unreachable.contains(&check.leader) {
+                    continue;
+                }
+                let mut fetch = request(&partition, check.unread.start, Isolation::ReadUncommitted);
+                for requested in fetch.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
+                    requested.current_leader_epoch = check.leader_epoch.0;
+                }
+                let Some(response) = stop.or(self.send(check.leader, &fetch)).await else { return };
+                if matches!(response, Err(RepairError::Call(_))) {
+                    unreachable.insert(check.leader);
+                }
+                let records = response.map(|data| data.records.bytes().cloned().unwrap_or_default());
+                partition.advance_rebuild_check(&check, records.as_deref().map_err(ToString::to_string));
+            }
+        }
+    }
+
     async fn repair(&self, partition: &Arc<Partition>) -> Result<(), RepairError> {
         // A follower gets the start with its next fetch.
         if partition.lacks_start() && partition.followed_leader().is_none() {
@@ -171,6 +196,10 @@ impl Repairer {
         from: Offset,
         isolation: Isolation,
     ) -> Result<PartitionData, RepairError> {
+        self.send(source, &request(partition, from, isolation)).await
+    }
+
+    async fn send(&self, source: BrokerId, fetch: &FetchRequest) -> Result<PartitionData, RepairError> {
         let address = self.context.image.kafka_address_of(source).ok_or(RepairError::NoAddress(source))?;
         let address = Address::from(address);
         let options = ConnectionOptions {
@@ -180,7 +209,7 @@ impl Repairer {
             ..ConnectionOptions::default()
         };
         let connection = Connection::open(&address, &options).await?;
-        let response = connection.call(&request(partition, from, isolation)).await?;
+        let response = connection.call(fetch).await?;
         let data = response.responses.into_iter().flat_map(|topic| topic.partitions).next();
         let data = data.ok_or(RepairError::Refused(source, response.error_code))?;
         if data.error_code == ErrorCode::KAFKA_STORAGE_ERROR {

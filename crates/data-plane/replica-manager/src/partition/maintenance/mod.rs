@@ -13,6 +13,7 @@
 //! - [`full_or_failed_disk`] reopens logs after their disk failed or filled up.
 //! - [`relocation`] moves a log to another data directory.
 //! - [`older_copy`] detects that the disk holds an older copy of the log.
+//! - [`rebuild_check`] keeps such a log until the leader has shown that it can replace it.
 //! - [`unsure`] keeps a replica from leading if a crash may have cost it acknowledged records.
 //! - [`open_transactions`] reports transactions that stay open.
 //! - [`after_panic`] closes a partition after a panic.
@@ -29,6 +30,7 @@ pub(super) mod metrics;
 mod older_copy;
 pub(super) mod open_transactions;
 pub(super) mod paced_io;
+pub(super) mod rebuild_check;
 mod relocation;
 mod repair;
 mod retention;

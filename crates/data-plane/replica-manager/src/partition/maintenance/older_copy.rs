@@ -13,7 +13,8 @@
 //!
 //! A snapshot of a running broker can pass both checks. It can also have keys whose tombstones were
 //! removed everywhere after the snapshot. A follower therefore copies the whole log again if, after
-//! a start, it finds that records which it lacks have been compacted.
+//! a start, it finds that records which it lacks have been compacted. It first runs a
+//! [`rebuild_check`](super::rebuild_check).
 
 use std::sync::Arc;
 
@@ -105,8 +106,14 @@ impl Partition {
         let LeaderResponse::Records { high_watermark, log_start } = *response else { return Ok(None) };
         let is_relied_on = state.desired.metadata.relies_on(self.services.settings.broker_id);
         let tier = TierRange::of(&state.desired);
-        let Running { log, replica: Replica::Follower(follower), may_be_restored, deletion_guard, .. } =
-            state.running()?
+        let Running {
+            log,
+            replica: Replica::Follower(follower),
+            may_be_restored,
+            deletion_guard,
+            rebuild_check,
+            ..
+        } = state.running()?
         else {
             return Ok(None);
         };
@@ -118,7 +125,10 @@ impl Partition {
         if !*may_be_restored || !Batch::has_gaps(end, records) {
             return Ok(None);
         }
-        if is_relied_on || deletion_guard.limit(self, tier, log_start) < log_start {
+        if is_relied_on
+            || deletion_guard.limit(self, tier, log_start) < log_start
+            || !self.check_before_rebuild(rebuild_check, position, log_start)
+        {
             return Ok(Some(FetchOutcome::NoProgress));
         }
         // Earlier fetches cannot add this replica to the ISR: they end below the high watermark.

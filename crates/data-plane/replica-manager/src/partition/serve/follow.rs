@@ -283,6 +283,9 @@ mod tests {
         assert_eq!([0, 2].map(|offset| end_after(&follower, offset)), [1, 3]);
         follower.close().unwrap();
         let follower = open();
-        assert_eq!([3, 5, 2, 5].map(|offset| end_after(&follower, offset)), [4, 0, 3, 6]);
+        assert_eq!([3, 5].map(|offset| end_after(&follower, offset)), [4, 4]);
+        let batch = BatchBuilder::default().record(0, None, None).build(Offset(5)).unwrap();
+        follower.advance_rebuild_check(&follower.pending_rebuild_check().unwrap(), Ok(&batch[..]));
+        assert_eq!([5, 2, 5].map(|offset| end_after(&follower, offset)), [0, 3, 6]);
     }
 }
