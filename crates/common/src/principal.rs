@@ -59,9 +59,6 @@ impl PrincipalName {
     }
 
     /// Returns the principal for a user name without a type prefix, such as `alice`.
-    ///
-    /// # Errors
-    /// Returns [`InvalidPrincipalName`].
     pub fn of_user(user: &str) -> Result<Self, InvalidPrincipalName> {
         format!("{USER}{user}").parse()
     }

@@ -29,9 +29,6 @@ pub struct InvalidRoleName;
 
 impl RoleName {
     /// Returns the role with this name, given without the `Role:` prefix.
-    ///
-    /// # Errors
-    /// Returns [`InvalidRoleName`].
     pub fn new(name: &str) -> Result<Self, InvalidRoleName> {
         format!("{ROLE}{name}").parse()
     }

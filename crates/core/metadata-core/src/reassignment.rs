@@ -13,9 +13,6 @@ use crate::election::{ElectionRules, eligible_replicas, finish_change};
 ///
 /// A move in progress is replaced. Replicas added only by that move are removed, even if they are
 /// in sync.
-///
-/// # Errors
-/// Returns [`TooFewCopies`].
 pub(crate) fn start(
     partition: &Partition,
     rules: ElectionRules,
@@ -34,9 +31,6 @@ pub(crate) fn start(
 
 /// Cancels a move and restores the original replicas. Returns `None` if the partition is not
 /// being reassigned.
-///
-/// # Errors
-/// Returns [`TooFewCopies`].
 pub(crate) fn cancel(partition: &Partition, rules: ElectionRules) -> Result<Option<Partition>, TooFewCopies> {
     if partition.reassignment.is_none() {
         return Ok(None);

@@ -43,9 +43,6 @@ pub struct Framed<'a> {
 
 impl<'a> Framed<'a> {
     /// Reads the id from `header`, or without one from the start of `data`.
-    ///
-    /// # Errors
-    /// Returns [`InvalidFraming`].
     #[inline]
     pub fn of(header: Option<&'a [u8]>, data: &'a [u8]) -> Result<Self, InvalidFraming> {
         let (schema, rest) = split_id(header.unwrap_or(data))?;

@@ -95,9 +95,6 @@ fn check_sizes(text: &str, references: &[ReferencedSchema<'_>]) -> Result<(), In
 impl Schema {
     /// Parses a schema. `references` has all direct and indirect references once, each after those
     /// that it uses. Protobuf can be text or a `FileDescriptorProto` in base64.
-    ///
-    /// # Errors
-    /// Returns [`InvalidSchema`].
     pub fn parse(
         format: SchemaFormat,
         text: &str,
@@ -121,9 +118,6 @@ impl Schema {
     }
 
     /// Checks the rules that hold only for new schemas, such as valid names and defaults.
-    ///
-    /// # Errors
-    /// Returns [`InvalidSchema`].
     pub fn check_new(&self) -> Result<(), InvalidSchema> {
         of_any_format!(self, it => it.check_new())
     }
@@ -174,9 +168,6 @@ impl Schema {
     }
 
     /// Checks only the framing. For Protobuf, the indexes must lead to a message.
-    ///
-    /// # Errors
-    /// Returns [`InvalidPayload`].
     pub fn validate_framing(&self, record: &Framed<'_>) -> Result<(), InvalidPayload> {
         match &self.0 {
             Parsed::Protobuf(it) => it.check_indexes(&record.indexed_payload()?.0),

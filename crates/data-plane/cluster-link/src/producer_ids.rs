@@ -81,9 +81,6 @@ impl ProducerIds {
     }
 
     /// Returns an id that has never been assigned to another producer.
-    ///
-    /// # Errors
-    /// Returns [`ProducerIdError`].
     pub async fn next(&self) -> Result<i64, ProducerIdError> {
         if let Some(id) = self.take() {
             return Ok(id);

@@ -26,9 +26,6 @@ pub enum QuorumFileError {
 }
 
 /// Returns the quorum to which these directories belong, or `None` if they are new. Blocks.
-///
-/// # Errors
-/// Returns [`QuorumFileError`].
 pub fn load(data_dirs: &[PathBuf]) -> Result<Option<QuorumId>, QuorumFileError> {
     let mut found = None;
     let mut otherwise = Ok(None);

@@ -44,9 +44,6 @@ pub(crate) trait StateMachine: Debug + Sized + Send + 'static {
     fn new(config: Self::Config, budget: Self::Budget) -> Self;
 
     /// Applies a committed record. `transaction` is its producer if it belongs to a transaction.
-    ///
-    /// # Errors
-    /// Returns [`ReplayError`].
     fn replay(
         &mut self,
         key: &[u8],

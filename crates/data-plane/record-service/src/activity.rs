@@ -26,9 +26,6 @@ impl ClientActivity {
     /// Returns the batch that contains a record, and the client that wrote it. This broker must
     /// lead the partition. Returns `None` if another broker received it, or if this broker has
     /// evicted its trace.
-    ///
-    /// # Errors
-    /// Returns [`PartitionError`].
     pub fn trace(&self, partition: &Partition, offset: Offset) -> Result<Option<BatchTrace>, PartitionError> {
         let Some(batch) = self.traces.find(partition.name(), offset) else { return Ok(None) };
         // Another leader may have replaced the record.

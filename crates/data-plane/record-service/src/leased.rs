@@ -56,9 +56,6 @@ pub enum ConversionError {
 }
 
 /// Converts the records from the first to the last offset.
-///
-/// # Errors
-/// Returns [`ConversionError`].
 pub async fn convert_leased(
     gateway: &RecordService,
     log: &Partition,

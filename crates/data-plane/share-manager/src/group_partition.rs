@@ -306,9 +306,6 @@ impl GroupPartition {
     }
 
     /// Applies a consumer's acknowledgements. The receiver gets the result when they are stored.
-    ///
-    /// # Errors
-    /// Returns [`AcknowledgeError`].
     pub fn acknowledge(
         &self,
         reader: &ShareReader,

@@ -80,9 +80,6 @@ impl SharedPartition {
 
     /// Leases records with `read_committed` isolation. The result is empty if no record is
     /// available.
-    ///
-    /// # Errors
-    /// Returns [`PartitionError`].
     pub async fn lease(
         &self,
         owner: &Owner,

@@ -59,9 +59,6 @@ struct ParsedBatch {
 impl GroupPartition {
     /// Acquires records for a consumer. The result is empty if no record is available, or if the
     /// call would have to wait and is not allowed to.
-    ///
-    /// # Errors
-    /// Returns [`PartitionError`].
     pub async fn acquire(
         &self,
         reader: &ShareReader,

@@ -69,9 +69,6 @@ pub struct S3Server {
 
 impl S3Server {
     /// Starts a server and waits until it is ready.
-    ///
-    /// # Errors
-    /// Returns [`S3ServerError`].
     pub fn start() -> Result<Self, S3ServerError> {
         let program = find_program().ok_or(S3ServerError::NotInstalled)?;
         // Another process may take the free port before the server binds it.

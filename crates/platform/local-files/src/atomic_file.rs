@@ -116,9 +116,6 @@ pub fn write(path: &Path, format_version: u32, payload: &[u8]) -> Result<(), Wri
 }
 
 /// Like [`write()`], but for secrets: only the user that runs this process can read the file.
-///
-/// # Errors
-/// Returns [`WriteError`].
 pub fn write_private(path: &Path, format_version: u32, payload: &[u8]) -> Result<(), WriteError> {
     write_with_mode(path, format_version, payload, 0o600)
 }

@@ -47,9 +47,6 @@ pub async fn resolve(host: &str, port: u16) -> Result<Vec<SocketAddr>, BindError
 }
 
 /// Listens on the first address of `host`:`port`. Port 0 selects a free port.
-///
-/// # Errors
-/// Returns [`BindError`].
 pub async fn bind(host: &str, port: u16) -> Result<Listener, BindError> {
     let addresses = resolve(host, port).await?;
     let address = *addresses.first().ok_or_else(|| BindError::no_address(host, port))?;

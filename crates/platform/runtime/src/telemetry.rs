@@ -105,9 +105,6 @@ const NOISY_LIBRARIES: [(&str, LevelFilter); 4] = [
 ];
 
 /// Initializes logging for this process. Panics are logged as events.
-///
-/// # Errors
-/// Returns [`TelemetryError`].
 pub fn init(options: &LogOptions) -> Result<(), TelemetryError> {
     let (levels, filter) = LogLevels::new(parse_filter(&options.filter)?);
     let layer = match options.format {

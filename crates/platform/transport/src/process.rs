@@ -89,17 +89,11 @@ pub fn is_valid(certificate: &PeerCertificate) -> bool {
 
 /// Prepares an accepted connection. See [`Tls::accept`]. A process without a certificate, such as
 /// the console, accepts only plain connections.
-///
-/// # Errors
-/// Returns [`AcceptError`].
 pub async fn accept(socket: Socket, first_byte_timeout: Duration) -> Result<Stream, AcceptError> {
     accept_on(socket, None, first_byte_timeout).await
 }
 
 /// Like [`accept`], with the certificate and the other settings of a Kafka listener.
-///
-/// # Errors
-/// Returns [`AcceptError`].
 pub async fn accept_on(
     socket: Socket,
     listener: Option<&ListenerName>,

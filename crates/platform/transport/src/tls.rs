@@ -239,9 +239,6 @@ impl Tls {
 
     /// Detects whether the client uses TLS, and completes the handshake if it does. The client must
     /// send its first byte within `first_byte_timeout`.
-    ///
-    /// # Errors
-    /// Returns [`AcceptError`].
     pub async fn accept(
         &self,
         socket: TcpStream,

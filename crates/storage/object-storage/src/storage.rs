@@ -70,9 +70,6 @@ impl ObjectStorage {
     }
 
     /// Reads a whole object.
-    ///
-    /// # Errors
-    /// Returns [`StorageError`].
     pub async fn get(&self, name: &str) -> Result<Bytes, StorageError> {
         self.get_part(name, None).await
     }
@@ -96,9 +93,6 @@ impl ObjectStorage {
     }
 
     /// Lists all objects below a directory, in no particular order.
-    ///
-    /// # Errors
-    /// Returns [`StorageError`].
     pub async fn list(&self, directory: &str) -> Result<Vec<ObjectInfo>, StorageError> {
         match &self.backend {
             Backend::Remote(remote) => remote.list(directory).await,
@@ -107,9 +101,6 @@ impl ObjectStorage {
     }
 
     /// Deletes an object. Does nothing if it does not exist.
-    ///
-    /// # Errors
-    /// Returns [`StorageError`].
     pub async fn delete(&self, name: &str) -> Result<(), StorageError> {
         match &self.backend {
             Backend::Remote(remote) => remote.delete(name).await,

@@ -121,9 +121,6 @@ impl ObjectWriter {
     }
 
     /// Writes the rest and creates the object.
-    ///
-    /// # Errors
-    /// Returns [`StorageError`].
     pub async fn finish(mut self) -> Result<(), StorageError> {
         self.end_buffer();
         let last = self.pieces;

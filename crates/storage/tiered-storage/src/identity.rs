@@ -50,9 +50,6 @@ impl TierReader {
     /// Checks that the store has the manifest of `pointer`, and the footers of the objects with
     /// these offsets. The identity alone proves too little: an old copy of the store has it, too.
     /// The pointer must be a published one.
-    ///
-    /// # Errors
-    /// Returns [`TierError`].
     pub async fn confirm_objects(
         &self,
         partition: TierPartition,

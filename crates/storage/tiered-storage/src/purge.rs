@@ -10,9 +10,6 @@ use crate::{
 
 /// Returns the topics that may have objects, with the names that they had when the first record was
 /// copied. The result can include topics from other clusters.
-///
-/// # Errors
-/// Returns [`TierError`].
 pub async fn stored_topics(
     storage: &ObjectStorage,
     is_relevant: impl Fn(TopicId) -> bool + Send,
@@ -34,9 +31,6 @@ pub async fn stored_topics(
 ///
 /// An upload can finish after its topic was deleted. The topic therefore stays listed until a later
 /// call finds no more objects. An upload that ends even later lists the topic again.
-///
-/// # Errors
-/// Returns [`TierError`].
 pub async fn purge_topic(storage: &ObjectStorage, topic_id: TopicId) -> Result<usize, TierError> {
     let deleted = delete_objects(storage, topic_id).await?;
     if deleted > 0 {

@@ -333,9 +333,6 @@ impl TierReader {
     }
 
     /// Finds the first record in `range` with this timestamp or a later one.
-    ///
-    /// # Errors
-    /// Returns [`TierError`].
     pub async fn find_timestamp(
         &self,
         partition: TierPartition,

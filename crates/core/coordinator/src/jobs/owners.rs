@@ -33,9 +33,6 @@ pub trait OwnerRules: Debug + Send + Sync {
     ) -> Result<(), String>;
 
     /// Checks that the work of an owner need not wait for a quota.
-    ///
-    /// # Errors
-    /// Returns [`Throttled`].
     fn check_quota(&self, owner: &WorkOwner, key: QuotaKey) -> Result<(), Throttled>;
 
     /// Charges bytes to the `producer_byte_rate` of an owner.

@@ -112,9 +112,6 @@ fn encode_schema(schema: &StoredSchema) -> Vec<u8> {
 }
 
 /// Decodes a record, without parsing the text of a schema.
-///
-/// # Errors
-/// Returns [`DecodeError`].
 pub fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Record, DecodeError> {
     let key = String::from_utf8_lossy(key);
     let (kind, name) = key.split_once('/').unwrap_or((&key, ""));

@@ -53,9 +53,6 @@ enum Part<'a> {
 
 impl DatabaseUrl {
     /// Checks the form of the URL.
-    ///
-    /// # Errors
-    /// Returns [`InvalidDatabaseUrl`].
     pub fn parse(url: &str) -> Result<Self, InvalidDatabaseUrl> {
         split_variables(url)?;
         // `postgres:///db?host=/run/postgresql` (a socket) has no host between the slashes.

@@ -64,9 +64,6 @@ pub enum AcknowledgeError {
 impl SharePartition {
     /// Applies acknowledgements, atomically. Returns the write that stores them, or `None` if
     /// nothing has to be stored. Respond to the consumer after that write.
-    ///
-    /// # Errors
-    /// Returns [`AcknowledgeError`].
     pub fn acknowledge(
         &mut self,
         owner: &Owner,

@@ -211,9 +211,6 @@ impl ShareStates {
     }
 
     /// Creates or resets a state. A repeated request has no effect, so it cannot undo progress.
-    ///
-    /// # Errors
-    /// Returns [`StateError`].
     pub fn initialize(
         &mut self,
         request: InitializeState,
@@ -274,9 +271,6 @@ impl ShareStates {
     }
 
     /// Changes a state. The start offset never decreases within a state epoch.
-    ///
-    /// # Errors
-    /// Returns [`StateError`].
     pub fn write(&mut self, request: WriteState) -> Result<StateRecord, StateError> {
         let WriteState { key, state_epoch: requested, leader_epoch, start, batches, leader_data } = request;
         let state = self.states.get(&key).ok_or(StateError::Invalid("the state is not initialized"))?;

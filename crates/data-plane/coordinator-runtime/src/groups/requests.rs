@@ -92,9 +92,6 @@ impl Groups {
 
     /// Sends a request to the owner of a group and waits for the reply. If the caller stops
     /// waiting, the request still takes effect.
-    ///
-    /// # Errors
-    /// Returns [`CoordinatorError`].
     pub async fn call<C: Call>(
         &self,
         requester: Requester,
@@ -106,9 +103,6 @@ impl Groups {
 
     /// Like [`call`](Self::call), for the heartbeat of a consumer. If its regular expression must
     /// be matched, this happens on another thread, and each user has one at a time.
-    ///
-    /// # Errors
-    /// Returns [`CoordinatorError`].
     pub async fn consumer_heartbeat(
         &self,
         requester: Requester,
@@ -130,9 +124,6 @@ impl Groups {
     }
 
     /// Queues a request for the group's owner. [`PendingReply::reply`] waits for the reply.
-    ///
-    /// # Errors
-    /// Returns [`CoordinatorError`].
     pub async fn submit<C: Call>(
         &self,
         requester: Requester,
@@ -145,9 +136,6 @@ impl Groups {
     /// Returns a guard for the transaction in which a producer commits a group's offsets. Verify
     /// the transaction with its coordinator after this call, not before. Returns `None` if the
     /// transaction is already open in the group's partition.
-    ///
-    /// # Errors
-    /// Returns [`CoordinatorError`].
     pub fn transaction_guard(
         &self,
         group_id: &str,

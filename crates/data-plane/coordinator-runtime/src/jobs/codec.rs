@@ -219,9 +219,6 @@ fn value(object: &impl Serialize, body: &[u8]) -> Vec<u8> {
 
 /// Decodes a record. `last_queue` caches the queue of the previous job, so that its name is not
 /// validated and allocated again for each record.
-///
-/// # Errors
-/// Returns [`ReplayError`].
 pub(super) fn decode(
     key: &[u8],
     value: Option<&[u8]>,

@@ -60,9 +60,6 @@ impl JobQueues {
 
     /// Sends a request to the owner of a queue and waits for the reply. If the caller stops
     /// waiting, the request still takes effect.
-    ///
-    /// # Errors
-    /// Returns [`CoordinatorError`].
     pub async fn call<C: Call>(&self, queue: &str, request: C) -> Result<C::Reply, CoordinatorError> {
         self.submit(None, queue, request).await?.await
     }
@@ -70,9 +67,6 @@ impl JobQueues {
     /// Queues a request once the current client has places for it, and returns the pending reply.
     /// The owner receives later requests after this one. `sender` owns what the request creates,
     /// and is charged for it.
-    ///
-    /// # Errors
-    /// Returns [`CoordinatorError`].
     pub async fn submit<C: Call>(
         &self,
         sender: Option<WorkOwner>,
@@ -110,9 +104,6 @@ impl JobQueues {
 
     /// Prepares the body of a new job. Large bodies are stored before this returns. A stored body
     /// that no job refers to is removed later.
-    ///
-    /// # Errors
-    /// Returns [`CoordinatorError`].
     pub async fn store_body(&self, queue: &str, body: Bytes) -> Result<JobBody, CoordinatorError> {
         if body.len() <= INLINE_BYTES_MAX {
             // The request buffer can be much larger than the body, and would otherwise stay in
@@ -128,9 +119,6 @@ impl JobQueues {
     }
 
     /// Reads one chunk of a large body. Returns `None` if the job has ended.
-    ///
-    /// # Errors
-    /// Returns [`CoordinatorError`].
     pub async fn read_body(
         &self,
         queue: &str,

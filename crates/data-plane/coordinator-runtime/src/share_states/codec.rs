@@ -38,9 +38,6 @@ pub(super) fn encode((key, state): StateRecord, unix_ms: i64) -> Result<EncodedR
 }
 
 /// Decodes a record.
-///
-/// # Errors
-/// Returns [`ReplayError`].
 pub(super) fn decode(key: &[u8], value: Option<&[u8]>) -> Result<StateRecord, ReplayError> {
     match record_type(key) {
         Some(ShareSnapshotKey::TYPE) => {}

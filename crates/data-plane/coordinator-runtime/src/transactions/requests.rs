@@ -65,9 +65,6 @@ impl Transactions {
 
     /// Sends a request to the coordinator of a transactional id and waits for the reply. If the
     /// caller stops waiting, the request still takes effect.
-    ///
-    /// # Errors
-    /// Returns [`CoordinatorError`].
     pub async fn call<C: Call>(
         &self,
         user: Owner,
@@ -101,9 +98,6 @@ impl Transactions {
 
     /// Sends a request to the coordinator of a partition, such as the result of an action, and
     /// waits for the reply.
-    ///
-    /// # Errors
-    /// Returns [`CoordinatorError`].
     pub async fn call_coordinator<C: Call>(
         &self,
         partition: PartitionId,

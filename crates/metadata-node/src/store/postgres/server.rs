@@ -98,9 +98,6 @@ impl PostgresServer {
     }
 
     /// Whether a metadata node has written its log to at least one of these databases.
-    ///
-    /// # Errors
-    /// Returns [`PostgresServerError`].
     pub fn has_raft_log<'a>(
         &'a self,
         names: Vec<&'a str>,

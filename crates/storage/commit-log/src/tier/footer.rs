@@ -175,9 +175,6 @@ impl LogObjectFooter {
     }
 
     /// Parses a footer. `bytes` are those between the batches and the trailer.
-    ///
-    /// # Errors
-    /// Returns [`FooterError`].
     pub fn parse(bytes: &[u8], trailer: Trailer) -> Result<Self, FooterError> {
         #[derive(Deserialize)]
         struct Version {

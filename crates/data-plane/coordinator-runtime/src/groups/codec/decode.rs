@@ -12,9 +12,6 @@ use kafka_wire::{
 use super::{RecordError, Value, WireValue, offsets_and_classic::Legacy, share, streams};
 
 /// Decodes a record. Returns `None` if the record type is obsolete.
-///
-/// # Errors
-/// Returns [`RecordError`].
 pub(crate) fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Option<Record>, RecordError> {
     let kind = record_type(key).ok_or(RecordError::NoKey)?;
     let (key, value) = (&Bytes::copy_from_slice(key), value.map(Bytes::copy_from_slice));

@@ -108,9 +108,6 @@ impl ReadRecords {
 impl Partition {
     /// Plans a read of at most `max_bytes`. The read always includes at least one batch, if there
     /// is one. Use [`plan_client_read`](Self::plan_client_read) if a client chose the offset.
-    ///
-    /// # Errors
-    /// Returns [`PartitionError`].
     pub fn plan_read(
         self: &Arc<Self>,
         reader: Reader,

@@ -107,9 +107,6 @@ impl Partition {
 
     /// Applies the response to a fetch from `position`. Blocks if the log has to be truncated.
     /// With [`LeaderResponse::OutOfRange`], `records` is the leader's producer snapshot.
-    ///
-    /// # Errors
-    /// Returns [`PartitionError`].
     pub fn apply_fetch(
         self: &Arc<Self>,
         position: &FetchPosition,

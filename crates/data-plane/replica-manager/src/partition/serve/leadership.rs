@@ -52,9 +52,6 @@ impl Partition {
 
     /// Like [`plan_read`](Self::plan_read), but reports an offset beyond the end only if no newer
     /// leader can have it. That error makes consumers reset their position.
-    ///
-    /// # Errors
-    /// Returns [`PartitionError`].
     pub async fn plan_client_read(
         self: &Arc<Self>,
         reader: Reader,

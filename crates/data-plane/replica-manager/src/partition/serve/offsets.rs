@@ -59,9 +59,6 @@ pub struct LogStats {
 
 impl Partition {
     /// Looks up an offset on the leader (ListOffsets).
-    ///
-    /// # Errors
-    /// Returns [`PartitionError`].
     pub fn offset(
         self: &Arc<Self>,
         spec: OffsetSpec,
@@ -106,9 +103,6 @@ impl Partition {
 
     /// Finds the first record with this timestamp or a later one, including records in object
     /// storage. Returns `None` if all records are older.
-    ///
-    /// # Errors
-    /// Returns [`PartitionError`].
     pub async fn find_since(
         self: &Arc<Self>,
         timestamp_ms: i64,
@@ -133,9 +127,6 @@ impl Partition {
 
     /// Completes a lookup. A search runs on another thread, because it may have to decompress a
     /// batch to read its timestamps.
-    ///
-    /// # Errors
-    /// Returns [`PartitionError`].
     pub async fn search(&self, lookup: OffsetLookup) -> Result<Option<FoundOffset>, PartitionError> {
         if matches!(lookup, OffsetLookup::Known(..)) {
             return lookup.find();
@@ -147,9 +138,6 @@ impl Partition {
 
     /// Looks up an offset in the log of this replica, whether or not it is the leader. Uncommitted
     /// records are included.
-    ///
-    /// # Errors
-    /// Returns [`PartitionError`].
     pub fn offset_of_replica(
         &self,
         spec: OffsetSpec,
@@ -175,9 +163,6 @@ impl Partition {
 
     /// Returns the end offset of a leader epoch (OffsetForLeaderEpoch). `None` if this leader does
     /// not know the epoch.
-    ///
-    /// # Errors
-    /// Returns [`PartitionError`].
     pub fn end_of_epoch(
         &self,
         requested: LeaderEpoch,
@@ -195,9 +180,6 @@ impl Partition {
     /// (DeleteRecords). Returns the new start of the log, and the offset at which the log starts on
     /// all replicas that are online or can be elected. Followers apply the deletion with their next
     /// fetch. Blocks.
-    ///
-    /// # Errors
-    /// Returns [`PartitionError`].
     pub fn delete_records(
         self: &Arc<Self>,
         before: Option<Offset>,
@@ -249,17 +231,11 @@ impl Partition {
     }
 
     /// Returns the producer states of the log, by producer id. A follower may lack the newest ones.
-    ///
-    /// # Errors
-    /// Returns [`PartitionError`].
     pub fn producers(&self) -> Result<Vec<ProducerState>, PartitionError> {
         Ok(self.lock().running()?.log.producers())
     }
 
     /// Returns the state of one producer, or `None` if it is unknown.
-    ///
-    /// # Errors
-    /// Returns [`PartitionError`].
     pub fn producer(&self, id: ProducerId) -> Result<Option<ProducerState>, PartitionError> {
         Ok(self.lock().running()?.log.producer(id))
     }

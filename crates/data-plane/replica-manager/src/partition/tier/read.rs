@@ -104,9 +104,6 @@ impl Partition {
 
     /// Finds the first copied record with this timestamp or a later one. Records on this disk are
     /// not searched.
-    ///
-    /// # Errors
-    /// Returns [`PartitionError`].
     pub async fn find_copied(&self, timestamp_ms: i64) -> Result<Option<FoundOffset>, PartitionError> {
         let (pointer, range) = {
             let mut state = self.lock();
