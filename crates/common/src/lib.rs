@@ -16,6 +16,7 @@
 //! | [`error_text`] | an error with its causes |
 //! | [`text`] | numbers with their nouns, for messages |
 //! | [`CowMap`] | an ordered map that is cheap to clone |
+//! | [`CollectTree`] | `collect` for B-trees that is cheaper to compile |
 //! | [`JsonTree`] | untrusted JSON of any shape |
 //! | [`node_name`] | the identity of a process in its certificate |
 //! | [`broker_key`], [`process_secret`] | proofs that a request comes from a broker or process |
@@ -29,6 +30,7 @@
 pub mod back_off;
 pub mod broker_key;
 mod client_network;
+mod collect_tree;
 mod cow_map;
 pub mod endpoint;
 pub mod error_text;
@@ -54,6 +56,7 @@ pub mod topic_name;
 pub use back_off::BackOff;
 pub use broker_key::{Audience, BrokerKey, BrokerProof, BrokerPublicKey, ProvenBroker, VerifiedProofs};
 pub use client_network::client_network;
+pub use collect_tree::CollectTree;
 pub use cow_map::CowMap;
 pub use endpoint::Endpoint;
 pub use fault_point::FaultPoint;

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use common::{BrokerId, Offset, PartitionId};
+use common::{BrokerId, CollectTree, Offset, PartitionId};
 use futures_util::{StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
 use kafka_wire::{
     ErrorCode,
@@ -81,7 +81,7 @@ impl Cluster {
         isolation: IsolationLevel,
         specs: impl IntoIterator<Item = (TopicPartition, OffsetSpec)>,
     ) -> Result<Offsets, ClusterError> {
-        self.list_all(isolation, specs.into_iter().collect()).await
+        self.list_all(isolation, specs.into_iter().collect_tree()).await
     }
 
     /// Returns a boxed future, so that the code is compiled once here rather than in every calling
@@ -115,7 +115,7 @@ impl Cluster {
         specs: impl IntoIterator<Item = (TopicPartition, OffsetSpec)>,
         time_limit: Duration,
     ) -> Offsets {
-        self.list_within(isolation, specs.into_iter().collect(), time_limit).await
+        self.list_within(isolation, specs.into_iter().collect_tree(), time_limit).await
     }
 
     /// Returns a boxed future, so that the code is compiled once here rather than in every calling

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use common::CollectTree;
 use kafka_wire::{
     ErrorCode,
     messages::{
@@ -55,7 +56,7 @@ impl Cluster {
         };
         let configs = describe(&*self.any().await?, "group", resource).await?;
         let own = configs.into_iter().filter(|config| config.config_source == GROUP_SOURCE);
-        Ok(own.filter_map(|config| Some((config.name, config.value?))).collect())
+        Ok(own.filter_map(|config| Some((config.name, config.value?))).collect_tree())
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use common::BrokerId;
+use common::{BrokerId, CollectTree};
 use kafka_wire::{
     ErrorCode,
     messages::{
@@ -104,7 +104,7 @@ impl Cluster {
         let code = result.as_ref().map_or(ErrorCode::UNKNOWN_SERVER_ERROR, |result| result.error_code);
         match result {
             Some(result) if code.is_none() => {
-                Ok(TopicConfigs { broker, values: result.configs.into_iter().map(values).collect() })
+                Ok(TopicConfigs { broker, values: result.configs.into_iter().map(values).collect_tree() })
             }
             result => {
                 let action = format!("reading the settings of topic `{topic}`");

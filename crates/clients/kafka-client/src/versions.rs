@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeMap, ops::RangeInclusive};
 
+use common::CollectTree;
 use kafka_wire::{ApiKey, Request, messages::ApiVersionsResponse};
 
 /// The feature whose level decides how transactions work (KIP-890).
@@ -20,7 +21,7 @@ impl ApiVersions {
         let mut finalized = response.finalized_features.iter();
         let transaction_version = finalized.find(|feature| feature.name == TRANSACTION_VERSION);
         Self {
-            apis: ranges.collect(),
+            apis: ranges.collect_tree(),
             transaction_version: transaction_version.map_or(0, |feature| feature.max_version_level),
         }
     }

@@ -6,7 +6,7 @@ use std::{
     sync::Arc,
 };
 
-use common::{CowMap, TopicName};
+use common::{CollectTree, CowMap, TopicName};
 
 use crate::{
     binding::{AclBinding, AclPrincipal, PatternType, Permission, ResourcePattern, ResourceType, WILDCARD},
@@ -217,7 +217,7 @@ impl Acls {
             operation.denies(common).then(|| AclBinding { resource_name, operation: common, ..acl.clone() })
         });
         let all: BTreeSet<_> =
-            indirect.chain([AclBinding::inherited_denial(source, copy, operation)]).collect();
+            indirect.chain([AclBinding::inherited_denial(source, copy, operation)]).collect_tree();
         all.into_iter().filter(|acl| acl.source_topic() != Some(copy) && !self.contains(acl)).collect()
     }
 

@@ -6,7 +6,7 @@ use std::{
     sync::Arc,
 };
 
-use common::{Principal, PrincipalName};
+use common::{CollectTree, Principal, PrincipalName};
 
 use crate::role::RoleName;
 
@@ -46,7 +46,7 @@ impl Subject {
     #[must_use]
     pub fn with_roles<'a>(&self, roles: impl IntoIterator<Item = &'a RoleName>) -> Self {
         let roles = roles.into_iter().cloned();
-        let all: BTreeSet<RoleName> = self.roles.iter().cloned().chain(roles).collect();
+        let all: BTreeSet<RoleName> = self.roles.iter().cloned().chain(roles).collect_tree();
         Self { roles: all.into_iter().collect(), ..self.clone() }
     }
 

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use common::{TopicId, TopicName, pool::Owner};
+use common::{CollectTree, TopicId, TopicName, pool::Owner};
 
 use crate::{GroupId, MemberId, api::TopicPartitions};
 
@@ -88,7 +88,7 @@ impl SharedTopic {
     /// Adds partitions that the group consumes.
     pub fn extend(&mut self, partitions: &[i32]) {
         let is_new = |id: &i32| self.partitions.binary_search(id).is_err();
-        let new: BTreeSet<i32> = partitions.iter().copied().filter(is_new).collect();
+        let new: BTreeSet<i32> = partitions.iter().copied().filter(is_new).collect_tree();
         if !self.partitions.is_empty() {
             self.added.extend(&new);
             self.added.sort_unstable();

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use common::{CowMap, Fnv1a, TopicId, TopicName};
+use common::{CollectTree, CowMap, Fnv1a, TopicId, TopicName};
 
 /// A topic.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -93,7 +93,7 @@ impl Topics {
         let names = changed.chain(self.restorable.keys());
         let is_gone =
             |name: &&TopicName| later.owner_of_offsets(name.as_str()) != self.owner_of_offsets(name.as_str());
-        names.filter(is_gone).collect()
+        names.filter(is_gone).collect_tree()
     }
 
     /// A hash that changes when one of the named topics is created, deleted or changed.

@@ -17,7 +17,7 @@ use std::{
     ops::Bound,
 };
 
-use common::{BrokerId, PartitionId, TopicName};
+use common::{BrokerId, CollectTree, PartitionId, TopicName};
 use serde::Serialize;
 use thiserror::Error;
 
@@ -268,7 +268,7 @@ impl<'a> Planner<'a> {
             (*broker_id, planned)
         });
         let mut planner = Self {
-            brokers: planned.collect(),
+            brokers: planned.collect_tree(),
             partitions,
             replicas: partitions.iter().map(|partition| partition.replicas.clone()).collect(),
             topic_replicas: TopicCounts::new(partitions),
@@ -488,7 +488,7 @@ impl<'a> Planner<'a> {
     /// of partitions, both overall and per topic. This copies no data.
     fn balance_leaders(&mut self) {
         let mut leaders = PreferredLeaders {
-            partitions: self.live_by_load().into_iter().map(|id| (id, BTreeSet::new())).collect(),
+            partitions: self.live_by_load().into_iter().map(|id| (id, BTreeSet::new())).collect_tree(),
             topics: TopicCounts::new(self.partitions),
         };
         for (index, replicas) in self.replicas.iter().enumerate() {

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use common::CollectTree;
 use serde_json::{Value, json};
 
 use crate::{Record, State};
@@ -172,7 +173,7 @@ fn compare(subject: &str, path: &str, before: &Value, after: &Value, differences
     match (before, after) {
         _ if before == after => {}
         (Value::Object(before), Value::Object(after)) => {
-            let names: BTreeSet<&String> = before.keys().chain(after.keys()).collect();
+            let names: BTreeSet<&String> = before.keys().chain(after.keys()).collect_tree();
             for name in names {
                 let (before, after) = (before.get(name), after.get(name));
                 let (before, after) = (before.unwrap_or(&Value::Null), after.unwrap_or(&Value::Null));

@@ -12,8 +12,8 @@ use std::{
 
 use access::scram::ScramCredential;
 use common::{
-    Broker, BrokerEpoch, BrokerId, BrokerStatus, DirectoryId, IncarnationId, LeaderEpoch, MetadataVersion,
-    Offset, Partition, PartitionEpoch, PartitionId, TierRecovery, Topic, TopicId, TopicName,
+    Broker, BrokerEpoch, BrokerId, BrokerStatus, CollectTree, DirectoryId, IncarnationId, LeaderEpoch,
+    MetadataVersion, Offset, Partition, PartitionEpoch, PartitionId, TierRecovery, Topic, TopicId, TopicName,
     limits::PARTITIONS_PER_TOPIC_MAX,
 };
 use serde::{Deserialize, Serialize};
@@ -179,8 +179,8 @@ impl State {
         }
         let restored_topics = self.recover_deleted_topics(&mut logs);
         let unknown = logs.into_values().flatten();
-        let unknown_topics = unknown.map(|(_, log)| (log.topic_name.clone(), log.topic_id)).collect();
-        let responded: BTreeSet<BrokerId> = brokers.iter().map(|broker| broker.broker_id).collect();
+        let unknown_topics = unknown.map(|(_, log)| (log.topic_name.clone(), log.topic_id)).collect_tree();
+        let responded: BTreeSet<BrokerId> = brokers.iter().map(|broker| broker.broker_id).collect_tree();
         let mut silent_brokers = BTreeMap::new();
         let partitions = self.topics().flat_map(|topic| &topic.partitions);
         for replica in partitions.flat_map(|partition| &partition.replicas) {

@@ -8,7 +8,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use common::{Broker, BrokerEpoch, BrokerId, BrokerStatus, MinInsyncReplicas, Partition, TopicName};
+use common::{
+    Broker, BrokerEpoch, BrokerId, BrokerStatus, CollectTree, MinInsyncReplicas, Partition, TopicName,
+};
 
 use crate::{State, election::ElectionRules};
 
@@ -163,7 +165,7 @@ impl State {
         let is_online = |it: &Broker| it.status == BrokerStatus::Online;
         let has_failed = |id: &BrokerId| self.broker(*id).is_none_or(|it| !is_online(it) && !has_asked(it));
         let waiting: BTreeSet<_> =
-            self.brokers().filter(|it| is_online(it) && has_asked(it)).map(|it| it.broker_id).collect();
+            self.brokers().filter(|it| is_online(it) && has_asked(it)).map(|it| it.broker_id).collect_tree();
         waiting.len() > 1
             && waiting.first() == Some(&broker)
             && self.stop_impact(broker).objections.values().flat_map(|it| &it.missing).all(has_failed)

@@ -7,7 +7,7 @@ use std::{
     sync::{Arc, Mutex, Weak},
 };
 
-use common::{BrokerId, MetadataVersion, PartitionId, TopicId, TopicName};
+use common::{BrokerId, CollectTree, MetadataVersion, PartitionId, TopicId, TopicName};
 use metadata_core::Event;
 use runtime::lock::abort_if_poisoned;
 use tokio::sync::Notify;
@@ -62,7 +62,7 @@ impl Changes {
     /// Returns each of `topics` once. Those with new partitions are last, and have the same order
     /// on all brokers, regardless of how their changes were merged.
     pub fn topics_in_order(&self) -> impl Iterator<Item = &TopicName> {
-        let mut others: BTreeSet<_> = self.topics.iter().collect();
+        let mut others: BTreeSet<_> = self.topics.iter().collect_tree();
         let grown: Vec<_> = self.grown.iter().filter(|name| others.remove(name)).collect();
         others.into_iter().chain(grown)
     }

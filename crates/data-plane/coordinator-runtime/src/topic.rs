@@ -14,7 +14,7 @@ use cluster_link::{
     image::SharedImage,
 };
 use common::{
-    BrokerId, PartitionId, Topic,
+    BrokerId, CollectTree, PartitionId, Topic,
     limits::PARTITIONS_PER_TOPIC_MAX,
     topic_name::{
         CONSUMER_OFFSETS_TOPIC, JOBS_TOPIC, SCHEMA_REGISTRY_TOPIC, SHARE_GROUP_STATE_TOPIC,
@@ -203,7 +203,11 @@ impl CoordinatorTopic {
     /// Returns the leaders of all partitions, according to the local metadata.
     pub fn coordinators(&self) -> BTreeSet<BrokerId> {
         let topic = self.shared.image.read(|state| state.topic(self.name()).cloned());
-        topic.iter().flat_map(|topic| &topic.partitions).filter_map(|partition| partition.leader).collect()
+        topic
+            .iter()
+            .flat_map(|topic| &topic.partitions)
+            .filter_map(|partition| partition.leader)
+            .collect_tree()
     }
 
     /// Whether this broker leads a partition of the topic according to the metadata.
@@ -310,6 +314,6 @@ impl CoordinatorTopic {
             ("segment.bytes", Some(options.segment_bytes.to_string())),
             ("unclean.leader.election.enable", is_clean.then(|| false.to_string())),
         ];
-        configs.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect()
+        configs.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect_tree()
     }
 }

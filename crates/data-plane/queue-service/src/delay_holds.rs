@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use common::{Offset, PartitionId, TopicName};
+use common::{CollectTree, Offset, PartitionId, TopicName};
 use coordinator::jobs::{FetchPositions, ListQueues, SourcePosition};
 use http_api::holds::{CleanupHold, HoldReason, HoldReport};
 
@@ -28,7 +28,7 @@ fn holds_of(service: &QueueService, queue: &TopicName, positions: &[SourcePositi
     let mut offsets = BTreeMap::new();
     service.image.read(|state| {
         let current = state.topic(queue.as_str()).map(|topic| topic.topic_id);
-        let ids: BTreeSet<_> = positions.iter().map(|it| it.source.topic_id).chain(current).collect();
+        let ids: BTreeSet<_> = positions.iter().map(|it| it.source.topic_id).chain(current).collect_tree();
         for id in ids {
             // A deletion can be undone before the next report.
             let deleted = || state.deleted_topics().get(id).map(|deleted| &deleted.topic);

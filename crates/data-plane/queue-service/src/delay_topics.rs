@@ -21,7 +21,7 @@ use std::{
 
 use access::{WorkOwner, quota::QuotaKey};
 use bytes::Bytes;
-use common::{Offset, PartitionId, TopicId, TopicName};
+use common::{CollectTree, Offset, PartitionId, TopicId, TopicName};
 use coordinator::jobs::{
     AckJobs, CountReadable, EnqueueJobs, FetchPositions, JobLease, JobStart, ListQueues, NewJob, OtherJobs,
     PartitionCounts, SourcePartition, SourceRange, TakeJobs, TakenJob, UnreadRecords,
@@ -186,7 +186,7 @@ async fn find_delay_topics(service: &QueueService) -> BTreeSet<DelayTopic> {
             target_denials,
         })
     });
-    topics.collect()
+    topics.collect_tree()
 }
 
 /// Returns 0 if the topic does not exist.

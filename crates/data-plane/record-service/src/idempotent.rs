@@ -15,7 +15,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use bytes::Bytes;
 use cluster_link::wall_clock::WallClock;
-use common::{BrokerId, Fnv1a, Offset, PartitionId, Topic, pool::Owner};
+use common::{BrokerId, CollectTree, Fnv1a, Offset, PartitionId, Topic, pool::Owner};
 use futures_util::future::join_all;
 use http_api::{
     ErrorCode, Problem,
@@ -123,7 +123,7 @@ async fn write_within(
         (partition, delivery.write(owner, batch, identity).await)
     });
     let written: BTreeMap<PartitionId, Result<Offset, Problem>> =
-        join_all(written).await.into_iter().collect();
+        join_all(written).await.into_iter().collect_tree();
     let outcome = |position: Result<(PartitionId, i64), Problem>| {
         let (partition, index) = position?;
         let base = written.get(&partition).cloned().unwrap_or(Ok(Offset(0)))?;

@@ -7,7 +7,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use common::{BrokerId, Offset, PartitionId, Topic, TopicId, TopicName};
+use common::{BrokerId, CollectTree, Offset, PartitionId, Topic, TopicId, TopicName};
 use http_api::{
     ErrorCode, Problem,
     records::{ReadRecord, RequestedFormat},
@@ -268,7 +268,7 @@ impl RecordService {
             // The log may have changed between the two queries.
             Some((partition, (earliest, latest?.0.max(earliest))))
         });
-        bounds.collect()
+        bounds.collect_tree()
     }
 
     /// Reads batches, and retries while the leader changes.

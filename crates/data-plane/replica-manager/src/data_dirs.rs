@@ -22,7 +22,7 @@ use std::{
 };
 
 use cluster_link::directory_stamps::DirectoryStamps;
-use common::{BrokerId, ClusterId, DirectoryId, DirectoryStamp};
+use common::{BrokerId, ClusterId, CollectTree, DirectoryId, DirectoryStamp};
 use runtime::atomic_file;
 use uuid::Uuid;
 
@@ -273,8 +273,9 @@ impl KnownDirs {
     /// new directory. `is_changed` means that the file in the first directory has different
     /// content.
     fn update(&mut self, available: &[DataDir], is_changed: bool) -> Result<(), DataDirError> {
-        self.ids = available.iter().map(|dir| (dir.path().to_owned(), dir.identity().directory_id)).collect();
-        let mut next: BTreeMap<_, _> = self.states.keys().map(|id| (*id, Presence::Missing)).collect();
+        self.ids =
+            available.iter().map(|dir| (dir.path().to_owned(), dir.identity().directory_id)).collect_tree();
+        let mut next: BTreeMap<_, _> = self.states.keys().map(|id| (*id, Presence::Missing)).collect_tree();
         next.extend(self.ids.values().map(|id| (*id, self.state(*id).min(Presence::Returned))));
         self.first_state = self.first_state.min(Presence::Returned);
         if next == self.states && !is_changed {

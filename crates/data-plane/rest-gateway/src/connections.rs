@@ -3,7 +3,7 @@
 use std::{cmp::Reverse, collections::BTreeMap, sync::Arc};
 
 use axum::{Json, extract::State, http::HeaderMap};
-use common::{BrokerId, BrokerStatus};
+use common::{BrokerId, BrokerStatus, CollectTree};
 use http_api::{
     connections::{ConnectedClient, ConnectedClients, ThrottledClients},
     headers, paths,
@@ -48,7 +48,7 @@ pub(super) async fn list(
     });
     let mut found: Vec<ConnectedClient> = own.collect();
     let own = context.quotas.throttled(THROTTLED_MAX).into_iter();
-    let mut throttled: BTreeMap<_, _> = own.map(|clients| (clients, vec![context.broker_id])).collect();
+    let mut throttled: BTreeMap<_, _> = own.map(|clients| (clients, vec![context.broker_id])).collect_tree();
     let mut missing_brokers = Vec::new();
     if !request_headers.contains_key(headers::FORWARDED_BY) {
         let online: Vec<BrokerId> = context.image.read(|state| {

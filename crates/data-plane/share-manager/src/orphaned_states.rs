@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use common::PartitionId;
+use common::{CollectTree, PartitionId};
 use futures_util::{StreamExt as _, stream};
 use kafka_wire::{ErrorCode, messages::ShareGroupDescribeRequest};
 use settings::TopicConfig;
@@ -74,7 +74,7 @@ impl ShareManager {
                 "deleted the states of share groups that no consumer has joined, because memory is scarce",
             );
         }
-        remaining.into_iter().map(|(group_id, _)| group_id).collect()
+        remaining.into_iter().map(|(group_id, _)| group_id).collect_tree()
     }
 
     /// Returns the states that certainly have no marks of a redrive.

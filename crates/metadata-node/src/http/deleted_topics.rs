@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use auth::Permissions;
 use axum::{Json, extract::State, http::StatusCode, response::Response};
-use common::{Topic, TopicId};
+use common::{CollectTree, Topic, TopicId};
 use http_api::{
     ErrorCode, Problem, TopicInfo, paths,
     query::{ReadQuery, WriteQuery},
@@ -125,7 +125,8 @@ fn stricter_default(
     now: &metadata_core::State,
 ) -> Option<&'static str> {
     let none = Configs::new();
-    let brokers: BTreeSet<_> = topic.partitions.iter().flat_map(|it| it.replicas.iter().copied()).collect();
+    let brokers: BTreeSet<_> =
+        topic.partitions.iter().flat_map(|it| it.replicas.iter().copied()).collect_tree();
     brokers.into_iter().find_map(|id| {
         let config = |state: &metadata_core::State| {
             let stored = state.broker_configs();

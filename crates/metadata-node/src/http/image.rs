@@ -4,7 +4,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use axum::body::Bytes;
-use common::{ClusterId, MetadataVersion, NodeId, QuorumId};
+use common::{ClusterId, CollectTree, MetadataVersion, NodeId, QuorumId};
 use http_api::{
     AccessImage, BrokerInfo, ControllerInfo, RaftMember, broker_configs::AllBrokerConfigs, topics::TopicRef,
 };
@@ -144,7 +144,7 @@ fn image_json(
         controller_info: controller,
         brokers: state.brokers().map(|broker| brokers::broker_info(state, broker)).collect(),
         broker_configs: state.broker_configs().into(),
-        group_configs: state.group_configs().iter().collect(),
+        group_configs: state.group_configs().iter().collect_tree(),
         access,
         feature_level: state.feature_level(),
         topics: TopicList(state),

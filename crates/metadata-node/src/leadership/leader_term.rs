@@ -7,7 +7,9 @@ use std::{
     time::Duration,
 };
 
-use common::{Broker, BrokerEpoch, BrokerId, BrokerStatus, Endpoint, Listener, MetadataVersion, Term};
+use common::{
+    Broker, BrokerEpoch, BrokerId, BrokerStatus, CollectTree, Endpoint, Listener, MetadataVersion, Term,
+};
 use futures_util::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use metadata_core::{Command, Event, State, command::FEATURE_LEVEL_MAX};
 use runtime::clock;
@@ -202,7 +204,7 @@ impl LeaderTerm {
             let expired = self.context.sessions.expired(state);
             let live = state.brokers().filter(|broker| broker.status != BrokerStatus::Offline);
             let live: BTreeSet<Registration> =
-                live.map(|broker| (broker.broker_id, broker.broker_epoch)).collect();
+                live.map(|broker| (broker.broker_id, broker.broker_epoch)).collect_tree();
             let is_new =
                 |(id, epoch): &&Registration| watched.get(id).is_none_or(|known| known.epoch != *epoch);
             let new: Vec<Broker> =
@@ -442,7 +444,7 @@ fn removed_brokers(consensus: &Consensus) -> Option<BTreeSet<BrokerId>> {
         Event::BrokerRemoved { broker_id } => Some(broker_id),
         _ => None,
     });
-    Some(removed.collect())
+    Some(removed.collect_tree())
 }
 
 /// Returns the command that adds a configured broker.

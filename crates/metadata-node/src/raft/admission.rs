@@ -27,7 +27,7 @@
 
 use std::{collections::BTreeMap, sync::atomic::Ordering, time::Duration};
 
-use common::NodeId;
+use common::{CollectTree, NodeId};
 use futures_util::future::join_all;
 use openraft::{
     async_runtime::watch::WatchReceiver as _,
@@ -415,7 +415,7 @@ impl ConsensusInner {
             tokio::time::sleep(FORM_PAUSE).await;
         }
         let members: BTreeMap<RaftId, Member> =
-            self.founders.iter().map(|(id, url)| (RaftId::first(*id), Member::at(url))).collect();
+            self.founders.iter().map(|(id, url)| (RaftId::first(*id), Member::at(url))).collect_tree();
         match self.raft.initialize(members).await {
             Ok(()) => {
                 let voters = self.founders.len();

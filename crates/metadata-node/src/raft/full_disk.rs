@@ -10,7 +10,7 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use common::NodeId;
+use common::{CollectTree, NodeId};
 use runtime::StopSignal;
 use tokio::time::timeout;
 
@@ -56,7 +56,7 @@ impl Consensus {
         }
         let cards = self.inner.fetch_cards(CARD_TIMEOUT).await;
         let writable: BTreeSet<NodeId> =
-            cards.into_iter().filter(|card| card.is_writable).map(|card| card.node_id).collect();
+            cards.into_iter().filter(|card| card.is_writable).map(|card| card.node_id).collect_tree();
         let status = self.status();
         let successor = status
             .members

@@ -1,7 +1,7 @@
 //! RPCs from other nodes: they are checked, converted and passed to openraft.
 
 use bytes::Bytes;
-use common::{NodeId, Term};
+use common::{CollectTree, NodeId, Term};
 use futures_util::Stream;
 use http_api::raft::RaftEventKind;
 use openraft::{
@@ -103,7 +103,7 @@ impl Consensus {
                 .membership()
                 .nodes()
                 .map(|(id, member)| (id.node(), member.url.clone()))
-                .collect(),
+                .collect_tree(),
             remembered: DatabaseFacts {
                 term: self.inner.senders.term_of(header.from),
                 acknowledged: matched

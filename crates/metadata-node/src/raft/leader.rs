@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use common::{NodeId, Term};
+use common::{CollectTree, NodeId, Term};
 use openraft::{ServerState, async_runtime::watch::WatchReceiver as _};
 use runtime::{StopSignal, TaskKind, Tasks, clock};
 use tokio::sync::watch;
@@ -123,9 +123,9 @@ pub(super) fn member_progress(
             let answered_ms = now_ms.saturating_sub(clock::as_ms(at.real().elapsed()));
             (id.node(), MemberProgress { matched: matched(id), answered_ms })
         })
-        .collect();
+        .collect_tree();
     let caught_up = progress.update(now_ms, last_index, &members);
-    members.into_iter().map(|(id, member)| (id, (member, caught_up.get(&id).copied()))).collect()
+    members.into_iter().map(|(id, member)| (id, (member, caught_up.get(&id).copied()))).collect_tree()
 }
 
 /// Returns how long this leader has had no contact with a majority (Check Quorum, Raft thesis 6.2).

@@ -3,6 +3,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use common::CollectTree;
 use openraft::{ChangeMembers, Precondition, async_runtime::watch::WatchReceiver as _};
 use runtime::StopSignal;
 use tokio::sync::mpsc;
@@ -90,5 +91,5 @@ fn unrecorded(
             let known = Member { url, storage_id, starts: recorded.starts.max(starts) };
             (known != *recorded).then_some((*id, known))
         })
-        .collect()
+        .collect_tree()
 }

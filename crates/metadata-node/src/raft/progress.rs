@@ -9,7 +9,7 @@ use std::{
     sync::{Mutex, MutexGuard},
 };
 
-use common::NodeId;
+use common::{CollectTree, NodeId};
 use runtime::lock::abort_if_poisoned;
 
 /// The progress of a member, as the leader knows it.
@@ -59,7 +59,7 @@ impl ProgressTracker {
             // capped at the time of its last response.
             Some((*id, tracked.caught_up_ms?.min(member.answered_ms)))
         });
-        caught_up.collect()
+        caught_up.collect_tree()
     }
 
     /// Forgets all members, because this node no longer leads.

@@ -12,7 +12,7 @@ use std::{
     sync::Arc,
 };
 
-use common::{ClusterId, NodeId, Revision};
+use common::{ClusterId, CollectTree, NodeId, Revision};
 use metadata_core::{ChangeLog, State, kv::KeyValueStore};
 
 use super::{
@@ -142,7 +142,7 @@ async fn write(
         kv: keys,
         last_applied: Some(last),
         membership: StoredMembership::new(Some(last), membership),
-        used_ids: (1..=node_id.0).map(RaftId).collect(),
+        used_ids: (1..=node_id.0).map(RaftId).collect_tree(),
     };
     // The log stays empty. openraft continues it after the snapshot.
     install_state(&store, applied).await?;

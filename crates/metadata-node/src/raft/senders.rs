@@ -20,7 +20,7 @@ use std::{
     time::Duration,
 };
 
-use common::{NodeId, ProcessSecret, SecretDigest};
+use common::{CollectTree, NodeId, ProcessSecret, SecretDigest};
 use futures_util::future::join_all;
 use runtime::StopSignal;
 use tokio::{
@@ -222,7 +222,7 @@ impl ConsensusInner {
 
     /// Returns the cards of all other members and founders that respond within `time_limit`.
     pub(super) async fn fetch_cards(&self, time_limit: Duration) -> Vec<NodeCard> {
-        let mut ids: BTreeSet<NodeId> = self.founders.keys().copied().collect();
+        let mut ids: BTreeSet<NodeId> = self.founders.keys().copied().collect_tree();
         ids.extend(self.membership().nodes().map(|(id, _)| id.node()));
         ids.remove(&self.identity.node_id());
         join_all(ids.into_iter().map(|id| self.fetch_card(id, time_limit)))
@@ -256,7 +256,7 @@ impl ConsensusInner {
             }
             referred.last_request = Some(Instant::now());
             let cards = self.fetch_cards(CARD_TIMEOUT).await;
-            referred.addresses = cards.into_iter().flat_map(|card| card.members).collect();
+            referred.addresses = cards.into_iter().flat_map(|card| card.members).collect_tree();
         }
         referred.addresses.get(&id).cloned()
     }

@@ -14,7 +14,7 @@
 
 use std::collections::BTreeSet;
 
-use common::{ClusterId, NodeId};
+use common::{ClusterId, CollectTree, NodeId};
 
 use super::machine::rewrite_terms;
 use crate::store::{
@@ -117,7 +117,7 @@ async fn reset(
     requested: Option<u64>,
 ) -> Result<TermChange, ResetError> {
     let mut stored: BTreeSet<u64> =
-        [opened.purged, opened.projected].into_iter().flatten().map(|at| at.term).collect();
+        [opened.purged, opened.projected].into_iter().flatten().map(|at| at.term).collect_tree();
     let mut next = opened.first_index;
     loop {
         let rows = store.log(next, ROWS).await?;

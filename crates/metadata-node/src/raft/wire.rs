@@ -6,7 +6,7 @@ use std::{
     sync::Arc,
 };
 
-use common::{ClusterId, NodeId, ProcessSecret, SecretDigest};
+use common::{ClusterId, CollectTree, NodeId, ProcessSecret, SecretDigest};
 use openraft::{EntryPayload as Payload, entry::RaftEntry};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -107,7 +107,7 @@ impl From<&Membership> for WireMembership {
     fn from(membership: &Membership) -> Self {
         Self {
             configs: membership.get_joint_config().clone(),
-            nodes: membership.nodes().map(|(id, member)| (*id, member.clone())).collect(),
+            nodes: membership.nodes().map(|(id, member)| (*id, member.clone())).collect_tree(),
         }
     }
 }

@@ -20,6 +20,7 @@ use std::{
     sync::Arc,
 };
 
+use common::CollectTree;
 use http::{
     HeaderName, HeaderValue, Method, Request,
     header::{HOST, ORIGIN},
@@ -98,7 +99,7 @@ impl KnownHosts {
     pub fn new<'a>(hosts: impl IntoIterator<Item = &'a str>, additional: &[HostPattern]) -> Self {
         let names = hosts.into_iter().filter_map(HostPattern::of_host);
         let machine = machine_name().and_then(|name| HostPattern::of_host(&name));
-        let patterns = names.chain(machine).chain(additional.iter().cloned()).collect();
+        let patterns = names.chain(machine).chain(additional.iter().cloned()).collect_tree();
         Self { patterns: Arc::new(patterns), allows_links: false }
     }
 

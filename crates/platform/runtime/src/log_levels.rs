@@ -8,6 +8,7 @@ use std::{
     sync::{Mutex, OnceLock, PoisonError},
 };
 
+use common::CollectTree;
 use thiserror::Error;
 use tracing::Level;
 pub use tracing_subscriber::filter::LevelFilter;
@@ -90,13 +91,13 @@ impl LogLevels {
     pub fn list(&self) -> BTreeMap<String, LevelFilter> {
         let requested = self.requested.lock().unwrap_or_else(PoisonError::into_inner);
         let names: BTreeSet<&str> =
-            CRATES.into_iter().chain(requested.iter().map(|(name, _)| name)).collect();
+            CRATES.into_iter().chain(requested.iter().map(|(name, _)| name)).collect_tree();
         let level_of = |name: &str| {
             let levels = [Level::TRACE, Level::DEBUG, Level::INFO, Level::WARN, Level::ERROR];
             LevelFilter::from(levels.into_iter().find(|level| requested.would_enable(name, level)))
         };
         let root = (ROOT.to_owned(), requested.default_level().unwrap_or(LevelFilter::OFF));
-        names.into_iter().map(|name| (name.to_owned(), level_of(name))).chain([root]).collect()
+        names.into_iter().map(|name| (name.to_owned(), level_of(name))).chain([root]).collect_tree()
     }
 
     /// Sets the levels of loggers. `None` makes a logger inherit its level again. With
@@ -111,7 +112,7 @@ impl LogLevels {
     ) -> Result<(), LogLevelError> {
         let mut requested = self.requested.lock().unwrap_or_else(PoisonError::into_inner);
         let mut root = requested.default_level().unwrap_or(LevelFilter::OFF);
-        let mut own: BTreeMap<&str, LevelFilter> = requested.iter().collect();
+        let mut own: BTreeMap<&str, LevelFilter> = requested.iter().collect_tree();
         for &(name, level) in changes {
             if name == ROOT {
                 root = level.ok_or(LogLevelError::RootRemoved)?;

@@ -12,7 +12,7 @@
 
 use std::{collections::BTreeSet, ops::Range};
 
-use common::{LeaderEpoch, Offset, TierPointer, TierRecovery};
+use common::{CollectTree, LeaderEpoch, Offset, TierPointer, TierRecovery};
 use object_storage::StorageError;
 use uuid::Uuid;
 
@@ -92,9 +92,6 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
     /// unpublished or obsolete, and can have records that were deleted or compacted since.
     ///
     /// Call this before [`remove_orphans`](Self::remove_orphans), which would delete the objects.
-    ///
-    /// # Errors
-    /// Returns [`TierError`].
     pub async fn recover_pointer(
         &mut self,
         log: &Range<Offset>,
@@ -135,7 +132,7 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
     /// Reads the valid manifests of these leader epochs.
     async fn stored_manifests(&self, epochs: Range<LeaderEpoch>) -> Result<Vec<StoredManifest>, TierError> {
         let listed = self.storage().list(&self.partition.directory()).await?;
-        let names: BTreeSet<String> = listed.into_iter().map(|object| object.name).collect();
+        let names: BTreeSet<String> = listed.into_iter().map(|object| object.name).collect_tree();
         let mut stored = Vec::new();
         for name in &names {
             let earlier = ObjectName::parse(name).filter(|name| epochs.contains(&name.leader_epoch));

@@ -13,7 +13,7 @@ use commit_log::{
     AbortedTransaction,
     tier::{LogObjectBuilder, LogObjectFooter, ObjectTransaction, Trailer},
 };
-use common::{LeaderEpoch, Offset, TierPointer, TopicName};
+use common::{CollectTree, LeaderEpoch, Offset, TierPointer, TopicName};
 use object_storage::{ObjectStorage, StorageError};
 use uuid::Uuid;
 
@@ -121,9 +121,6 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
     }
 
     /// Deletes all records below `start`. They can no longer be read when this returns.
-    ///
-    /// # Errors
-    /// Returns [`TierError`].
     pub async fn delete_before(&mut self, start: Offset) -> Result<(), TierError> {
         let manifest = self.manifest().await?;
         let start = self.pointer.map_or(start, |pointer| pointer.start.max(start));
@@ -142,9 +139,6 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
     /// Deletes all records below `start` although the manifest is lost. If copied records remain,
     /// the pointer keeps the name of the manifest, so that it can still be restored. The objects
     /// are deleted later.
-    ///
-    /// # Errors
-    /// Returns [`TierError`].
     pub async fn delete_without_manifest(&mut self, start: Offset) -> Result<(), TierError> {
         let next = match self.pointer {
             Some(pointer) if start < pointer.end => {
@@ -159,9 +153,6 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
 
     /// Checks that the store still has the published manifest. A missing one is written again if
     /// it is in the cache, and if this store has all of its objects.
-    ///
-    /// # Errors
-    /// Returns [`TierError`].
     pub async fn check_manifest(&self) -> Result<(), TierError> {
         let Some(pointer) = self.pointer.filter(TierPointer::has_objects) else { return Ok(()) };
         let missing = match self.reader.download_manifest(self.partition, &pointer).await {
@@ -173,7 +164,7 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
         };
         let cached = self.manifest().await?;
         let listed = self.storage().list(&self.partition.directory()).await?;
-        let names: BTreeSet<String> = listed.into_iter().map(|object| object.name).collect();
+        let names: BTreeSet<String> = listed.into_iter().map(|object| object.name).collect_tree();
         if !cached.objects.iter().all(|object| names.contains(&self.partition.log_object(object))) {
             return Err(missing);
         }
@@ -183,9 +174,6 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
 
     /// Deletes all copied records, even if the manifest is lost. `log` is the range of the local
     /// log. It may end before the copied records begin, after an unclean election.
-    ///
-    /// # Errors
-    /// Returns [`TierError`].
     pub async fn clear(&mut self, log: Range<Offset>) -> Result<(), TierError> {
         let deleted: Vec<_> = match self.manifest().await {
             Ok(manifest) => manifest.objects.clone(),
@@ -218,7 +206,7 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
             ..TierPointer::empty(start)
         };
         let mut manifest = TierManifest::new(Vec::new());
-        manifest.deleted = objects.iter().map(|object| object.id).collect();
+        manifest.deleted = objects.iter().map(|object| object.id).collect_tree();
         self.write_manifest(&pointer, manifest).await?;
         Ok(Some(self.partition.manifest(&pointer)))
     }
@@ -249,9 +237,6 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
 
     /// Deletes the oldest objects that exceed the topic's retention limits. Returns whether there
     /// were any.
-    ///
-    /// # Errors
-    /// Returns [`TierError`].
     pub async fn expire(&mut self, retention: &TierRetention, now_ms: i64) -> Result<bool, TierError> {
         let Some(end) = self.expired_end(retention, now_ms).await? else { return Ok(false) };
         self.delete_before(end).await?;
@@ -259,9 +244,6 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
     }
 
     /// Returns the end of the objects that [`expire`](Self::expire) would delete, if there are any.
-    ///
-    /// # Errors
-    /// Returns [`TierError`].
     pub async fn expired_end(
         &self,
         retention: &TierRetention,
@@ -271,9 +253,6 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
     }
 
     /// Returns the size of all copied batches in bytes.
-    ///
-    /// # Errors
-    /// Returns [`TierError`].
     pub async fn copied_bytes(&self) -> Result<u64, TierError> {
         let manifest = self.manifest().await?;
         Ok(manifest.objects.iter().fold(0, |sum, object| sum.saturating_add(object.data_bytes)))
@@ -284,13 +263,10 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
     ///
     /// The pointer must come from metadata that contains the current leader epoch. This guarantees
     /// that no object from an earlier epoch can still be published.
-    ///
-    /// # Errors
-    /// Returns [`TierError`].
     pub async fn remove_orphans(&self) -> Result<usize, TierError> {
         let manifest = self.manifest().await?;
         let mut published: BTreeSet<String> =
-            manifest.objects.iter().map(|object| self.partition.log_object(object)).collect();
+            manifest.objects.iter().map(|object| self.partition.log_object(object)).collect_tree();
         published.extend(self.pointer.map(|pointer| self.partition.manifest(&pointer)));
         let listed = self.storage().list(&self.partition.directory()).await?;
         let is_orphan = |name: &String| {
@@ -298,7 +274,8 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
                 && ObjectName::parse(name).is_some_and(|name| name.leader_epoch < self.leader_epoch)
         };
         // In this order, the notice of a deletion outlasts its log objects.
-        let orphans: BTreeSet<_> = listed.into_iter().map(|object| object.name).filter(is_orphan).collect();
+        let orphans: BTreeSet<_> =
+            listed.into_iter().map(|object| object.name).filter(is_orphan).collect_tree();
         for name in &orphans {
             self.storage().delete(name).await?;
         }

@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use common::{BackOff, BrokerId, PartitionId};
+use common::{BackOff, BrokerId, CollectTree, PartitionId};
 use futures_util::future::BoxFuture;
 use kafka_wire::{
     ErrorCode, Request,
@@ -237,7 +237,7 @@ impl Cluster {
         topics: impl IntoIterator<Item = &'a str>,
         known_generation: u64,
     ) -> Result<(), ClusterError> {
-        self.refresh_topics(topics.into_iter().map(str::to_owned).collect(), known_generation).await
+        self.refresh_topics(topics.into_iter().map(str::to_owned).collect_tree(), known_generation).await
     }
 
     /// Returns a boxed future, so that the code is compiled once here rather than in every calling

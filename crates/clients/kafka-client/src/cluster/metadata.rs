@@ -5,7 +5,7 @@ use std::{
     sync::Arc,
 };
 
-use common::{BrokerId, LeaderEpoch, PartitionId};
+use common::{BrokerId, CollectTree, LeaderEpoch, PartitionId};
 use kafka_wire::{
     ErrorCode,
     messages::{MetadataResponse, metadata::MetadataResponseTopic},
@@ -86,7 +86,7 @@ impl Metadata {
         let brokers = response.brokers.iter().filter_map(|broker| {
             Some((BrokerId(broker.node_id), Address::advertised(&broker.host, broker.port)?))
         });
-        self.brokers = brokers.collect();
+        self.brokers = brokers.collect_tree();
         for topic in &response.topics {
             let Some(name) = &topic.name else { continue };
             let name: Arc<str> = name.as_str().into();

@@ -5,7 +5,7 @@ use std::{
     sync::Arc,
 };
 
-use common::BrokerId;
+use common::{BrokerId, CollectTree};
 use futures_util::FutureExt as _;
 use kafka_wire::messages::{FetchRequest, FetchResponse};
 use tokio::time::{Duration, Instant};
@@ -169,7 +169,7 @@ impl Consumer {
     }
 
     fn refresh_metadata(&mut self, now: Instant) {
-        let topics: BTreeSet<Arc<str>> = self.partitions.values().map(|one| one.topic.clone()).collect();
+        let topics: BTreeSet<Arc<str>> = self.partitions.values().map(|one| one.topic.clone()).collect_tree();
         let refresh = self.metadata.refresh(topics.into_iter().collect(), now);
         self.events.push(refresh.map(ConsumerEvent::Refreshed).boxed());
     }

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use common::CollectTree;
 use runtime::blocking;
 use transport::{PasswordLogin, WebConnector};
 
@@ -45,7 +46,7 @@ impl RegistrySettings {
             Some(rest) => Some((rest.to_owned(), value)),
             None => is_login(&name).then_some((name, value)),
         });
-        let mut settings: Properties = selected.collect();
+        let mut settings: Properties = selected.collect_tree();
         let listed = settings.remove("url").unwrap_or_default();
         if !settings.is_empty() && !split(urls).all(|url| split(&listed).any(|it| it == url)) {
             return Err(format!(

@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use common::{Offset, PartitionId, topic_name::CONSUMER_OFFSETS_TOPIC};
+use common::{CollectTree, Offset, PartitionId, topic_name::CONSUMER_OFFSETS_TOPIC};
 use futures_util::{StreamExt as _, TryStreamExt as _, future::join_all, stream};
 use kafka_wire::{
     ErrorCode,
@@ -142,7 +142,7 @@ impl Cluster {
         let action = format!("reading the offsets of group `{group_id}`");
         let link = CoordinatorLink::new(self.clone(), CoordinatorKey::Group(group_id.to_owned()));
         let response = link.call_with_retries(&action, &request, FETCH_BY_NAME, fetch_code).await?;
-        Ok(response.groups.into_iter().flat_map(offsets_of).collect())
+        Ok(response.groups.into_iter().flat_map(offsets_of).collect_tree())
     }
 
     /// Like [`committed_offsets`](Self::committed_offsets), but with few requests for many groups
@@ -159,7 +159,8 @@ impl Cluster {
         let reads = stream::iter(chunks).map(|ids| self.try_committed_offsets(ids));
         let groups = reads.buffer_unordered(CONCURRENT_REQUESTS).concat().await;
         let requested = groups.into_iter().filter(|group| group_ids.remove(&group.group_id));
-        let mut offsets: BTreeMap<_, _> = requested.map(|it| (it.group_id.clone(), offsets_of(it))).collect();
+        let mut offsets: BTreeMap<_, _> =
+            requested.map(|it| (it.group_id.clone(), offsets_of(it))).collect_tree();
         // These requests retry, and explain each refusal.
         let reads = stream::iter(group_ids).map(|id| async move {
             let committed = self.committed_offsets(&id).await?;
@@ -239,7 +240,7 @@ fn offsets_of(group: OffsetFetchResponseGroup) -> CommittedOffsets {
 
 fn select_ids(mut groups: Vec<ListedGroup>, is_share: bool) -> BTreeSet<String> {
     groups.retain(|group| group.group_type.eq_ignore_ascii_case("share") == is_share);
-    groups.into_iter().map(|group| group.group_id).collect()
+    groups.into_iter().map(|group| group.group_id).collect_tree()
 }
 
 /// Returns why a listing may lack groups, given the metadata before and after it.

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use common::PartitionId;
+use common::{CollectTree, PartitionId};
 
 use super::{Assignor, Partitions, subscription::Subscription};
 use crate::offsets::TopicPartition;
@@ -26,7 +26,7 @@ pub(super) fn assign(
 /// members get one extra partition.
 fn range(members: &Members, counts: &BTreeMap<String, i32>) -> BTreeMap<String, Partitions> {
     let mut assignments: BTreeMap<String, Partitions> =
-        members.keys().map(|member| (member.clone(), Partitions::new())).collect();
+        members.keys().map(|member| (member.clone(), Partitions::new())).collect_tree();
     for (topic, count) in counts {
         let subscribers: Vec<&str> = subscribers(members, topic).collect();
         let divisor = i32::try_from(subscribers.len()).unwrap_or(i32::MAX).max(1);
@@ -47,7 +47,7 @@ fn range(members: &Members, counts: &BTreeMap<String, i32>) -> BTreeMap<String, 
 fn cooperative_sticky(members: &Members, counts: &BTreeMap<String, i32>) -> BTreeMap<String, Partitions> {
     let owners = owners(members, counts);
     let mut assignments: BTreeMap<&str, Partitions> =
-        members.keys().map(|member| (member.as_str(), Partitions::new())).collect();
+        members.keys().map(|member| (member.as_str(), Partitions::new())).collect_tree();
     let mut unowned = Vec::new();
     for (topic, count) in counts {
         for id in 0..*count {
@@ -103,7 +103,7 @@ fn owners<'a>(members: &'a Members, counts: &BTreeMap<String, i32>) -> BTreeMap<
         }
     }
     let unique = claims.into_iter().filter(|(_, (_, claimants))| claimants.len() == 1);
-    unique.filter_map(|(partition, (_, claimants))| Some((partition, *claimants.first()?))).collect()
+    unique.filter_map(|(partition, (_, claimants))| Some((partition, *claimants.first()?))).collect_tree()
 }
 
 fn subscribers<'a>(members: &'a Members, topic: &'a str) -> impl Iterator<Item = &'a str> {

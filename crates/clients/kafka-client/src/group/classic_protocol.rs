@@ -2,6 +2,7 @@
 
 use std::{future::pending, pin::pin, time::Duration};
 
+use common::CollectTree;
 use kafka_wire::{
     ErrorCode, Request,
     messages::{
@@ -46,8 +47,8 @@ async fn run_generation(task: &mut MemberTask, assignor: Assignor) -> Result<(),
     let leader = load_leader(task, &joined).await?;
     let Some(target) = sync(task, assignor, &joined, leader.as_ref()).await? else { return Ok(()) };
     task.membership.update_identity(|identity| identity.epoch = joined.generation_id);
-    let revoked: Partitions = task.owned.difference(&target).cloned().collect();
-    let assigned: Partitions = target.difference(&task.owned).cloned().collect();
+    let revoked: Partitions = task.owned.difference(&target).cloned().collect_tree();
+    let assigned: Partitions = target.difference(&task.owned).cloned().collect_tree();
     let must_rejoin = !revoked.is_empty();
     revoke(task, revoked).await?;
     task.assign(assigned).await;

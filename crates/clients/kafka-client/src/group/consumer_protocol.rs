@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use common::PartitionId;
+use common::{CollectTree, PartitionId};
 use kafka_wire::{
     ErrorCode,
     messages::{
@@ -68,14 +68,14 @@ async fn step(task: &mut MemberTask, state: &mut ProtocolState) -> Result<(), In
         sleep_until(next).await;
         return Ok(());
     };
-    let revoked: Partitions = task.owned.difference(&target).cloned().collect();
+    let revoked: Partitions = task.owned.difference(&target).cloned().collect_tree();
     if !revoked.is_empty() {
         let mut done = task.notify(ChangeKind::Revoked, revoked.clone()).await;
         heartbeats_until_revoked(task, state, next, &mut done).await?;
         task.owned.retain(|partition| !revoked.contains(partition));
         return Ok(());
     }
-    let assigned: Partitions = target.difference(&task.owned).cloned().collect();
+    let assigned: Partitions = target.difference(&task.owned).cloned().collect_tree();
     task.assign(assigned).await;
     if state.reported.as_ref() == Some(&task.owned) {
         sleep_until(next).await;
@@ -196,7 +196,7 @@ fn target_assignment(state: &ProtocolState) -> Option<Partitions> {
         let name = state.topic_names.get(&topic.topic_id)?;
         Some(topic.partitions.iter().map(move |id| TopicPartition::new(name, PartitionId(*id))))
     });
-    Some(partitions.flatten().collect())
+    Some(partitions.flatten().collect_tree())
 }
 
 fn by_topic_id(owned: &Partitions, topic_names: &BTreeMap<Uuid, String>) -> Vec<RequestTopicPartitions> {

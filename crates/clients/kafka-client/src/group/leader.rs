@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use common::CollectTree;
 use kafka_wire::messages::{join_group::JoinGroupResponseMember, sync_group::SyncGroupRequestAssignment};
 use tokio::time::sleep;
 
@@ -25,7 +26,7 @@ impl GroupLeader {
     pub(super) async fn load(cluster: &Cluster, members: &[JoinGroupResponseMember]) -> Self {
         let subscriptions =
             members.iter().map(|member| (member.member_id.clone(), Subscription::decode(&member.metadata)));
-        let mut leader = Self { members: subscriptions.collect(), counts: BTreeMap::new() };
+        let mut leader = Self { members: subscriptions.collect_tree(), counts: BTreeMap::new() };
         leader.counts = leader.count_partitions(cluster).await;
         leader
     }
@@ -60,6 +61,6 @@ impl GroupLeader {
             let partitions = cluster.known_topic(topic)?.partitions.len();
             Some((topic.to_owned(), i32::try_from(partitions).unwrap_or(i32::MAX)))
         });
-        counts.collect()
+        counts.collect_tree()
     }
 }

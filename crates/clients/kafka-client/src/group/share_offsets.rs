@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use common::{Offset, PartitionId};
+use common::{CollectTree, Offset, PartitionId};
 use kafka_wire::{
     ErrorCode,
     messages::{
@@ -53,7 +53,7 @@ impl Cluster {
     pub async fn share_offsets(&self, group_id: &str) -> Result<CommittedOffsets, ClusterError> {
         let progress = self.share_progress(group_id, VERSION).await?.into_iter();
         let committed = |offset| CommittedOffset { offset, metadata: String::new() };
-        Ok(progress.map(|(partition, (start, _))| (partition, committed(start))).collect())
+        Ok(progress.map(|(partition, (start, _))| (partition, committed(start))).collect_tree())
     }
 
     /// Returns a share group's start offset in each partition, and the number of unfinished offsets

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use common::PartitionId;
+use common::{CollectTree, PartitionId};
 use kafka_wire::{
     ErrorCode,
     messages::{
@@ -27,7 +27,7 @@ pub(super) fn error_code(response: &StreamsGroupDescribeResponse) -> ErrorCode {
 pub(super) fn description(group: DescribedGroup) -> GroupDescription {
     let subtopologies = group.topology.and_then(|topology| topology.subtopologies).unwrap_or_default();
     let by_id: BTreeMap<&str, &Subtopology> =
-        subtopologies.iter().map(|it| (it.subtopology_id.as_str(), it)).collect();
+        subtopologies.iter().map(|it| (it.subtopology_id.as_str(), it)).collect_tree();
     let members = group.members.into_iter().map(|member| {
         let mut partitions = BTreeSet::new();
         for tasks in &member.assignment.active_tasks {
@@ -38,7 +38,7 @@ pub(super) fn description(group: DescribedGroup) -> GroupDescription {
         }
         (member.member_id, partitions)
     });
-    GroupDescription { state: group.group_state, members: members.collect() }
+    GroupDescription { state: group.group_state, members: members.collect_tree() }
 }
 
 /// Changelogs count as well, because tasks restore their state from them.
@@ -49,7 +49,7 @@ pub(super) fn readers(group: DescribedGroup) -> GroupReaders {
     // Kafka omits the subtopologies while a source topic is missing.
     let subtopologies = group.topology.and_then(|topology| topology.subtopologies).unwrap_or_default();
     let changelogs = subtopologies.iter().flat_map(|it| &it.state_changelog_topics).map(|topic| &topic.name);
-    let topics: BTreeSet<&String> = subtopologies.iter().flat_map(sources).chain(changelogs).collect();
+    let topics: BTreeSet<&String> = subtopologies.iter().flat_map(sources).chain(changelogs).collect_tree();
     if topics.is_empty() || group.members.is_empty() {
         return GroupReaders::Unknown(format!("it is a streams group in the state {}", group.group_state));
     }

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use common::PartitionId;
+use common::{CollectTree, PartitionId};
 use kafka_wire::consumer_protocol::{self, NamedPartitions};
 
 use super::Partitions;
@@ -65,7 +65,7 @@ fn to_partitions(topics: Vec<NamedPartitions<'_>>) -> Partitions {
     let partitions = topics.into_iter().flat_map(|(topic, partitions)| {
         partitions.into_iter().map(move |partition| TopicPartition::new(topic, PartitionId(partition)))
     });
-    partitions.collect()
+    partitions.collect_tree()
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use common::{Offset, PartitionId};
+use common::{CollectTree, Offset, PartitionId};
 use kafka_wire::{
     ErrorCode,
     messages::{
@@ -171,15 +171,15 @@ fn from_consumer_group(group: consumer_group_describe::DescribedGroup) -> GroupD
             let ids = topic.partitions.into_iter();
             ids.map(move |id| TopicPartition::new(&name, PartitionId(id)))
         });
-        (member.member_id, partitions.collect())
+        (member.member_id, partitions.collect_tree())
     });
-    GroupDescription { state: group.group_state, members: members.collect() }
+    GroupDescription { state: group.group_state, members: members.collect_tree() }
 }
 
 fn from_classic_group(group: describe_groups::DescribedGroup) -> GroupDescription {
     let members = group.members.into_iter();
     let members = members.map(|member| (member.member_id, decode_assignment(&member.member_assignment)));
-    GroupDescription { state: group.group_state, members: members.collect() }
+    GroupDescription { state: group.group_state, members: members.collect_tree() }
 }
 
 #[cfg(test)]

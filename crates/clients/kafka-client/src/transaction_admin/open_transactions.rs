@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use common::{BrokerId, Offset, PartitionId};
+use common::{BrokerId, CollectTree, Offset, PartitionId};
 use kafka_wire::{
     ErrorCode,
     messages::{
@@ -44,7 +44,7 @@ impl Cluster {
         &self,
         partitions: impl IntoIterator<Item = TopicPartition>,
     ) -> Result<Vec<OpenTransaction>, ClusterError> {
-        let mut missing: BTreeSet<TopicPartition> = partitions.into_iter().collect();
+        let mut missing: BTreeSet<TopicPartition> = partitions.into_iter().collect_tree();
         let mut open = Vec::new();
         let mut retries = self.retries();
         while !missing.is_empty() {
@@ -100,7 +100,7 @@ impl Cluster {
         if hanging.is_empty() {
             return Ok(hanging);
         }
-        let producer_ids: BTreeSet<i64> = hanging.iter().map(|open| open.producer_id).collect();
+        let producer_ids: BTreeSet<i64> = hanging.iter().map(|open| open.producer_id).collect_tree();
         let filter = TransactionFilter {
             producer_ids: producer_ids.into_iter().collect(),
             ..TransactionFilter::default()

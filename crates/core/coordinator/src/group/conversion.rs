@@ -8,6 +8,7 @@
 
 use std::{collections::BTreeSet, mem};
 
+use common::CollectTree;
 use kafka_wire::consumer_protocol::{Subscription, has_user_data};
 
 use super::{
@@ -95,7 +96,7 @@ pub(crate) fn upgrade(ctx: &mut Context<'_>, mut classic: ClassicGroup) -> Consu
 fn consumer_metadata(member: Member) -> ConsumerGroupMemberMetadataValue {
     let bytes = member.protocols.first().map(|protocol| protocol.metadata.clone()).unwrap_or_default();
     let subscription = Subscription::parse(&bytes).unwrap_or_default();
-    let names: BTreeSet<String> = subscription.topics.iter().copied().map(str::to_owned).collect();
+    let names: BTreeSet<String> = subscription.topics.iter().copied().map(str::to_owned).collect_tree();
     ConsumerGroupMemberMetadataValue {
         instance_id: member.instance_id,
         rack_id: subscription.rack_id.map(str::to_owned),

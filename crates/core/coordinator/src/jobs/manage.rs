@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use common::TopicName;
+use common::{CollectTree, TopicName};
 
 use super::{
     ChangeJob, ChunkState, JobBody, JobKey, JobPhase, JobPlace, JobRecord, JobResult, JobState, JobStatus,
@@ -206,7 +206,7 @@ impl Queue {
         };
         let count = request.limit.saturating_add(1);
         if let Some(named) = &request.jobs {
-            let named: BTreeSet<&JobId> = named.iter().collect();
+            let named: BTreeSet<&JobId> = named.iter().collect_tree();
             return named.into_iter().filter(is_selected).take(count).cloned().collect();
         }
         let dead = self.order.range(JobPlace::first(JobState::Dead)..).map(|(_, id)| id);

@@ -2,6 +2,8 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
+use common::CollectTree;
+
 use super::{
     AckJobs, FailJobs, JobFailure, JobLease, JobPhase, JobResult, JobStatus, Jobs, JobsError,
     context::QueueContext, job::Job, queue::Queue,
@@ -100,7 +102,7 @@ impl Queue {
             // Report deleted jobs, so that the worker can stop working on them.
             let deleted = over.into_iter().filter(|(_, it)| *it != JobResult::Done);
             let cancelled: BTreeSet<JobId> =
-                result.cancelled.into_iter().chain(deleted.map(|(id, _)| id)).collect();
+                result.cancelled.into_iter().chain(deleted.map(|(id, _)| id)).collect_tree();
             result.cancelled = cancelled.into_iter().collect();
         }
         let has_jobs = result.acknowledged + result.left + result.cancelled.len() > 0;

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use common::CollectTree;
 use http_api::schemas::{ConfigUpdate, RegistryError, Scope, Subject, SubjectVersion, VersionSelector};
 
 use super::{Decided, Record, Registry, Version, registry::id_in};
@@ -23,7 +24,7 @@ impl Registry {
             _ => {}
         }
         let selected = all.iter().filter(|(_, version)| version.deleted == is_permanent);
-        let versions: Versions<'_> = selected.map(|(number, version)| (*number, version)).collect();
+        let versions: Versions<'_> = selected.map(|(number, version)| (*number, version)).collect_tree();
         Ok((versions.keys().copied().collect(), self.delete(subject, &versions, is_permanent)?))
     }
 
@@ -84,7 +85,7 @@ impl Registry {
             records.push(Record::Version(key, state));
         }
         if is_permanent {
-            let ids: BTreeSet<_> = versions.values().map(|version| id_in(subject, version.id)).collect();
+            let ids: BTreeSet<_> = versions.values().map(|version| id_in(subject, version.id)).collect_tree();
             let unused = ids.into_iter().filter(|id| self.uses.get(id).all(is_affected));
             records.extend(unused.map(|id| Record::Schema(id, None)));
         }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use common::{
-    SchemaGuid, SchemaId,
+    CollectTree, SchemaGuid, SchemaId,
     schemas::{SCHEMA_BYTES_MAX, SchemaFormat, SchemaReference},
 };
 use http_api::schemas::{ContextName, RegistryError, SchemaRequest, Subject};
@@ -96,7 +96,8 @@ impl SchemaDraft {
             Some(subject) if *subject.context() == self.context => subject.name().to_owned(),
             _ => reference.subject.clone(),
         };
-        let sorted: BTreeSet<_> = references.iter().map(|it| (&it.name, relative(it), it.version)).collect();
+        let sorted: BTreeSet<_> =
+            references.iter().map(|it| (&it.name, relative(it), it.version)).collect_tree();
         for (name, subject, version) in sorted {
             add(name.as_bytes());
             add(subject.as_bytes());

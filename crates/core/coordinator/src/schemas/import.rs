@@ -5,7 +5,7 @@ use std::{
     sync::Arc,
 };
 
-use common::SchemaId;
+use common::{CollectTree, SchemaId};
 use http_api::schemas::{
     ContextName, ImportProblem, ImportReport, ImportRequest, ImportedSettings, SchemaRequest, SchemaVersion,
     Scope, Subject, SubjectVersion,
@@ -183,7 +183,7 @@ impl Registry {
                 pending.extend(found.schema.referenced_versions(key.subject.context()).map(|it| (it, false)));
             }
         }
-        let scopes: BTreeSet<&Scope> = self.configs.keys().chain(self.modes.keys()).collect();
+        let scopes: BTreeSet<&Scope> = self.configs.keys().chain(self.modes.keys()).collect_tree();
         let settings = scopes.into_iter().map(|scope| ImportedSettings {
             scope: scope.clone(),
             config: self.configs.get(scope).cloned(),
@@ -192,7 +192,7 @@ impl Registry {
         let next_id = |context: &ContextName| {
             (context.clone(), SchemaId(i32::try_from(self.next_id(context)).unwrap_or(i32::MAX)))
         };
-        let next_ids = self.next_ids.keys().map(next_id).collect();
+        let next_ids = self.next_ids.keys().map(next_id).collect_tree();
         ImportRequest { versions, settings: settings.collect(), next_ids, dry_run: false }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use common::{SchemaId, schemas::SchemaKey};
+use common::{CollectTree, SchemaId, schemas::SchemaKey};
 use http_api::schemas::{
     ContextId, ContextName, ReferencedText, RegistryError, RegistryQuery, SchemaDetails, SchemaVersion,
     Scope, Subject, SubjectPrefix, SubjectVersion, VersionOfSchema, VersionSelector,
@@ -251,7 +251,7 @@ impl Registry {
         let of_settings = self.configs.keys().chain(self.modes.keys()).filter_map(context_of);
         let default = ContextName::DEFAULT;
         let all = self.subjects.keys().map(Subject::context).chain(of_settings).chain([&default]);
-        all.collect::<BTreeSet<_>>().into_iter().cloned().collect()
+        all.collect_tree::<BTreeSet<_>>().into_iter().cloned().collect()
     }
 
     /// Returns a schema with its versions and references. `hint` selects the context.

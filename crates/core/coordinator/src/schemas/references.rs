@@ -6,7 +6,7 @@ use std::{
 };
 
 use common::{
-    SchemaId,
+    CollectTree, SchemaId,
     schemas::{REFERENCED_BYTES_MAX, REFERENCES_MAX, SchemaFormat, SchemaReference},
 };
 use http_api::schemas::{
@@ -130,7 +130,7 @@ impl Registry {
         let mut search = Search {
             registry: self,
             context,
-            direct: direct.iter().map(|it| (it.name.as_str(), it)).collect(),
+            direct: direct.iter().map(|it| (it.name.as_str(), it)).collect_tree(),
             names: BTreeSet::new(),
             avro: BTreeSet::new(),
             bytes: 0,
@@ -193,7 +193,7 @@ impl Registry {
     ) -> Result<Vec<SchemaId>, RegistryError> {
         let version = self.version(subject, selector, true)?.number;
         let referrers = self.direct_referrers(&SubjectVersion { subject: subject.clone(), version });
-        let ids: BTreeSet<_> = referrers.filter(|(_, it)| self.is_live(it)).map(|(id, _)| id).collect();
+        let ids: BTreeSet<_> = referrers.filter(|(_, it)| self.is_live(it)).map(|(id, _)| id).collect_tree();
         Ok(ids.into_iter().collect())
     }
 
@@ -217,7 +217,7 @@ impl Registry {
             let referenced = schema.referenced_versions(subject.context());
             pending.extend(referenced.filter(|it| found.insert(it.clone())));
         }
-        found.into_iter().map(|it| it.subject).collect()
+        found.into_iter().map(|it| it.subject).collect_tree()
     }
 
     pub(super) fn subjects_that_reference<'a>(

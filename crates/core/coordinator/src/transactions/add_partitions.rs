@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use common::{TopicId, TopicName};
+use common::{CollectTree, TopicId, TopicName};
 
 use super::{
     ProducerIdentity, TransactionDecision, TransactionError, Transactions,
@@ -143,7 +143,7 @@ impl Transactions {
         if absent.is_empty() {
             return Ok(absent);
         }
-        let names: BTreeSet<_> = present.iter().map(|it| (&it.topic, it.partition)).collect();
+        let names: BTreeSet<_> = present.iter().map(|it| (&it.topic, it.partition)).collect_tree();
         let (partitions, missing): (Vec<_>, _) =
             absent.into_iter().partition(|it| names.contains(&(&it.topic, it.partition)));
         let (transactional_id, producer) = (request.transactional_id.clone(), request.producer);
@@ -154,7 +154,7 @@ impl Transactions {
 
 /// An upper bound on the space that the partitions take in a record, in bytes.
 fn bytes_of(partitions: &Partitions) -> usize {
-    let topics: BTreeSet<_> = partitions.iter().map(|it| (&it.topic, it.topic_id)).collect();
+    let topics: BTreeSet<_> = partitions.iter().map(|it| (&it.topic, it.topic_id)).collect_tree();
     let names: usize = topics.into_iter().map(|(topic, _)| bytes_of_topic(topic)).sum();
     names + partitions.len() * PARTITION_BYTES
 }

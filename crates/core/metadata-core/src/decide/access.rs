@@ -15,7 +15,7 @@ use access::{
     scram::ScramMechanism,
     users::DecoyKey,
 };
-use common::PrincipalName;
+use common::{CollectTree, PrincipalName};
 
 use super::{Decision, check_limit, done};
 use crate::{Event, Rejection, State, command::UserChange};
@@ -27,9 +27,9 @@ pub(super) fn alter_acls(state: &State, added: &[AclBinding], removed: &[AclBind
     for binding in added {
         binding.validate().map_err(|error| Rejection::InvalidAcl { detail: error.to_string() })?;
     }
-    let kept: BTreeSet<_> = added.iter().collect();
+    let kept: BTreeSet<_> = added.iter().collect_tree();
     let is_removed = |binding: &&AclBinding| acls.contains(binding) && !kept.contains(binding);
-    let removed: BTreeSet<_> = removed.iter().filter(is_removed).cloned().collect();
+    let removed: BTreeSet<_> = removed.iter().filter(is_removed).cloned().collect_tree();
     let added: Vec<_> = kept.into_iter().filter(|binding| !acls.contains(binding)).cloned().collect();
     let removed: Vec<_> = removed.into_iter().collect();
     check_limit("ACLs of the cluster", acls.len() + added.len() - removed.len(), ACLS_MAX)?;

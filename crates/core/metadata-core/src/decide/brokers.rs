@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use common::{
-    Broker, BrokerEpoch, BrokerId, BrokerStatus, DirectoryId, DirectoryStamp, IncarnationId, Listener,
-    MetadataVersion, Partition,
+    Broker, BrokerEpoch, BrokerId, BrokerStatus, CollectTree, DirectoryId, DirectoryStamp, IncarnationId,
+    Listener, MetadataVersion, Partition,
     limits::{
         BROKER_HOST_BYTES_MAX, BROKER_RACK_BYTES_MAX, BROKERS_MAX, DIRECTORY_STAMPS_MAX, LISTENERS_MAX,
     },
@@ -285,7 +285,7 @@ fn change_status<'a>(
     leaving: impl IntoIterator<Item = &'a Broker>,
     status: BrokerStatus,
 ) -> Decision {
-    let leaving: BTreeMap<_, _> = leaving.into_iter().map(|broker| (broker.broker_id, broker)).collect();
+    let leaving: BTreeMap<_, _> = leaving.into_iter().map(|broker| (broker.broker_id, broker)).collect_tree();
     let remains_online = |id| !leaving.contains_key(&id) && state.brokers.is_online(id);
     let mut events: Vec<_> = leaving.values().map(|broker| status_changed(broker, status)).collect();
     let topics = topics_of(state, leaving.keys().copied());

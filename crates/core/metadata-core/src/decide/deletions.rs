@@ -7,7 +7,7 @@ use std::{
 
 use access::{Operation, limits::ACLS_MAX};
 use common::{
-    BrokerId, Partition, Topic, TopicId, TopicName,
+    BrokerId, CollectTree, Partition, Topic, TopicId, TopicName,
     limits::{DELETED_PARTITIONS_MAX, DELETED_TOPICS_MAX, PARTITIONS_MAX, TOPICS_MAX},
 };
 use settings::{TopicConfig, broker_config::topic_defaults};
@@ -213,7 +213,7 @@ pub(super) fn check_other_replicas(state: &State, broker_id: BrokerId) -> Result
 
 /// Deletes the records of deleted topics.
 pub(super) fn purge(state: &State, topic_ids: &[TopicId]) -> Decision {
-    let topic_ids: BTreeSet<_> = topic_ids.iter().copied().collect();
+    let topic_ids: BTreeSet<_> = topic_ids.iter().copied().collect_tree();
     let deleted = topic_ids.into_iter().filter_map(|id| state.deleted_topics().get(id));
     let mut events: Vec<_> = deleted.map(|deleted| purged(&deleted.topic)).collect();
     events.extend(remove_unused_denials(state, &events));

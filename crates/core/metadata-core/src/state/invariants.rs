@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use common::{
-    Broker, BrokerId, Partition, Topic,
+    Broker, BrokerId, CollectTree, Partition, Topic,
     limits::{BROKERS_MAX, PARTITIONS_MAX, PARTITIONS_PER_TOPIC_MAX, REPLICATION_FACTOR_MAX, TOPICS_MAX},
 };
 use settings::{broker_config, topic_config};
@@ -202,7 +202,7 @@ fn check_move(partition: &Partition, rules: ElectionRules) -> Result<(), String>
     let Some(moving) = partition.reassignment.as_deref() else { return Ok(()) };
     let (target, settled) = (&moving.target, settled(partition));
     ensure!((1..=REPLICATION_FACTOR_MAX).contains(&target.len()), "the target has {} replicas", target.len());
-    let distinct: BTreeSet<_> = target.iter().collect();
+    let distinct: BTreeSet<_> = target.iter().collect_tree();
     ensure!(distinct.len() == target.len(), "the target {target:?} contains a duplicate replica");
     let difference = |ids: &[BrokerId], others: &[BrokerId]| {
         ids.iter().copied().filter(|id| !others.contains(id)).collect::<Vec<_>>()

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use common::CollectTree;
 use percent_encoding::percent_decode_str;
 use serde_json::Value;
 use url::Url;
@@ -117,7 +118,7 @@ impl<'a> Resources<'a> {
         let is_missing = |&&(name, from): &&(&str, usize)| {
             self.find_document(name, from).is_none() && !is_metaschema(name)
         };
-        let names: BTreeSet<_> = self.used_documents.iter().filter(is_missing).map(|it| it.0).collect();
+        let names: BTreeSet<_> = self.used_documents.iter().filter(is_missing).map(|it| it.0).collect_tree();
         names.into_iter().map(str::to_owned).collect()
     }
 

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use common::CollectTree;
 use common::schemas::{
     Direction,
     FindingSeverity::{self, Error, Warning},
@@ -345,7 +346,7 @@ impl<'a> Comparer<'a> {
     fn oneofs(&mut self, messages: Pair<&Message>) -> Result<(), OutOfSteps> {
         let (written, read) = messages.writer_and_reader(self.direction);
         let names = |message: &'_ Message| -> BTreeSet<String> {
-            message.fields.iter().filter_map(|it| message.oneof_name(it)).map(str::to_owned).collect()
+            message.fields.iter().filter_map(|it| message.oneof_name(it)).map(str::to_owned).collect_tree()
         };
         let (written_names, read_names) = (names(written), names(read));
         // For each oneof of the reader, a field of the writer that the others must exclude.

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use common::CollectTree;
 use prost::Message;
 use prost_reflect::{
     DescriptorError, DescriptorPool, FileDescriptor,
@@ -52,7 +53,7 @@ impl<'a> Linker<'a> {
         // `prost-reflect` panics if the messages for options differ from the standard ones.
         let usable = references.iter().filter(|it| it.name != MAIN && it.name != builtin::DESCRIPTOR);
         Self {
-            references: usable.map(|it| (it.name, it.text)).collect(),
+            references: usable.map(|it| (it.name, it.text)).collect_tree(),
             pool: DescriptorPool::new(),
             budget: Budget::new(),
             work: 0,
@@ -167,7 +168,7 @@ fn must_be_linked_as_proto2(file: &FileDescriptorProto) -> bool {
     let mut has_similar_fields = false;
     while let Some(message) = open.pop() {
         let has_duplicates = |form: fn(&str) -> String| {
-            let names: BTreeSet<_> = message.field.iter().map(|field| form(field.name())).collect();
+            let names: BTreeSet<_> = message.field.iter().map(|field| form(field.name())).collect_tree();
             names.len() < message.field.len()
         };
         if has_duplicates(camel_case) {

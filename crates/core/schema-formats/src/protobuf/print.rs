@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use common::CollectTree;
 use prost_reflect::{
     DynamicMessage, EnumDescriptor, ExtensionDescriptor, FieldDescriptor, Kind, MessageDescriptor,
     OneofDescriptor, ServiceDescriptor,
@@ -74,7 +75,7 @@ impl Scope {
         let keeps_indexes =
             maps.iter().map(FieldDescriptor::kind).eq(last.map(|(_, entry)| Kind::Message(entry.clone())));
         let short_maps = maps.iter().filter(|_| keeps_indexes && style == Style::Text);
-        Self { short_maps: short_maps.map(FieldDescriptor::number).collect(), pending }
+        Self { short_maps: short_maps.map(FieldDescriptor::number).collect_tree(), pending }
     }
 }
 

@@ -18,6 +18,8 @@
 
 use std::sync::LazyLock;
 
+use common::CollectTree;
+
 use crate::{Configs, Setting, topic_config};
 
 mod declarations;
@@ -105,7 +107,7 @@ pub fn topic_defaults(precedence: &[&Configs]) -> Configs {
         let value = precedence.iter().find_map(|configs| configs.get(it.setting.name))?;
         Some((it.topic_setting?.to_owned(), value.clone()))
     };
-    SETTINGS.iter().filter_map(value).collect()
+    SETTINGS.iter().filter_map(value).collect_tree()
 }
 
 /// Whether the setting called `name` has the same value on all brokers.

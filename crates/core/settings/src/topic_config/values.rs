@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use common::{BrokerId, MinInsyncReplicas, PartitionId, Topic};
+use common::{BrokerId, CollectTree, MinInsyncReplicas, PartitionId, Topic};
 
 use super::{BATCH_BYTES_MAX, DEAD_LETTER_DEFAULTS, SchemaValidation, declarations::*};
 use crate::{Configs, SettingKey, SettingValue};
@@ -312,6 +312,6 @@ fn parse_throttled(list: &str) -> ThrottledReplicas {
     };
     match list {
         "*" => ThrottledReplicas::All,
-        list => ThrottledReplicas::Listed(list.split(',').filter_map(replica).collect()),
+        list => ThrottledReplicas::Listed(list.split(',').filter_map(replica).collect_tree()),
     }
 }

@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use common::CollectTree;
 use common::topic_name::CONSUMER_OFFSETS_TOPIC;
 use coordinator::{GroupConfig, GroupId, StreamsConfig, StreamsGroupConfig};
 use runtime::clock;
@@ -97,5 +98,7 @@ fn group_configs(image: &SharedImage) -> BTreeMap<GroupId, GroupConfig> {
             },
         }
     };
-    image.read(|state| state.group_configs().iter().map(|(id, configs)| (id.into(), own(configs))).collect())
+    image.read(|state| {
+        state.group_configs().iter().map(|(id, configs)| (id.into(), own(configs))).collect_tree()
+    })
 }

@@ -7,7 +7,7 @@ use cluster_link::{
     changes::{ChangeFeed, Changes},
     image::SharedImage,
 };
-use common::{LeaderEpoch, MetadataVersion, PartitionId};
+use common::{CollectTree, LeaderEpoch, MetadataVersion, PartitionId};
 use metadata_core::State;
 use replica_manager::partition::{Partition, Partitions};
 use runtime::{StopSignal, TaskKind, lock::abort_if_poisoned};
@@ -64,7 +64,7 @@ impl<M: StateMachine> Host<M> {
         self.refresh(&inputs, &image, Changes { full: true, ..Changes::default() }, version);
         loop {
             let epochs: BTreeMap<_, _> =
-                self.read(|owners| owners.iter().map(|(id, entry)| (*id, entry.epoch)).collect());
+                self.read(|owners| owners.iter().map(|(id, entry)| (*id, entry.epoch)).collect_tree());
             let changed = partitions.wait_for_internal(|| {
                 let led = led_partitions(self.topic.name(), &image, &partitions);
                 let has_changed = led.len() != epochs.len()
@@ -152,7 +152,7 @@ fn led_partitions(topic: &str, image: &SharedImage, partitions: &Partitions) -> 
         let (epoch, leads) = partition.leader_epoch()?;
         leads.then(|| (partition.name().partition, (epoch, partition)))
     });
-    led.collect()
+    led.collect_tree()
 }
 
 fn send_if_changed<T: PartialEq>(sender: &watch::Sender<T>, now: T) {

@@ -24,7 +24,7 @@ use std::{
 };
 
 use commit_log::ProducerError;
-use common::{LeaderEpoch, PartitionId, pool};
+use common::{CollectTree, LeaderEpoch, PartitionId, pool};
 use replica_manager::partition::Partition;
 use runtime::{RunningClock, TaskHandle, Tasks, budget::KeyedSemaphore, lock::abort_if_poisoned};
 use thiserror::Error;
@@ -140,7 +140,7 @@ impl<M: StateMachine> Host<M> {
     /// Returns the partitions that cannot be loaded, with the errors.
     pub(crate) fn load_errors(&self) -> BTreeMap<PartitionId, String> {
         let failed = self.stages().into_iter().filter(|(_, stage)| !stage.serves());
-        failed.filter_map(|(id, stage)| Some((id, stage.load_error()?))).collect()
+        failed.filter_map(|(id, stage)| Some((id, stage.load_error()?))).collect_tree()
     }
 
     fn read<R>(&self, read: impl FnOnce(&BTreeMap<PartitionId, Entry<M>>) -> R) -> R {

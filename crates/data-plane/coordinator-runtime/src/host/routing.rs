@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use commit_log::{TransactionGuard, TransactionMarker};
-use common::{PartitionId, pool};
+use common::{CollectTree, PartitionId, pool};
 use replica_manager::partition::{LeadershipCheck, Partition, PartitionError};
 use runtime::TaskKind;
 use tokio::{
@@ -29,9 +29,6 @@ pub(crate) struct ReplyReceiver<M: StateMachine> {
 
 impl<M: StateMachine> ReplyReceiver<M> {
     /// Waits for the reply.
-    ///
-    /// # Errors
-    /// Returns [`CoordinatorError`].
     pub(crate) async fn receive(self) -> Result<M::Reply, CoordinatorError> {
         // If the owner has stopped, it has dropped the reply sender.
         let reply = self.reply.await.map_err(|_| CoordinatorError::InDoubt)??;
@@ -117,9 +114,6 @@ impl<M: StateMachine> Host<M> {
     }
 
     /// Sends a request to the owner of a partition, and waits for the reply.
-    ///
-    /// # Errors
-    /// Returns [`CoordinatorError`].
     pub(crate) async fn call(
         &self,
         partition: PartitionId,
@@ -145,7 +139,7 @@ impl<M: StateMachine> Host<M> {
         // A partition whose owner has not started yet fails the request; it is not omitted.
         let all = (0..self.topic.partitions().unwrap_or(0)).map(PartitionId);
         let led = all.filter(|partition| self.topic.is_led_here(*partition));
-        let partitions: std::collections::BTreeSet<_> = led.chain(self.partitions()).collect();
+        let partitions: std::collections::BTreeSet<_> = led.chain(self.partitions()).collect_tree();
         for partition in partitions {
             let reply = async {
                 self.submit_for(user.clone(), partition, request.clone(), None).await?.receive().await
@@ -209,9 +203,6 @@ impl<M: StateMachine> Host<M> {
     }
 
     /// Returns a partition that has an owner on this broker.
-    ///
-    /// # Errors
-    /// Returns [`CoordinatorError`].
     pub(crate) fn partition(&self, partition: PartitionId) -> Result<Arc<Partition>, CoordinatorError> {
         self.read(|owners| match owners.get(&partition) {
             Some(entry) if entry.stage.serves() => Ok(Arc::clone(&entry.partition)),

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, convert::Infallible, sync::Arc};
 
 use common::{
-    LeaderEpoch, Offset, TopicId,
+    CollectTree, LeaderEpoch, Offset, TopicId,
     pool::{Pool, Requester},
 };
 use coordinator::{Now, ProducerId, Token, Topics};
@@ -98,7 +98,7 @@ impl StateMachine for ShareStateMachine {
     fn end_transaction(&mut self, _producer: ProducerId, _is_committed: bool) {}
 
     fn activate(&mut self, topics: Arc<Topics>, _epoch: LeaderEpoch, now: Now) -> Decided<Self> {
-        self.unknown_topics = self.states.topics().filter(|id| !topics.has_records(*id)).collect();
+        self.unknown_topics = self.states.topics().filter(|id| !topics.has_records(*id)).collect_tree();
         self.unknown_until_ms = now.monotonic_ms.saturating_add(UNKNOWN_TOPICS_MS);
         self.topics = topics;
         encode(Vec::new(), None, now)

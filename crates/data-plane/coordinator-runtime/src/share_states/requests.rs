@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use cluster_link::{broker_config::LiveConfig, changes::Changes, image::SharedImage};
 use common::{
-    Offset, PartitionId,
+    CollectTree, Offset, PartitionId,
     pool::{Pool, Requester},
 };
 use coordinator::Topics;
@@ -80,9 +80,6 @@ impl ShareGroupStates {
 
     /// Queues a change for the owner of the state, without waiting until it is stored. It takes no
     /// places: writes must stay in order, and those of all users share a broker's connection.
-    ///
-    /// # Errors
-    /// Returns [`CoordinatorError`].
     pub async fn submit_write(&self, request: WriteState) -> Result<PendingStateWrite, CoordinatorError> {
         let partition = self.host.partition_of(&request.key.to_string())?;
         let reply = self.host.submit(partition, StateRequest::Write(request), None).await?;
@@ -113,9 +110,6 @@ impl ShareGroupStates {
     }
 
     /// Returns the progress of a share partition. `None` if its state is not initialized.
-    ///
-    /// # Errors
-    /// Returns [`CoordinatorError`].
     pub async fn summary(&self, key: StateKey) -> Result<Option<StateSummary>, CoordinatorError> {
         match self.call(&key.clone(), StateRequest::Summarize(key)).await? {
             StateReply::Summary(summary) => Ok(summary),
@@ -158,7 +152,7 @@ impl ShareGroupStates {
                 _ => None,
             }
         });
-        join_all(lists).await.into_iter().flatten().collect()
+        join_all(lists).await.into_iter().flatten().collect_tree()
     }
 
     /// Returns the keys of the states on this broker. Skips partitions that are being loaded.

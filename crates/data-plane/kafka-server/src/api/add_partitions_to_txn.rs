@@ -11,7 +11,7 @@ use std::{
 };
 
 use common::{
-    Topic,
+    CollectTree, Topic,
     topic_name::{CONSUMER_OFFSETS_TOPIC, INTERNAL_TOPICS},
 };
 use coordinator::{
@@ -145,12 +145,12 @@ async fn verify<'a>(
     match context.call_transaction_coordinator(transactional_id, request).await {
         Ok(missing) => {
             let missing: BTreeSet<(&str, i32)> =
-                missing.iter().map(|missing| (missing.topic.as_str(), missing.partition)).collect();
+                missing.iter().map(|missing| (missing.topic.as_str(), missing.partition)).collect_tree();
             let abortable = context.code_for_version(ErrorCode::TRANSACTION_ABORTABLE);
             let keys = transaction.topics.iter().flat_map(|topic| {
                 topic.partitions.iter().map(move |partition| (topic.name.as_str(), *partition))
             });
-            let single = keys.filter(|key| missing.contains(key)).map(|key| (key, abortable)).collect();
+            let single = keys.filter(|key| missing.contains(key)).map(|key| (key, abortable)).collect_tree();
             Codes { all: ErrorCode::NONE, single }
         }
         Err(code) => Codes { all: code, single: BTreeMap::new() },

@@ -4,7 +4,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use common::{BrokerId, Partition, PartitionId, TopicName, text};
+use common::{BrokerId, CollectTree, Partition, PartitionId, TopicName, text};
 use http_api::reassignments::{ReassignRequest, ReassignmentRequest};
 use kafka_wire::{
     ErrorCode,
@@ -55,7 +55,7 @@ pub(super) async fn handle(
             }
         }
     }
-    let mut results: BTreeMap<_, _> = keys.into_iter().zip(results).collect();
+    let mut results: BTreeMap<_, _> = keys.into_iter().zip(results).collect_tree();
     let mut refusals = refusals.into_iter();
     let mut response = AlterPartitionReassignmentsResponse {
         allow_replication_factor_change: factor_may_change,

@@ -5,7 +5,7 @@ use std::{
     sync::Arc,
 };
 
-use common::PartitionId;
+use common::{CollectTree, PartitionId};
 use kafka_wire::{
     ErrorCode,
     messages::{
@@ -29,7 +29,7 @@ pub(super) async fn handle(
 ) -> DescribeLogDirsResponse {
     let requested: Option<BTreeMap<String, BTreeSet<i32>>> = request.topics.map(|topics| {
         let topics = topics.into_iter();
-        topics.map(|topic| (topic.topic, topic.partitions.into_iter().collect())).collect()
+        topics.map(|topic| (topic.topic, topic.partitions.into_iter().collect_tree())).collect_tree()
     });
     let is_requested = |topic: &str, partition: PartitionId| {
         requested

@@ -4,7 +4,7 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use access::scram::ScramCredential;
-use common::PrincipalName;
+use common::{CollectTree, PrincipalName};
 use kafka_wire::{
     ErrorCode,
     messages::{
@@ -33,7 +33,7 @@ pub(super) async fn handle(
         let all = users.iter().filter(|(_, user)| !user.credentials.is_empty());
         all.map(|(name, user)| found(name.user(), &user.credentials)).collect()
     } else {
-        let names: BTreeSet<String> = names.into_iter().collect();
+        let names: BTreeSet<String> = names.into_iter().collect_tree();
         let describe = |name: String| match find(&name) {
             _ if duplicates.contains(&name) => {
                 refused(name, Refusal { code: ErrorCode::DUPLICATE_RESOURCE, ..duplicate_item() })

@@ -8,7 +8,7 @@ use std::{
     sync::Arc,
 };
 
-use common::{Partition, PartitionId, Topic, TopicId, TopicName};
+use common::{CollectTree, Partition, PartitionId, Topic, TopicId, TopicName};
 use http_api::elections::{self, PartitionRef};
 use kafka_wire::{
     ErrorCode,
@@ -102,7 +102,7 @@ async fn elect_all(context: &RequestContext, unclean: bool) -> (ErrorCode, Elect
     let needed: Vec<(TopicId, BTreeSet<PartitionId>)> = image.read(|state| {
         let needed = |topic: &Arc<Topic>| {
             let partitions = topic.partitions.iter().filter(|partition| !has_expected_leader(partition));
-            (topic.topic_id, partitions.map(|partition| partition.id).collect())
+            (topic.topic_id, partitions.map(|partition| partition.id).collect_tree())
         };
         state
             .topics()
@@ -130,7 +130,7 @@ async fn elect_all(context: &RequestContext, unclean: bool) -> (ErrorCode, Elect
             });
             Some((topic.topic_name.as_str().to_owned(), results.collect()))
         });
-        topics.collect()
+        topics.collect_tree()
     });
     (ErrorCode::NONE, results)
 }

@@ -28,7 +28,7 @@ use std::{
 
 use access::{Allowed, operations::Read, quota::QuotaKey};
 use bytes::Bytes;
-use common::{BrokerEpoch, BrokerId, ListenerName, Offset, TopicId};
+use common::{BrokerEpoch, BrokerId, CollectTree, ListenerName, Offset, TopicId};
 use kafka_wire::{
     ErrorCode, Records,
     messages::{
@@ -213,7 +213,7 @@ fn reject(request: &FetchRequest, error_code: ErrorCode) -> FetchResponse {
 /// other brokers, so they must not be redirected to them.
 fn brokers_in_rack(state: &State, rack: &str, listener: &ListenerName) -> BTreeSet<BrokerId> {
     let in_rack = state.brokers().filter(|broker| broker.rack.as_deref() == Some(rack));
-    in_rack.filter(|broker| broker.has_listener(listener)).map(|broker| broker.broker_id).collect()
+    in_rack.filter(|broker| broker.has_listener(listener)).map(|broker| broker.broker_id).collect_tree()
 }
 
 /// A fetch in progress.

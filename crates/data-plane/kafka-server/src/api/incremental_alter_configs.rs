@@ -4,6 +4,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
+use common::CollectTree;
 use kafka_wire::{
     ErrorCode,
     messages::{
@@ -91,7 +92,7 @@ fn apply(configs: &mut Configs, setting: &Setting, change: &AlterableConfig) -> 
         text.split(',').map(str::trim).filter(|word| !word.is_empty()).map(str::to_owned).collect()
     };
     let mut list = words(configs.get(name).map_or(setting.default, String::as_str));
-    let mut kept: BTreeSet<String> = list.iter().cloned().collect();
+    let mut kept: BTreeSet<String> = list.iter().cloned().collect_tree();
     for word in words(value) {
         match operation {
             2 if kept.insert(word.clone()) => list.push(word),

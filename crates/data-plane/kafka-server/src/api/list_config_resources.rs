@@ -7,6 +7,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
+use common::CollectTree;
 use kafka_wire::{
     ErrorCode,
     messages::{
@@ -30,7 +31,7 @@ pub(super) async fn handle(
     request: ListConfigResourcesRequest,
 ) -> ListConfigResourcesResponse {
     let mut response = ListConfigResourcesResponse::default();
-    let mut requested: BTreeSet<i8> = request.resource_types.into_iter().collect();
+    let mut requested: BTreeSet<i8> = request.resource_types.into_iter().collect_tree();
     if context.version() < TYPES_SINCE {
         return response;
     }

@@ -5,7 +5,7 @@ use std::{
     sync::Arc,
 };
 
-use common::{Partition, PartitionId, Topic};
+use common::{CollectTree, Partition, PartitionId, Topic};
 use kafka_wire::messages::{
     ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
     list_partition_reassignments::{OngoingPartitionReassignment, OngoingTopicReassignment},
@@ -18,7 +18,7 @@ pub(super) async fn handle(
     request: ListPartitionReassignmentsRequest,
 ) -> ListPartitionReassignmentsResponse {
     let requested: Option<BTreeMap<String, BTreeSet<i32>>> = request.topics.map(|topics| {
-        topics.into_iter().map(|it| (it.name, it.partition_indexes.into_iter().collect())).collect()
+        topics.into_iter().map(|it| (it.name, it.partition_indexes.into_iter().collect_tree())).collect_tree()
     });
     let is_requested = |topic: &str, partition: PartitionId| {
         requested.as_ref().is_none_or(|requested| {

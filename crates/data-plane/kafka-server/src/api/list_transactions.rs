@@ -4,6 +4,7 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use access::ResourceType;
+use common::CollectTree;
 use common::pool::Class;
 use coordinator::{
     ProducerId, compile_regular_expression,
@@ -44,7 +45,7 @@ pub(super) async fn handle(
     let Ok(pattern) = pattern.as_deref().map(compile_regular_expression).transpose() else {
         return ListTransactionsResponse { error_code: ErrorCode::INVALID_REGULAR_EXPRESSION, ..response };
     };
-    let producer_ids: BTreeSet<i64> = request.producer_id_filters.into_iter().collect();
+    let producer_ids: BTreeSet<i64> = request.producer_id_filters.into_iter().collect_tree();
     let is_long_filter = producer_ids.len() > COORDINATOR_FILTERS_MAX;
     let list = ListTransactions {
         statuses,

@@ -13,7 +13,7 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use common::{BrokerStatus, ListenerName, Partition, Topic, TopicName};
+use common::{BrokerStatus, CollectTree, ListenerName, Partition, Topic, TopicName};
 use kafka_wire::{
     ErrorCode,
     messages::{
@@ -66,7 +66,7 @@ pub(super) async fn handle(context: Arc<RequestContext>, request: MetadataReques
         && context.server.config.get(broker_config::AUTO_CREATE_TOPICS_ENABLE)
     {
         let names = requested.iter().filter(|topic| topic.topic_id.is_nil());
-        create_missing(&context, names.filter_map(|topic| topic.name.as_deref()).collect()).await;
+        create_missing(&context, names.filter_map(|topic| topic.name.as_deref()).collect_tree()).await;
     }
     let server = &context.server;
     wait_for_brokers(&context).await;
@@ -124,7 +124,7 @@ fn replace_listener_errors(response: &mut MetadataResponse) {
 
 /// Removes replicas on unavailable brokers and sets REPLICA_NOT_AVAILABLE for their partitions.
 fn remove_offline_replicas(response: &mut MetadataResponse) {
-    let available: BTreeSet<i32> = response.brokers.iter().map(|broker| broker.node_id).collect();
+    let available: BTreeSet<i32> = response.brokers.iter().map(|broker| broker.node_id).collect_tree();
     for partition in response.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
         let total = partition.replica_nodes.len() + partition.isr_nodes.len();
         partition.replica_nodes.retain(|id| available.contains(id));

@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use common::TopicName;
+use common::{CollectTree, TopicName};
 use coordinator::api::{CommittedTopic, OffsetDelete, OffsetFetchTopic};
 use kafka_wire::{
     ErrorCode,
@@ -43,7 +43,8 @@ pub(super) async fn handle(
     let audit = |topic: &OffsetFetchTopic| {
         context.audit(format_args!("topic {}, group {}", topic.name, request.group_id))
     };
-    let mut audited: BTreeMap<_, _> = topics.iter().map(|topic| (topic.name.clone(), audit(topic))).collect();
+    let mut audited: BTreeMap<_, _> =
+        topics.iter().map(|topic| (topic.name.clone(), audit(topic))).collect_tree();
     let delete = OffsetDelete { group_id: request.group_id.as_str().into(), topics };
     let error_code = match context.call_coordinator(&request.group_id, delete).await {
         Ok(Ok(deleted)) => {

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use access::{Operation, ResourceType, binding::CLUSTER_NAME};
+use common::CollectTree;
 use kafka_wire::{
     ErrorCode,
     messages::{
@@ -118,7 +119,7 @@ impl Guarded for AlterUserScramCredentialsRequest {
         }
         let deleted = self.deletions.into_iter().map(|deletion| deletion.name);
         let users: BTreeSet<String> =
-            deleted.chain(self.upsertions.into_iter().map(|upsertion| upsertion.name)).collect();
+            deleted.chain(self.upsertions.into_iter().map(|upsertion| upsertion.name)).collect_tree();
         let refused = |user| AlterUserScramCredentialsResult {
             user,
             error_code: DENIED,

@@ -9,6 +9,7 @@ use std::{
     time::Duration,
 };
 
+use common::CollectTree;
 use runtime::{
     StopSignal, TaskKind, Tasks,
     blocking::{self, BlockingWork},
@@ -81,7 +82,7 @@ impl DiskCheck {
         let log_dirs = self.partitions.services().log_dirs().clone();
         let partitions = self.partitions.clone();
         let refused: BTreeSet<PathBuf> = blocking::run(move || {
-            partitions.active().iter().filter_map(|partition| partition.refused_data_dir()).collect()
+            partitions.active().iter().filter_map(|partition| partition.refused_data_dir()).collect_tree()
         })
         .await;
         let check = move |path: &Path| {

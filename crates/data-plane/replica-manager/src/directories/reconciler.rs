@@ -16,7 +16,8 @@ use cluster_link::{
 };
 use commit_log::LogFiles;
 use common::{
-    BackOff, BrokerId, DirectoryId, DirectoryStamp, IncarnationId, PartitionId, Topic, TopicId, TopicName,
+    BackOff, BrokerId, CollectTree, DirectoryId, DirectoryStamp, IncarnationId, PartitionId, Topic, TopicId,
+    TopicName,
 };
 use http_api::isr::AlterIsrRequest;
 use metadata_client::{CallError, MetadataClient, api};
@@ -387,7 +388,7 @@ impl DirectoryReconciler {
             let lost = relied_on.map(|partition| partition.id).filter(is_lost);
             lost.map(|id| (topic.topic_id, id)).collect::<Vec<_>>()
         };
-        state.topics().chain(deleted).flat_map(of_topic).collect()
+        state.topics().chain(deleted).flat_map(of_topic).collect_tree()
     }
 
     /// Whether a replica on a missing data directory can be recreated, because another replica or
@@ -458,7 +459,7 @@ impl DirectoryReconciler {
         let used: LazyCell<BTreeSet<PathBuf>, _> = LazyCell::new(|| {
             let replicas = self.dirs.replicas();
             let used = replicas.filter(|(_, id, topic, _)| self.partitions.get_by_id(*topic, *id).is_some());
-            used.map(|(.., dir)| dir).collect()
+            used.map(|(.., dir)| dir).collect_tree()
         });
         let services = self.partitions.services();
         for journal in services.journals.all() {
@@ -554,7 +555,7 @@ impl DirectoryReconciler {
         let me = self.options.broker_id;
         self.image.read(|state| {
             let removed = changes.removed.iter().filter(|(_, _, broker)| *broker == me);
-            let mut gone: BTreeSet<_> = removed.map(|(id, partition, _)| (*id, *partition)).collect();
+            let mut gone: BTreeSet<_> = removed.map(|(id, partition, _)| (*id, *partition)).collect_tree();
             if changes.full && self.is_registered(state) {
                 return self.dirs.moved_replicas(state, me);
             }
@@ -676,7 +677,7 @@ impl DirectoryReconciler {
         let at = Instant::now() + self.options.delete_delay;
         // Deletions that precede a full image may be those of a lost quorum.
         let confirmed: BTreeSet<TopicId> =
-            changes.deleted.iter().filter(|_| !changes.full).map(|(_, id)| *id).collect();
+            changes.deleted.iter().filter(|_| !changes.full).map(|(_, id)| *id).collect_tree();
         let affects_all = changes.full || changes.topic_defaults;
         let topics =
             changes.deleted.iter().map(|(_, id)| *id).chain(changes.removed.iter().map(|(id, ..)| *id));

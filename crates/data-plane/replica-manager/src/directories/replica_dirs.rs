@@ -9,7 +9,7 @@ use std::{
 };
 
 use commit_log::NEW_LOG_FILES;
-use common::{BrokerId, PartitionId, Topic, TopicId, TopicName};
+use common::{BrokerId, CollectTree, PartitionId, Topic, TopicId, TopicName};
 use metadata_core::State;
 use settings::broker_config::LOG_CLEANUP_PAUSED;
 
@@ -184,7 +184,7 @@ impl ReplicaDirs {
         let known = self.replicas.extract_if(.., |_, dir| *dir.root == *root);
         let with_records = known.filter(|(replica, _)| !unsynced.contains(replica));
         let mut lost: BTreeSet<_> =
-            with_records.map(|((_, partition), dir)| (dir.topic_id, partition)).collect();
+            with_records.map(|((_, partition), dir)| (dir.topic_id, partition)).collect_tree();
         let is_restorable = |(topic_id, _): &ReplicaId| state.deleted_topics().get(*topic_id).is_some();
         let renamed = self.restorable.extract_if(.., |_, dir| is_lost(dir));
         lost.extend(renamed.map(|(replica, _)| replica).filter(is_restorable));
@@ -229,7 +229,7 @@ impl ReplicaDirs {
     pub(super) fn restorable_replicas(
         &self,
     ) -> impl Iterator<Item = (TopicName, PartitionId, TopicId, PathBuf)> {
-        let live: BTreeSet<_> = self.replicas().map(|(_, partition, id, _)| (id, partition)).collect();
+        let live: BTreeSet<_> = self.replicas().map(|(_, partition, id, _)| (id, partition)).collect_tree();
         let renamed = self.restorable.iter().filter(move |(replica, _)| !live.contains(*replica));
         renamed.filter_map(|((topic_id, partition), dir)| {
             Some((renamed_topic(dir.file_name()?.to_str()?)?, *partition, *topic_id, dir.clone()))
@@ -297,7 +297,7 @@ impl ReplicaDirs {
             state.topic_by_id(id).is_some_and(|current| current.topic_name != *topic)
         };
         let replicas = self.replicas.iter().filter(|((topic, _), dir)| is_renamed(topic, dir.topic_id));
-        replicas.map(|((topic, _), dir)| (topic.clone(), dir.topic_id)).collect()
+        replicas.map(|((topic, _), dir)| (topic.clone(), dir.topic_id)).collect_tree()
     }
 
     /// Whether any directories are kept only because their topic can still be restored.
@@ -576,7 +576,7 @@ impl ReplicaDirs {
     /// Returns the replicas on disk that belong to other brokers according to the metadata.
     pub(super) fn moved_replicas(&self, state: &State, broker: BrokerId) -> BTreeSet<ReplicaId> {
         let replicas = self.replicas.iter().map(|((_, partition), dir)| (dir.topic_id, *partition));
-        replicas.filter(|replica| is_moved(state, *replica, broker)).collect()
+        replicas.filter(|replica| is_moved(state, *replica, broker)).collect_tree()
     }
 
     /// Deletes a directory that was renamed.
@@ -603,7 +603,7 @@ impl ReplicaDirs {
             state.topic(topic.as_str()).is_none_or(|known| known.topic_id != id)
         };
         let replicas = self.replicas.iter().filter(|((topic, _), dir)| is_unknown(topic, dir.topic_id));
-        replicas.map(|((topic, _), dir)| (topic.clone(), dir.topic_id)).collect()
+        replicas.map(|((topic, _), dir)| (topic.clone(), dir.topic_id)).collect_tree()
     }
 
     /// Creates a replica's directory, falling back to another disk if one fails. Returns the data

@@ -11,7 +11,7 @@ use cluster_link::{
     changes::{ChangeFeed, Changes},
     image::SharedImage,
 };
-use common::{BrokerStatus, Partition as Metadata, PartitionId, Topic};
+use common::{BrokerStatus, CollectTree, Partition as Metadata, PartitionId, Topic};
 use futures_util::{StreamExt, future::join_all, stream::FuturesUnordered};
 use replica::PartitionMetadata;
 use runtime::{
@@ -206,7 +206,7 @@ pub(super) fn desired_state(
             let broker = state.broker(*id).filter(|broker| broker.status == BrokerStatus::Online)?;
             Some((*id, broker.broker_epoch))
         };
-        partition.replicas.iter().filter_map(online).collect()
+        partition.replicas.iter().filter_map(online).collect_tree()
     });
     let metadata = PartitionMetadata { partition: partition.clone(), online };
     Some(DesiredState { metadata, config: Arc::clone(config) })

@@ -9,7 +9,7 @@ use std::{
 
 use cluster_link::{broker_config::LiveConfig, image::SharedImage};
 use commit_log::{LogFiles, disk::Disk};
-use common::{PartitionId, Topic, TopicId, TopicName};
+use common::{CollectTree, PartitionId, Topic, TopicId, TopicName};
 use runtime::{budget::memory_headroom, lock::abort_if_poisoned};
 use settings::TopicConfig;
 use tokio::sync::Notify;
@@ -106,7 +106,7 @@ impl Partitions {
         let (mut ids, skipped) = abort_if_poisoned(self.services().idle.lock()).select(series_max);
         ids.extend(active.iter());
         drop(active);
-        (self.resolve(&ids.into_iter().collect()), skipped)
+        (self.resolve(&ids.into_iter().collect_tree()), skipped)
     }
 
     fn resolve(&self, ids: &BTreeSet<ReplicaId>) -> Vec<Arc<Partition>> {

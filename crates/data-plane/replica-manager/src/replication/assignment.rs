@@ -5,6 +5,7 @@ use std::{
     sync::{Arc, Mutex, MutexGuard},
 };
 
+use common::CollectTree;
 use runtime::lock::abort_if_poisoned;
 use tokio::sync::Notify;
 
@@ -50,7 +51,7 @@ impl Assignment {
     /// Reports all partitions as added, for a new connection.
     pub(super) fn restart(&self) {
         let mut table = self.lock();
-        table.changed = table.partitions.keys().copied().collect();
+        table.changed = table.partitions.keys().copied().collect_tree();
     }
 
     /// Takes one change. The partition is `None` if it was removed.

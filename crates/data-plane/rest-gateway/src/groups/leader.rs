@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use access::Operation;
 use common::{
-    Offset, PartitionId, Topic, TopicId,
+    CollectTree, Offset, PartitionId, Topic, TopicId,
     pool::{Class, Requester},
 };
 use futures_util::{StreamExt as _, future::join_all, stream};
@@ -61,7 +61,7 @@ async fn led_partitions(
     sender: &GroupSender,
     topics: &[String],
 ) -> Result<(Vec<LedPartition>, Option<Problem>), Problem> {
-    let (context, topics) = (&sender.context, topics.iter().collect::<BTreeSet<_>>());
+    let (context, topics) = (&sender.context, topics.iter().collect_tree::<BTreeSet<_>>());
     let mut led: Vec<(Arc<Topic>, PartitionId)> = Vec::new();
     context.image.read(|state| {
         for topic in topics.iter().filter_map(|name| state.topic(name)) {

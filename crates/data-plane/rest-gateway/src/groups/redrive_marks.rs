@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use common::{Offset, PartitionId};
+use common::{CollectTree, Offset, PartitionId};
 use http_api::{
     ErrorCode, Problem,
     group_reading::{FinishedRecords, GroupPartitionsRequest},
@@ -36,7 +36,7 @@ pub(super) async fn count_free_gaps(
     queue: &DeadLetterQueue<'_>,
     steps: &[RedriveStep],
 ) -> Result<usize, Problem> {
-    let partitions: BTreeSet<PartitionId> = steps.iter().map(|step| step.partition).collect();
+    let partitions: BTreeSet<PartitionId> = steps.iter().map(|step| step.partition).collect_tree();
     let mut runs = 0;
     for partition in partitions {
         let batches = queue.state(partition).await?.batches;

@@ -7,7 +7,7 @@ use std::{
 
 use access::ResourceType;
 use auth::Permissions;
-use common::{BrokerId, PartitionId, TopicId};
+use common::{BrokerId, CollectTree, PartitionId, TopicId};
 use coordinator::{
     api::{ShareGroupDescribe, ShareGroupDescription, ShareMemberDescription},
     share_records::SharedTopic,
@@ -85,7 +85,7 @@ pub(super) async fn next_offsets(
         Ok::<_, Problem>(start.map(|start| (TopicPartition::new(topic, id), start.0)))
     });
     let loaded: Vec<Option<(TopicPartition, i64)>> = load.buffered(CONCURRENT_REQUESTS).try_collect().await?;
-    Ok(loaded.into_iter().flatten().collect())
+    Ok(loaded.into_iter().flatten().collect_tree())
 }
 
 /// Checks that a reset or deletion of these partitions' states loses no dead letter.
@@ -127,7 +127,7 @@ pub(super) fn find_leaders<'a>(
         let leader = |offset: &GroupOffset| {
             state.topic(&offset.topic)?.partitions.get(usize::try_from(offset.partition).ok()?)?.leader
         };
-        offsets.filter_map(leader).collect()
+        offsets.filter_map(leader).collect_tree()
     })
 }
 

@@ -15,7 +15,7 @@ use axum::{
     http::StatusCode,
     response::{IntoResponse, Response},
 };
-use common::{Offset, PartitionId, Topic, TopicId, pool::Requester};
+use common::{CollectTree, Offset, PartitionId, Topic, TopicId, pool::Requester};
 use coordinator::{
     GroupState, GroupType,
     api::{ConvertToShareGroup, DeleteConvertedOffsets, OffsetFetchTopic},
@@ -157,7 +157,7 @@ fn ids(topic: &Topic) -> std::ops::Range<i32> {
 async fn added_partitions(context: &Context, group_id: &str) -> Result<BTreeSet<(TopicId, i32)>, Problem> {
     let topics = load_share_group(context, group_id).await?.topics;
     let added = |topic: SharedTopic| topic.added.into_iter().map(move |id| (topic.topic_id, id));
-    Ok(topics.into_iter().flat_map(added).collect())
+    Ok(topics.into_iter().flat_map(added).collect_tree())
 }
 
 /// Stores the start offsets of all partitions whose leaders respond.

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use access::ResourceType;
 use auth::Permissions;
+use common::CollectTree;
 use coordinator::api::{self, StatusCode, StreamsGroupDescribe, StreamsMemberDescription, TaskIds, Topology};
 use http_api::{
     ErrorCode, Problem,
@@ -23,7 +24,7 @@ pub(super) async fn load_details(
 ) -> Result<Vec<StreamsStatus>, Problem> {
     let request = StreamsGroupDescribe { group_id: group_id.into() };
     let group = requests::call_group(context, group_id, request).await?;
-    let by_id: BTreeMap<&str, _> = group.members.iter().map(|it| (it.member_id.as_str(), it)).collect();
+    let by_id: BTreeMap<&str, _> = group.members.iter().map(|it| (it.member_id.as_str(), it)).collect_tree();
     members.retain_mut(|member| {
         member.streams = by_id.get(member.member_id.as_str()).map(|member| to_member(member));
         member.streams.is_some()

@@ -8,6 +8,7 @@ use std::{
 
 use access::ResourceType;
 use auth::Permissions;
+use common::CollectTree;
 use coordinator::api::{CollectGroupStats, DescribeGroup};
 use futures_util::{StreamExt as _, stream};
 use http_api::groups::{GroupListEntry, GroupOffset, GroupTopicLag};
@@ -47,7 +48,7 @@ pub(super) async fn fill_in(
     let request = CollectGroupStats { with_offsets: true, ids };
     let _permit = context.group_lists.with_lag.acquire().await;
     let mut entries: BTreeMap<String, &mut GroupListEntry> =
-        entries.iter_mut().map(|entry| (entry.summary.group_id.clone(), entry)).collect();
+        entries.iter_mut().map(|entry| (entry.summary.group_id.clone(), entry)).collect_tree();
     let mut groups = Vec::new();
     for group in context.groups.survey_with(&request, COORDINATOR_TIMEOUT).await.groups {
         if entries.contains_key(group.group_id.as_str()) {
@@ -105,7 +106,7 @@ async fn add_assigned(context: &Context, permissions: &Permissions, group: &mut 
     let Ok(described) = requests::call_group(context, group.id.as_str(), request).await else { return };
     let members = to_members(described.members, permissions);
     let mut known: BTreeSet<_> =
-        group.committed.iter().map(|offset| (offset.topic.as_str(), offset.partition)).collect();
+        group.committed.iter().map(|offset| (offset.topic.as_str(), offset.partition)).collect_tree();
     for assigned in members.iter().flat_map(|member| &member.assignment) {
         let topic = assigned.topic.as_str();
         let count = context.image.read(|state| state.topic(topic).map_or(0, |topic| topic.partitions.len()));

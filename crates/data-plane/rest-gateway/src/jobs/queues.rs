@@ -10,7 +10,7 @@ use axum::{
     http::{HeaderMap, StatusCode, request::Parts},
     response::{IntoResponse as _, Response},
 };
-use common::{BrokerId, TopicName};
+use common::{BrokerId, CollectTree, TopicName};
 use coordinator::jobs::{DeleteQueue, DescribeQueue, ListQueues, PutQueue, QueueChanges};
 use futures_util::future::BoxFuture;
 use http_api::{
@@ -258,7 +258,7 @@ async fn is_looping(context: &Context, source: &TopicName, target: &TopicName) -
         after = page.next;
         if after.is_none() {
             let targets = targets.iter().map(|(name, target)| (name.as_str(), target));
-            return Ok(comes_back(source, target, &targets.collect()));
+            return Ok(comes_back(source, target, &targets.collect_tree()));
         }
     }
 }

@@ -8,7 +8,7 @@ use axum::{
     http::request::Parts,
     response::{IntoResponse as _, Response},
 };
-use common::TopicName;
+use common::{CollectTree, TopicName};
 use coordinator::jobs::RedriveJobs;
 use http_api::{
     Problem, paths,
@@ -81,7 +81,7 @@ pub(crate) async fn redrive(
 /// Returns the requested ids that are not redriven. The limit of a redrive is never the reason,
 /// because a request has at most as many ids.
 fn skipped_ids(requested: &[String], redriven: &[String]) -> Vec<String> {
-    let mut skipped: BTreeSet<&String> = requested.iter().collect();
+    let mut skipped: BTreeSet<&String> = requested.iter().collect_tree();
     for id in redriven {
         skipped.remove(id);
     }

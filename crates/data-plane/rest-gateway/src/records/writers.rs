@@ -10,7 +10,7 @@ use std::{
 };
 
 use axum::{Json, extract::State, http::HeaderMap};
-use common::{BrokerId, Offset, PartitionId};
+use common::{BrokerId, CollectTree, Offset, PartitionId};
 use http_api::{
     Problem, headers, paths,
     records::{ClientInfo, TopicWriter, TopicWriters, WrittenPartition},
@@ -54,7 +54,7 @@ pub(crate) async fn writers(
     let mut missing_brokers = Vec::new();
     if !request_headers.contains_key(headers::FORWARDED_BY) {
         let leaders: BTreeSet<BrokerId> =
-            topic.partitions.iter().filter_map(|partition| partition.leader).collect();
+            topic.partitions.iter().filter_map(|partition| partition.leader).collect_tree();
         let path = paths::writers(topic.topic_name.as_str());
         let (responses, missing) = gateway.peers.ask_all(leaders, &path).await;
         found.extend(responses.into_iter().flat_map(|(_, response): (_, TopicWriters)| response.writers));

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use access::Operation::Read;
 use auth::Permissions;
 use axum::{body::Body, response::Response};
+use common::CollectTree;
 use http_api::schemas::{ContextId, RegistryError, SchemaDetails, Scope, SubjectVersion, TextForm, routes};
 use schema_service::CachedSchema;
 use settings::services_json::AuthorizationMode;
@@ -64,13 +65,13 @@ pub(super) async fn uses(request: &RegistryRequest) -> Reply {
     });
     let versions = versions.into_iter();
     Ok(match route {
-        routes::ID_SUBJECTS => json(&query.page(versions.map(|it| it.subject).collect::<BTreeSet<_>>())),
+        routes::ID_SUBJECTS => json(&query.page(versions.map(|it| it.subject).collect_tree::<BTreeSet<_>>())),
         routes::ID_VERSIONS => {
             json(&query.page(versions.map(|it| SubjectVersion { subject: it.subject, version: it.version })))
         }
         _ => {
             let ids = versions.map(|it| ContextId { context: it.subject.context().clone(), id: it.id });
-            json(&query.page(ids.collect::<BTreeSet<_>>()))
+            json(&query.page(ids.collect_tree::<BTreeSet<_>>()))
         }
     })
 }

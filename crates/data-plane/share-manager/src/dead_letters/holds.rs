@@ -6,7 +6,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use common::{Offset, PartitionId};
+use common::{CollectTree, Offset, PartitionId};
 use http_api::holds::{CleanupHold, HoldReason, HoldReport};
 use kafka_wire::ErrorCode;
 use replica::Isolation;
@@ -117,6 +117,6 @@ impl ShareManager {
             let reason = state.letter_error.clone().filter(|_| state.records.count_dead() > 0)?;
             Some((partition.key.group_id.to_string(), reason))
         });
-        blocked.collect()
+        blocked.collect_tree()
     }
 }

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use access::{WorkOwner, quota::QuotaKey};
 use cluster_link::{broker_config::LiveConfig, image::SharedImage, inherited_denials::InheritedDenials};
-use common::{BrokerProof, Topic, TopicName, pool::Owner, topic_name::TOPIC_NAME_LENGTH_MAX};
+use common::{BrokerProof, CollectTree, Topic, TopicName, pool::Owner, topic_name::TOPIC_NAME_LENGTH_MAX};
 use coordinator_runtime::ShareStateClient;
 use http_api::{AlterTopicRequest, CreateTopicRequest, ErrorCode, ForwardedUser};
 use kafka_wire::messages::{
@@ -74,7 +74,7 @@ fn required_configs() -> impl Iterator<Item = (String, String)> {
 pub fn dead_letter_configs(name: &str, config: &LiveConfig) -> Option<BTreeMap<String, String>> {
     let prefix = config.get(broker_config::ERRORS_DEADLETTERQUEUE_TOPIC_NAME_PREFIX);
     let may_create = config.get(broker_config::ERRORS_DEADLETTERQUEUE_AUTO_CREATE_TOPICS_ENABLE);
-    (may_create && name.starts_with(&prefix)).then(|| required_configs().collect())
+    (may_create && name.starts_with(&prefix)).then(|| required_configs().collect_tree())
 }
 
 /// Whether all leaders confirm that a topic has never had a record.
@@ -166,7 +166,7 @@ impl DeadLetterTopics {
     async fn adopt(&self, topic: &Topic) -> Result<Arc<Topic>, String> {
         let name = topic.topic_name.as_str();
         let missing = required_configs().filter(|(setting, _)| !topic.configs.contains_key(setting));
-        let configs = missing.map(|(setting, value)| (setting, Some(value))).collect();
+        let configs = missing.map(|(setting, value)| (setting, Some(value))).collect_tree();
         let request = AlterTopicRequest { configs, ..AlterTopicRequest::default() };
         let changed = self.metadata.call(&api::alter_topic(name, &request).sent_by(self.proof)).await;
         changed.map_err(|error| format!("cannot set `{ACCEPTS_DEAD_LETTERS}` of topic `{name}`: {error}"))?;

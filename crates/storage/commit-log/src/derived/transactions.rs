@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, ops::Range};
 
-use common::Offset;
+use common::{CollectTree, Offset};
 use record_batch::{ProducerId, TransactionResult, binary::Reader};
 
 use super::{AbortedTransaction, AbortedTransactions, put_count, read_all};
@@ -104,8 +104,8 @@ impl Transactions {
             })
         })?;
         Some(Self {
-            open: open.into_iter().collect(),
-            ended: ended.into_iter().collect(),
+            open: open.into_iter().collect_tree(),
+            ended: ended.into_iter().collect_tree(),
             aborted: aborted.into_iter().collect(),
         })
     }

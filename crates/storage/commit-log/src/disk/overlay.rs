@@ -21,6 +21,8 @@ use std::{
     },
 };
 
+use common::CollectTree;
+
 use super::{Disk, DiskFile, FileEntry, read_exact_at};
 
 /// Maximum size of written data per file that is kept in memory.
@@ -152,7 +154,7 @@ impl Disk for Overlay {
 
     fn list(&self, dir: &Path) -> io::Result<Vec<FileEntry>> {
         let mut sizes: BTreeMap<String, u64> =
-            self.base.list(dir)?.into_iter().map(|entry| (entry.name, entry.size)).collect();
+            self.base.list(dir)?.into_iter().map(|entry| (entry.name, entry.size)).collect_tree();
         for (path, node) in &*self.nodes() {
             let Some(name) = path.file_name().and_then(|name| name.to_str()) else { continue };
             if path.parent() != Some(dir) {

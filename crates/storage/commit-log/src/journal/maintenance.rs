@@ -11,7 +11,7 @@ use std::{
     sync::Arc,
 };
 
-use common::Mutant;
+use common::{CollectTree, Mutant};
 
 use super::{
     Journal, LogId,
@@ -105,7 +105,7 @@ impl Journal {
     /// Starts a checkpoint. Returns `None` if it could not free a file.
     pub fn start_checkpoint(self: &Arc<Self>) -> Option<JournalCheckpoint> {
         let mut state = self.state();
-        let files: BTreeSet<_> = state.unpinned().into_iter().map(|(name, _)| name).collect();
+        let files: BTreeSet<_> = state.unpinned().into_iter().map(|(name, _)| name).collect_tree();
         files.first()?;
         let round = state.round;
         state.round += 1;

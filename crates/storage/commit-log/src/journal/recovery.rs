@@ -5,6 +5,8 @@
 
 use std::{collections::BTreeSet, io, sync::Arc};
 
+use common::CollectTree;
+
 use super::{
     Entry, Journal, JournalReport, LogId,
     format::FileName,
@@ -56,7 +58,7 @@ impl Journal {
         let scan = self.scan(&names)?;
         lock(&self.naming).last_number = names.last().map_or(0, |name| name.number);
         let mut state = self.state();
-        state.sealed = names.into_iter().map(|name| (name, SealedFile::Inherited)).collect();
+        state.sealed = names.into_iter().map(|name| (name, SealedFile::Inherited)).collect_tree();
         for stored in scan.entries {
             state.pending.entry(stored.entry.log).or_default().push(stored);
         }
@@ -96,7 +98,7 @@ impl Journal {
         let _scanning = lock(&self.scanning);
         let state = self.state();
         let in_doubt = state.dirty.iter().filter(|(_, (log, _))| log.is_in_doubt());
-        let mut logs: BTreeSet<LogId> = in_doubt.map(|(id, _)| *id).collect();
+        let mut logs: BTreeSet<LogId> = in_doubt.map(|(id, _)| *id).collect_tree();
         let mut names: Vec<_> = state.sealed.keys().copied().collect();
         names.extend(state.active.as_ref().map(|active| active.name));
         drop(state);

@@ -11,7 +11,7 @@ use std::{
     ops::Range,
 };
 
-use common::Offset;
+use common::{CollectTree, Offset};
 use record_batch::{Batch, BatchHeader, HEADER_BYTES};
 
 use super::{ranges::push_range, replay::BatchCopy, swap_file::SwapFile};
@@ -52,7 +52,7 @@ pub(super) fn copy_valid(
     let mut from = valid.base;
     let mut last_position = valid.size;
     let copies = copies.iter().flat_map(|copy| Batch::all(&copy.batches).map_while(Result::ok));
-    let copies: BTreeMap<_, _> = copies.map(|batch| (batch.header().next_offset(), batch)).collect();
+    let copies: BTreeMap<_, _> = copies.map(|batch| (batch.header().next_offset(), batch)).collect_tree();
     for index in 0..indexed.frame_count().max(valid.frame_count()) {
         let view = if index < valid.frame_count() { valid } else { indexed };
         let frame = match view.frame(files, index) {
@@ -87,7 +87,7 @@ pub(super) fn copy_valid(
     let unframed = find_unframed(&*file, u64::from(last_position)..log_bytes)
         .map_err(DiskError::during("read", &path))?;
     let ends: BTreeSet<_> =
-        unframed.keys().filter(|end| **end <= durable_end).chain(copies.keys()).copied().collect();
+        unframed.keys().filter(|end| **end <= durable_end).chain(copies.keys()).copied().collect_tree();
     for end in ends {
         let bytes = match (copies.get(&end), unframed.get(&end)) {
             (Some(copy), _) => copy.bytes().to_vec(),

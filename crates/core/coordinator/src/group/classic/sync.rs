@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, mem};
 
 use bytes::Bytes;
+use common::CollectTree;
 
 use super::group::{ClassicGroup, Phase};
 use crate::{
@@ -63,7 +64,7 @@ impl ClassicGroup {
 
     /// Stores the assignments of the generation. Members without one get an empty assignment.
     fn assign(&mut self, ctx: &mut Context<'_>, assignments: Vec<(MemberId, Bytes)>) {
-        let mut assignments: BTreeMap<MemberId, Bytes> = assignments.into_iter().collect();
+        let mut assignments: BTreeMap<MemberId, Bytes> = assignments.into_iter().collect_tree();
         let has_memory = self.check_assignments(ctx, &assignments);
         if has_memory.is_ok() {
             for (member_id, member) in &mut self.members {

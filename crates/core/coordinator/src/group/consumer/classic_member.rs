@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use common::CollectTree;
 use kafka_wire::consumer_protocol::Subscription;
 
 use super::{group::ConsumerGroup, heartbeat::distinct, member::Member};
@@ -91,11 +92,11 @@ impl ConsumerGroup {
         if request.member_id.is_empty() && request.group_instance_id.is_none() {
             ctx.check_memory(of_pending_member(member_id.as_str()))?;
         }
-        let mut known_by_all: BTreeSet<&str> = protocol_names(&request.protocols).collect();
+        let mut known_by_all: BTreeSet<&str> = protocol_names(&request.protocols).collect_tree();
         let classic =
             self.members.values().filter_map(|member| member.metadata.classic_member_metadata.as_ref());
         for member in classic {
-            let also: BTreeSet<&str> = protocol_names(&member.supported_protocols).collect();
+            let also: BTreeSet<&str> = protocol_names(&member.supported_protocols).collect_tree();
             known_by_all.retain(|name| also.contains(name));
         }
         let supports = request.protocol_type == "consumer" && !known_by_all.is_empty();

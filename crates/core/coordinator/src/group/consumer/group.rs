@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use common::{
-    TopicId,
+    CollectTree, TopicId,
     pool::{Charge, Charges},
 };
 
@@ -148,7 +148,7 @@ impl ConsumerGroup {
             let current = &member.current;
             current.state == MemberState::UnrevokedPartitions || current.epoch != self.assignment_epoch
         });
-        let late: BTreeSet<MemberId> = late.map(|(id, _)| id.clone()).collect();
+        let late: BTreeSet<MemberId> = late.map(|(id, _)| id.clone()).collect_tree();
         late.into_iter().collect()
     }
 }

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use common::CollectTree;
+
 use super::expressions::LastSearch;
 use crate::{
     TopicInfo, Topics,
@@ -60,7 +62,7 @@ impl Subscriptions {
     pub(super) fn topics<'a>(&'a self, topics: &Topics) -> BTreeMap<&'a str, TopicInfo> {
         let matched = self.resolved.values().flat_map(|value| value.topics.iter().map(String::as_str));
         let all = self.names.keys().map(String::as_str).chain(matched);
-        all.filter_map(|name| Some((name, topics.get(name)?))).collect()
+        all.filter_map(|name| Some((name, topics.get(name)?))).collect_tree()
     }
 
     /// A hash that changes when the set of topics or one of the topics changes.

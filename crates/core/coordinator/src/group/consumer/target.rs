@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use common::TopicId;
+use common::{CollectTree, TopicId};
 
 use super::{
     assignor::{self, Assignor, GroupSpec, MemberSpec},
@@ -134,7 +134,7 @@ impl ConsumerGroup {
         let resolved = expression.and_then(|expression| self.subscriptions.resolved.get(expression));
         let matched = resolved.map_or(&[][..], |value| value.topics.as_slice());
         let known = names.iter().chain(matched).filter_map(|name| topics.get(name));
-        let by_id: BTreeMap<TopicId, i32> = known.map(|info| (info.id, info.partitions)).collect();
+        let by_id: BTreeMap<TopicId, i32> = known.map(|info| (info.id, info.partitions)).collect_tree();
         by_id.into_iter().collect()
     }
 }

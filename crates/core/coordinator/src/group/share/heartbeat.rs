@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use common::{TopicId, pool::Owner};
+use common::{CollectTree, TopicId, pool::Owner};
 
 use super::{
     assignor::{ShareMemberSpec, assign},
@@ -58,7 +58,7 @@ pub(crate) fn memory_of(request: &ShareGroupHeartbeat) -> usize {
 /// Returns the metadata of a member after a heartbeat.
 fn describe(before: ShareMemberMetadata, request: &ShareGroupHeartbeat) -> ShareMemberMetadata {
     let names = request.subscribed_topic_names.as_ref().map(|names| {
-        let names: BTreeSet<String> = names.iter().cloned().collect();
+        let names: BTreeSet<String> = names.iter().cloned().collect_tree();
         names.into_iter().collect()
     });
     ShareMemberMetadata {
@@ -212,7 +212,7 @@ impl ShareGroup {
             let subscribed =
                 known.flat_map(|topic| (0..topic.partitions).map(move |index| (topic.id, index)));
             let current = self.targets.get(member_id).unwrap_or(&empty);
-            ShareMemberSpec { subscribed: subscribed.collect(), current }
+            ShareMemberSpec { subscribed: subscribed.collect_tree(), current }
         });
         assign(&specs.collect::<Vec<_>>())
     }
@@ -268,7 +268,7 @@ impl ShareGroup {
             requester => requester,
         };
         let mut topics: BTreeMap<TopicId, SharedTopic> =
-            self.states.iter().map(|topic| (topic.topic_id, topic.clone())).collect();
+            self.states.iter().map(|topic| (topic.topic_id, topic.clone())).collect_tree();
         for topic in added {
             let SharedTopic { topic_id, name, partitions, .. } = topic;
             let none = SharedTopic { topic_id, name, partitions: Vec::new(), added: Vec::new() };

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use common::CollectTree;
+
 use super::{
     assignor::{self, MemberSpec, MemberTasks},
     group::{Delay, StreamsGroup},
@@ -127,7 +129,7 @@ impl StreamsGroup {
         if !configured.is_ready() || self.is_empty() {
             return 0;
         }
-        let processes: BTreeSet<_> = self.members.values().map(|it| &it.metadata.process_id).collect();
+        let processes: BTreeSet<_> = self.members.values().map(|it| &it.metadata.process_id).collect_tree();
         let replicas = self.metadata.standby_replicas.min(processes.len() - 1);
         let stateful = configured.subtopologies.values().filter(|it| it.is_stateful);
         let stateful: usize = stateful.map(|it| usize::try_from(it.tasks).unwrap_or(0)).sum();

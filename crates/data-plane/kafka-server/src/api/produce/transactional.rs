@@ -8,6 +8,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use commit_log::{ProducerError, RejectedBatch, TransactionGuard, TransactionVersion};
+use common::CollectTree;
 use coordinator::{ProducerId, transactions::ProducerIdentity};
 use coordinator_runtime::TransactionCheck;
 use futures_util::future::join_all;
@@ -64,7 +65,7 @@ pub(super) async fn begin(
             }
         }
     }
-    join_all(beginning).await.into_iter().collect()
+    join_all(beginning).await.into_iter().collect_tree()
 }
 
 async fn begin_in_partition(

@@ -7,7 +7,7 @@ use std::{
 };
 
 use cluster_link::broker_config::ConfigSource;
-use common::{BrokerId, Topic, TopicName};
+use common::{BrokerId, CollectTree, Topic, TopicName};
 use http_api::{
     AlterTopicRequest, broker_configs::AlterBrokerConfigsRequest, group_configs::AlterGroupConfigsRequest,
 };
@@ -313,7 +313,7 @@ impl RequestContext {
         let own = self.server.own_configs(resource);
         let removed = own.keys().filter(|name| !new.contains_key(*name));
         let mut configs: BTreeMap<String, Option<String>> =
-            removed.map(|name| (name.clone(), None)).collect();
+            removed.map(|name| (name.clone(), None)).collect_tree();
         // A user takes over the dead letters of a group by setting the same topic again.
         let takes_over =
             |name: &str| name == group_config::ERRORS_DEADLETTERQUEUE_TOPIC_NAME.name() && is_named(name);

@@ -3,6 +3,7 @@
 
 use std::{collections::BTreeSet, future::Future};
 
+use common::CollectTree;
 use futures_util::{StreamExt, stream};
 use kafka_wire::ErrorCode;
 
@@ -35,7 +36,7 @@ pub(crate) async fn run_in_two_steps<F: Future<Output = S>, S: Future>(items: Ve
 /// Returns the keys that occur more than once.
 pub(crate) fn find_duplicates<K: Ord + Clone>(keys: impl IntoIterator<Item = K>) -> BTreeSet<K> {
     let mut seen = BTreeSet::new();
-    keys.into_iter().filter(|key| !seen.insert(key.clone())).collect()
+    keys.into_iter().filter(|key| !seen.insert(key.clone())).collect_tree()
 }
 
 /// Returns Kafka's error for an item that a request contains more than once.

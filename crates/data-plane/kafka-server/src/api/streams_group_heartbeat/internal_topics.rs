@@ -6,6 +6,7 @@
 
 use std::time::Duration;
 
+use common::CollectTree;
 use coordinator::api::{InternalTopic, StatusCode, StreamsStatus, StreamsTopicsCreated};
 use futures_util::future::OptionFuture;
 use kafka_wire::ErrorCode;
@@ -48,7 +49,7 @@ async fn create_topic(context: &RequestContext, topic: &InternalTopic, deadline:
         partitions: Some(topic.partitions),
         replication_factor: (topic.replication_factor > 0).then_some(topic.replication_factor),
         assignments: None,
-        configs: topic.configs.iter().cloned().collect(),
+        configs: topic.configs.iter().cloned().collect_tree(),
     };
     // A call that starts after the deadline would only use up the quota.
     let is_in_time = Instant::now() < deadline;

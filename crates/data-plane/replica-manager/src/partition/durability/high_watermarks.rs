@@ -17,7 +17,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use common::{Offset, PartitionId, TopicId};
+use common::{CollectTree, Offset, PartitionId, TopicId};
 use runtime::atomic_file;
 use uuid::Uuid;
 
@@ -187,7 +187,7 @@ fn parse(text: &str) -> HighWatermarkMap {
         let offset = fields.next()?.parse().ok().filter(|offset| *offset >= 0)?;
         Some(((topic, partition), Offset(offset)))
     };
-    text.lines().filter_map(line).collect()
+    text.lines().filter_map(line).collect_tree()
 }
 
 #[cfg(test)]

@@ -16,7 +16,7 @@ use std::{
     time::Duration,
 };
 
-use common::{Offset, PartitionId, TopicId, topic_name::JOBS_TOPIC};
+use common::{CollectTree, Offset, PartitionId, TopicId, topic_name::JOBS_TOPIC};
 use http_api::holds::{CleanupHold, HoldReason};
 use metadata_core::State;
 use runtime::lock::abort_if_poisoned;
@@ -125,7 +125,7 @@ impl CleanupHolds {
             expired.retain(|(topic_id, _), _| state.topic_by_id(*topic_id).is_some());
         }
         of_queues.clear();
-        *of_groups = reads.iter().map(|(key, offset)| (*key, *offset)).collect();
+        *of_groups = reads.iter().map(|(key, offset)| (*key, *offset)).collect_tree();
         for CleanupHold { topic_id, partition, offset, reason } in holds {
             if reason == HoldReason::Delayed {
                 hold(of_queues, (topic_id, partition), offset);

@@ -12,6 +12,7 @@ use std::{
 };
 
 use commit_log::{Log, unsure};
+use common::CollectTree;
 use futures_util::FutureExt as _;
 use replica::{
     FetchPosition, FollowerFetch, LogComparison, PartitionMetadata, Replica, ReplicaSettings, UnsureReplica,
@@ -117,7 +118,7 @@ impl UnsureReplicaTask {
         }
         let dirs = services.log_dirs().available();
         let open_dir = |it: &Arc<Partition>| Some(it.peek().running().ok()?.log.dir().to_owned());
-        let open = self.partitions.all().iter().filter_map(open_dir).collect();
+        let open = self.partitions.all().iter().filter_map(open_dir).collect_tree();
         if let Err(error) = dirs.iter().try_for_each(|dir| mark_closed_logs(services, dir, &open)) {
             return tracing::warn!(event = "partition.not_removed", "the file `unsure` must stay: {error}");
         }

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use common::CollectTree;
+
 use super::group::Group;
 
 /// The tasks of a member, then the tasks per member of its process as a fixed-point number.
@@ -42,7 +44,7 @@ impl<'a> Loads<'a> {
             process.members += 1;
             process.tasks += count as u64;
         }
-        let lightest = processes.iter().filter_map(Process::lightest).collect();
+        let lightest = processes.iter().filter_map(Process::lightest).collect_tree();
         let (share, extras) = (total / members, total % members);
         let above_share = counts.iter().filter(|&&count| count > share).count();
         Self { process_of: &group.process_of, counts, processes, lightest, share, extras, above_share }

@@ -3,6 +3,8 @@
 
 use std::collections::{BTreeSet, BinaryHeap};
 
+use common::CollectTree;
+
 use super::{
     group::{Group, Origin},
     loads::Loads,
@@ -26,7 +28,7 @@ pub(super) fn assign(group: &Group, owners: &[usize], replicas: usize) -> Vec<(u
     let mut standbys = Standbys {
         group,
         loads: Loads::new(group, total, owners.iter().copied()),
-        copies: tasks.iter().map(|&task| (task, group.process_of[owners[task]])).collect(),
+        copies: tasks.iter().map(|&task| (task, group.process_of[owners[task]])).collect_tree(),
         of_member: vec![Vec::new(); group.process_of.len()],
     };
     let mut missing = vec![replicas; owners.len()];

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use common::CollectTree;
+
 use super::{InternalTopic, SubtopologyId, TASKS_MAX, TaskId, Topology, list, partitions::PartitionCounts};
 use crate::Topics;
 
@@ -116,7 +118,7 @@ impl Topology {
 
     fn try_configure(&self, topics: &Topics) -> Result<ConfiguredTopology, TopologyStatus> {
         let sources = self.subtopologies.iter().flat_map(|subtopology| &subtopology.source_topics);
-        let missing: BTreeSet<_> = sources.filter(|name| topics.get(name).is_none()).collect();
+        let missing: BTreeSet<_> = sources.filter(|name| topics.get(name).is_none()).collect_tree();
         if !missing.is_empty() {
             let names = list(missing.into_iter().cloned(), ", ", MISSING_LISTED_MAX);
             return Err(TopicProblem::MissingSourceTopics.with(format!("Source topics {names} are missing.")));

@@ -12,6 +12,8 @@ mod validate;
 
 use std::collections::BTreeSet;
 
+use common::CollectTree;
+
 pub use configure::{ConfiguredTopology, SubtopologyTasks, TopicProblem, TopologyStatus};
 pub use task::{SubtopologyId, TaskId, Tasks, by_subtopology, tasks_of};
 pub use validate::InvalidTopology;
@@ -65,12 +67,12 @@ pub struct CopartitionGroup {
 impl Topology {
     /// All topics that the topology names.
     pub fn topics(&self) -> BTreeSet<&str> {
-        self.subtopologies.iter().flat_map(Subtopology::topics).collect()
+        self.subtopologies.iter().flat_map(Subtopology::topics).collect_tree()
     }
 
     /// The topics for which the application commits offsets.
     pub fn source_topics(&self) -> BTreeSet<&str> {
-        self.subtopologies.iter().flat_map(Subtopology::sources).collect()
+        self.subtopologies.iter().flat_map(Subtopology::sources).collect_tree()
     }
 
     /// Whether the topologies are equal, except for the order of their subtopologies.

@@ -5,6 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use common::CollectTree;
+
 use super::{CopartitionGroup, InvalidTopology, Subtopology, TopicProblem, Topology, TopologyStatus, list};
 use crate::{Topics, routing::java_hash};
 
@@ -26,7 +28,7 @@ impl<'a> PartitionCounts<'a> {
         let subtopologies = in_kafkas_order(topology);
         let derived = propagate(&subtopologies, |name| topics.get(name).map(|topic| topic.partitions));
         let mut counts = Self { topics, derived };
-        let fixed = fixed_counts(&subtopologies).map(|(name, _)| counts.actual(name)).collect();
+        let fixed = fixed_counts(&subtopologies).map(|(name, _)| counts.actual(name)).collect_tree();
         for subtopology in subtopologies {
             for group in &subtopology.copartition_groups {
                 counts.copartition(subtopology, group, &fixed)?;
@@ -55,9 +57,9 @@ impl<'a> PartitionCounts<'a> {
     ) -> Result<(), TopologyStatus> {
         let with_count = |name: &'a String| (name.as_str(), self.actual(name));
         let external: Counts<'_> =
-            select(&subtopology.source_topics, &group.source_topics).map(with_count).collect();
+            select(&subtopology.source_topics, &group.source_topics).map(with_count).collect_tree();
         let internal = || select(&subtopology.repartition_source_topics, &group.repartition_source_topics);
-        let repartition: Counts<'_> = internal().map(|topic| with_count(&topic.name)).collect();
+        let repartition: Counts<'_> = internal().map(|topic| with_count(&topic.name)).collect_tree();
         let count = match (external.values().next(), repartition.values().max()) {
             (Some(count), _) if external.values().all(|other| other == count) => *count,
             (Some(_), _) => return Err(unequal(&external)),
@@ -98,14 +100,14 @@ pub(super) fn check_derivable(topology: &Topology) -> Result<(), InvalidTopology
 /// the largest count known so far to each sink that has none. The queue has only these visits, so a
 /// long chain does not take quadratic time.
 fn propagate<'a>(subtopologies: &[&'a Subtopology], external: impl Fn(&str) -> Option<i32>) -> Counts<'a> {
-    let mut counts: Counts<'a> = fixed_counts(subtopologies).collect();
+    let mut counts: Counts<'a> = fixed_counts(subtopologies).collect_tree();
     let mut readers = BTreeMap::<&str, Vec<usize>>::new();
     for (position, subtopology) in subtopologies.iter().enumerate() {
         for topic in &subtopology.repartition_source_topics {
             readers.entry(&topic.name).or_default().push(position);
         }
     }
-    let mut visits: BTreeSet<(usize, usize)> = (0..subtopologies.len()).map(|it| (0, it)).collect();
+    let mut visits: BTreeSet<(usize, usize)> = (0..subtopologies.len()).map(|it| (0, it)).collect_tree();
     let mut finished = BTreeSet::new();
     while let Some((round, position)) = visits.pop_first() {
         let Some(subtopology) = subtopologies.get(position).filter(|_| !finished.contains(&position)) else {

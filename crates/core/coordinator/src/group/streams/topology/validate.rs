@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use common::{TopicName, limits::PARTITIONS_PER_TOPIC_MAX, topic_name::INTERNAL_TOPICS};
+use common::{CollectTree, TopicName, limits::PARTITIONS_PER_TOPIC_MAX, topic_name::INTERNAL_TOPICS};
 use thiserror::Error;
 
 use super::{
@@ -94,7 +94,7 @@ impl Topology {
         }
         let names_that = |is_refused: fn(&&str) -> bool| {
             let topics = self.subtopologies.iter().flat_map(Subtopology::topics);
-            let refused: BTreeSet<&str> = topics.filter(is_refused).collect();
+            let refused: BTreeSet<&str> = topics.filter(is_refused).collect_tree();
             (!refused.is_empty()).then(|| list(refused.into_iter().map(shortened), ",", NAMES_LISTED_MAX))
         };
         if let Some(names) = names_that(|name| INTERNAL_TOPICS.contains(name)) {

@@ -5,6 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use common::CollectTree;
+
 use super::super::{GroupSpec, Topic};
 use crate::assignment::Assignment;
 
@@ -52,7 +54,7 @@ struct TopicAssignment {
 impl TopicAssignment {
     fn keep(topic: &Topic, spec: &GroupSpec<'_>, loads: &mut [usize]) -> Self {
         let mut assignments =
-            Self { by_member: BTreeMap::new(), unassigned: (0..topic.partitions).collect() };
+            Self { by_member: BTreeMap::new(), unassigned: (0..topic.partitions).collect_tree() };
         for reader in &topic.readers {
             let Some(member) = spec.members.get(*reader) else { continue };
             for partition in member.target.of_topic(topic.id) {
@@ -118,7 +120,7 @@ impl TopicAssignment {
 }
 
 fn by_load(members: impl Iterator<Item = usize>, loads: &[usize]) -> BTreeSet<(usize, usize)> {
-    members.filter_map(|member| with_load(member, loads)).collect()
+    members.filter_map(|member| with_load(member, loads)).collect_tree()
 }
 
 fn with_load(member: usize, loads: &[usize]) -> Option<(usize, usize)> {

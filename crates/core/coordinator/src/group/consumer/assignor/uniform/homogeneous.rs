@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use common::TopicId;
+use common::{CollectTree, TopicId};
 
 use super::super::GroupSpec;
 use crate::assignment::Assignment;
@@ -11,7 +11,7 @@ use crate::assignment::Assignment;
 /// below their quota.
 pub(super) fn assign(topics: &[(TopicId, i32)], spec: &GroupSpec<'_>) -> Vec<Assignment> {
     let mut unassigned: BTreeSet<(TopicId, i32)> =
-        topics.iter().flat_map(|(id, count)| (0..*count).map(|partition| (*id, partition))).collect();
+        topics.iter().flat_map(|(id, count)| (0..*count).map(|partition| (*id, partition))).collect_tree();
     let quota = unassigned.len() / spec.members.len();
     // The number of members that get one partition more than the quota.
     let mut larger = unassigned.len() % spec.members.len();
