@@ -2,7 +2,7 @@
 # Compiles the release binary for this machine to target/binaries/OS_ARCH/dmq, and prints its path.
 # The binary for Linux is static, so it runs on every distribution.
 #
-# usage: compile.sh [dist|release]     the Cargo profile; `release` compiles in half the time of the default
+# usage: compile.sh [dist|release]     the Cargo profile; `release` compiles faster, but optimizes only the hot crates
 #
 # Needs rustup (https://rustup.rs) and a C compiler. On Linux: apt-get install build-essential musl-tools
 set -euo pipefail

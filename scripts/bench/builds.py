@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """Compares the throughput of two builds of `dmq` in alternating runs. Needs wrk.
 
+The workloads of jobs and share groups also need `dmq-lab` next to the second binary.
+
 Two clusters of one build can differ by several percent for as long as they run. The script
 therefore starts several pairs of clusters, and computes the error from the differences between them.
 With TMPDIR on a tmpfs, CPU time limits all workloads, so no cost hides behind the disk.
@@ -70,7 +72,8 @@ class Cluster:
     def figure(self, arguments):
         """Returns the first result of a benchmark that needs the whole cluster."""
         services = self.dir / "services.json"
-        report = run(self.client, "bench", *arguments.split(), "--seconds=1", "--services", services, "-o", "json")
+        lab = pathlib.Path(self.client).with_name("dmq-lab")
+        report = run(lab, "bench", *arguments.split(), "--seconds=1", "--services", services, "-o", "json")
         return json.loads(report)["figures"][0]
 
     def wrk(self, method, url, body):

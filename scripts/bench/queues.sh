@@ -12,7 +12,7 @@
 #              beanstalkd and Redis streams (one copy)
 #     delayed  1,000,000 delayed jobs in 10 minutes, with a failover in the middle. Runs once
 #
-# DMQ  path of an existing binary; without it, the script builds one
+# DMQ  path of an existing binary, next to `dmq-lab`; without it, the script builds both
 #
 # Each result is printed immediately. The comparison follows at the end, also after an interruption
 # or a failure. The results remain in target/bench-queues/.
@@ -40,8 +40,8 @@ done
 out=$PWD/target/bench-queues
 mkdir -p "$out/load"
 rm -f "$out/results.jsonl" "$out/client.log"
-[ -n "${DMQ:-}" ] || cargo build --quiet --release
-dmq=${DMQ:-target/release/dmq}
+[ -n "${DMQ:-}" ] || cargo xtask build
+lab=$(dirname "${DMQ:-target/release/dmq}")/dmq-lab
 . scripts/bench/lib.sh
 trap '[ ! -s "$out/results.jsonl" ] || python3 scripts/bench/compare.py "$out/results.jsonl"' EXIT
 
@@ -53,7 +53,7 @@ add() {
     sed "s/^{/{\"system\": \"$1\", \"way\": \"fsync\", \"run\": $run, \"figure\": \"$2\", /" | tee -a "$out/results.jsonl"
 }
 
-# figures EXPRESSION: evaluates a Python expression over `report`, the JSON output of `dmq bench`.
+# figures EXPRESSION: evaluates a Python expression over `report`, the JSON output of `dmq-lab`.
 figures() { python3 -c "import json, sys; report = json.load(sys.stdin); print(json.dumps($1))"; }
 
 # measure_jobs SYSTEM SUFFIX: many clients with 100 jobs in each request, and one with a single job.
@@ -76,7 +76,7 @@ PY
 # measure_delayed_jobs: with a temporary cluster, so that a broker can be killed.
 measure_delayed_jobs() {
     run=1
-    "$dmq" bench jobs --ephemeral --parts delayed --delayed "$delayed" --seconds "$delayed_seconds" --failover -o json \
+    "$lab" bench jobs --ephemeral --parts delayed --delayed "$delayed" --seconds "$delayed_seconds" --failover -o json \
         2>>"$out/client.log" |
         figures '{"p99Ms": report["figures"][0]["p99Ms"], **report["figures"][0]["counts"]}' | add dmq delayed
 }

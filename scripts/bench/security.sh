@@ -26,7 +26,7 @@
 # Each result is printed immediately. The medians and the goals follow at the end, also after an
 # interruption or a failure. The results remain in target/bench-security/.
 #
-# Needs cargo, python3 and curl.
+# Needs cargo, python3, curl, and `dmq-lab` next to DMQ.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
@@ -39,7 +39,7 @@ while getopts q option; do
 done
 shift $((OPTIND - 1))
 runs=${RUNS:-${defaults[0]}} records=${RECORDS:-${defaults[1]}} clients=${CLIENTS:-${defaults[2]}}
-[ -n "${DMQ:-}" ] || cargo build --quiet --release
+[ -n "${DMQ:-}" ] || cargo xtask build
 client=$(realpath "${DMQ:-target/release/dmq}")
 old=${1:+$(realpath "$1")}
 
@@ -63,7 +63,11 @@ print(*sys.argv[1:4], value, sep="\t")' "$system" "$mode" "$1" "$2" | tee -a "$r
 }
 
 # bench BENCHMARK ARGUMENT...: runs a benchmark of the current cluster with the options of $mode.
-bench() { "$client" bench "$@" --bootstrap "$servers" "${options[@]}" -o json 2>>"$out/client.log"; }
+bench() {
+    local program=$client
+    [ "$1" != logins ] || program=$(dirname "$client")/dmq-lab
+    "$program" bench "$@" --bootstrap "$servers" "${options[@]}" -o json 2>>"$out/client.log"
+}
 
 # measure_records MODE [OPTION...]
 measure_records() {

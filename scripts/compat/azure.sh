@@ -150,10 +150,10 @@ is_cold() {
 
 test_access() {
     local key
-    run "$DMQ" tier check "$records"
+    run "$DMQ" backup check-store "$records"
     is_empty '' >/dev/null || die "the check has left objects"
     key=$(openssl rand -base64 32)
-    refused '403 Forbidden' env "AZURE_STORAGE_ACCOUNT_KEY=$key" "$DMQ" tier check "$records"
+    refused '403 Forbidden' env "AZURE_STORAGE_ACCOUNT_KEY=$key" "$DMQ" backup check-store "$records"
     refused ContainerNotFound "$DMQ" backup list az://missing/prod
     echo "ok: the check passes; a wrong key and a missing container are reported"
 }
@@ -190,7 +190,7 @@ test_backups() {
     run "$DMQ" backup create "$backups" --key-file "$work/key" --full
     before=$(size backups/)
     run "$DMQ" backup create "$backups" --key-file "$work/key" --full
-    run "$DMQ" backup expire "$backups" --keep 0s
+    run "$DMQ" backup expire "$backups" --keep 0s --execute
     [ "$(size backups/)" -lt $((before + 1000000)) ] || die "expired objects remain"
     run "$DMQ" backup restore "$backups" --topic orders --as copy --read-only --key-file "$work/key"
     compare copy

@@ -35,7 +35,7 @@ if [ -z "$url" ]; then
  "services": {"metadata-services": [{"id": 1, "host": "127.0.0.1", "port": $port, "url": "$url", "database": "sqlite:raft.db"}],
               "storage-services": [{"id": 101, "host": "127.0.0.1", "port": 1, "url": "http://127.0.0.1:1", "kafkaPort": 2, "dataDir": "broker-101"}]}}
 JSON
-    "${DMQ:-target/checked/dmq}" metadata-node --id 1 --services "$dir/services.json" --data-dir "$dir" >"$dir/log" 2>&1 &
+    "${DMQ:-target/release/dmq}" metadata-node --id 1 --services "$dir/services.json" --data-dir "$dir" >"$dir/log" 2>&1 &
     node=$!
     finish() {
         code=$?

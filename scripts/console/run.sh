@@ -33,7 +33,7 @@ case ${1:-} in
 *) echo "unknown option '$1'; use --secure or --install" >&2; exit 2 ;;
 esac
 
-[ -n "${DMQ:-}" ] || { cargo xtask build && export DMQ=$PWD/target/checked/dmq; }
+[ -n "${DMQ:-}" ] || { cargo xtask build && export DMQ=$PWD/target/release/dmq; }
 dir=$(mktemp -d)
 failed=1
 finish() {

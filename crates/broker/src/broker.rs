@@ -85,8 +85,7 @@ fn link_error(end: &LinkEnd) -> StartError {
 
 /// Runs a broker until SIGTERM or SIGINT, until the controller fences it, or until it fails.
 ///
-/// The future is boxed, so that the broker is compiled in this crate rather than in the binary
-/// crate.
+/// The future is boxed, so that the broker is compiled only in this crate.
 pub fn run(options: Options) -> BoxFuture<'static, Result<(), StartError>> {
     Box::pin(run_broker(options))
 }
@@ -122,8 +121,8 @@ pub struct Broker {
 impl Broker {
     /// Starts all components. When this returns, the REST API is serving and the broker is
     /// searching for the controller.
-    pub async fn start(settings: Settings, tasks: &Tasks) -> Result<Self, StartError> {
-        Self::start_with_services(settings, tasks).await.map(|(broker, _)| broker)
+    pub fn start(settings: Settings, tasks: &Tasks) -> BoxFuture<'_, Result<Self, StartError>> {
+        Box::pin(async { Ok(Self::start_with_services(settings, tasks).await?.0) })
     }
 
     /// Like [`Self::start`], and also returns the services that handle requests.

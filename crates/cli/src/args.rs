@@ -1,11 +1,14 @@
 //! The command line: all commands, and how each is run.
 
+mod help;
+
 use std::process::ExitCode;
 
 use access::Permission;
 use clap::{ArgMatches, Args, FromArgMatches, Parser, Subcommand};
 use runtime::telemetry::LogOptions;
 
+use self::help::GroupedHelp as _;
 use crate::{
     commands::{
         acl::{AclCommand, RuleArgs},
@@ -37,10 +40,9 @@ use crate::{
         quota::QuotaCommand,
         raft::RaftCommand,
         role::RoleCommand,
-        schema::SchemaArgs,
+        schema::SchemaCommand,
         shared::similar_names::add_suggestion,
         standalone::StandaloneCommand,
-        tier::TierCommand,
         top::TopCommand,
         topic::TopicCommand,
         transaction::TransactionCommand,
@@ -55,13 +57,9 @@ use crate::{
 /// Worker threads of commands that talk to a cluster.
 const WORKER_THREADS: usize = 2;
 
-/// A summary for the help text. [`crate::exit`] has the details.
-const EXIT_CODES: &str = "Exit codes: 0 success; 1 refused or failed; 2 invalid usage; 3 a server refused to start; \
-                          4 no response; 5 the write may or may not have taken effect; 6 the verdict is FAIL";
-
 /// DistributedMQ: a Kafka-compatible message broker with a readable control plane.
 #[derive(Debug, Parser)]
-#[command(name = "dmq", version = version_text(), after_help = EXIT_CODES)]
+#[command(name = "dmq", version = version_text(), group_commands())]
 pub(crate) struct CommandLine {
     #[command(flatten)]
     connection: ConnectionArgs,
@@ -71,7 +69,9 @@ pub(crate) struct CommandLine {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Start a whole cluster on this machine; Ctrl-C or `dmq down` stops it
+    /// Start a whole cluster on this machine
+    ///
+    /// Ctrl-C or `dmq down` stops it.
     ///
     /// Without a services.json in the working directory, the cluster consists of 3 metadata nodes
     /// and 3 brokers, or as many as in the previous run. `--port-offset 100` runs it next to
@@ -80,17 +80,17 @@ enum Command {
     /// To choose ports or other settings, list the processes in services.json. For an example, see
     /// data/services.running.json while the cluster is running.
     Up(UpCommand),
-    /// Stop the cluster that `dmq up` runs in this directory; the data is kept
+    /// Stop the cluster of `dmq up` in this directory; keep its data
     ///
     /// Waits until all processes have exited. The exit code is also 0 if no cluster is running.
     /// `--context NAME` selects a named cluster that `dmq up` runs on this machine.
     Down(DownCommand),
-    /// Show the log lines of brokers and metadata nodes, merged by time
+    /// Show the logs of brokers and metadata nodes, merged by time
     ///
     /// In the directory of `dmq up`, this reads the log files, also after the cluster has stopped.
     /// For another cluster, it requests the last 10,000 lines that each process keeps in memory.
     Logs(LogsCommand),
-    /// Run a temporary cluster for an application's tests: `dmq dev -- pytest`
+    /// Run a temporary cluster for tests: `dmq dev -- pytest`
     ///
     /// The cluster has one broker and free ports, and its data is deleted at the end. The command
     /// gets the addresses in `DMQ_BOOTSTRAP`, `KAFKA_BOOTSTRAP_SERVERS`, `DMQ_REST_URL`,
@@ -103,41 +103,41 @@ enum Command {
     ///
     /// The KAFKA_* variables of the image apache/kafka configure it. By default, it accepts Kafka
     /// clients on port 9092 of all addresses, without TLS or logins.
+    #[command(hide = true)]
     Standalone(StandaloneCommand),
     /// Serve the web console of a cluster; `dmq up` includes it
     Console(ConsoleCommand),
-    /// Show a live view of the cluster's throughput, lag and problems
+    /// Show a live view of throughput, lag and problems
     Top(TopCommand),
-    /// Diagnose problems with the cluster and with connections from this machine
+    /// Diagnose problems with the cluster and the connections to it
     ///
     /// The exit code is 1 if an error is found.
     Doctor,
     /// Check whether brokers or metadata nodes are ready; needs no login
     ///
     /// The exit code is 0 if all are ready, 4 if one does not respond, and otherwise 1.
+    #[command(hide = true)]
     Health(HealthCommand),
     /// Show the cluster's state and settings
     #[command(subcommand)]
     Cluster(ClusterCommand),
-    /// Create, list, describe, change and delete topics; move replicas
+    /// Create, inspect, change and delete topics; move replicas
     #[command(subcommand)]
     Topic(TopicCommand),
     /// Register, compare and check Avro, Protobuf and JSON schemas
-    Schema(SchemaArgs),
+    #[command(subcommand)]
+    Schema(SchemaCommand),
     /// Create, verify, restore and expire backups
     #[command(subcommand)]
     Backup(BackupCommand),
-    /// Mirror another cluster's topics and groups, and migrate its clients to this cluster
+    /// Mirror another cluster, and migrate its clients to this one
     #[command(subcommand)]
     Mirror(MirrorCommand),
-    /// Check an object store before you use it for tiered storage or backups
-    #[command(subcommand)]
-    Tier(TierCommand),
-    /// List, describe, reset and delete groups, and handle their dead letters
+    /// Inspect, reset and delete groups; handle their dead letters
     #[command(subcommand)]
     Group(GroupCommand),
     /// List, describe and abort transactions
-    #[command(subcommand)]
+    #[command(subcommand, alias = "txn")]
     Transaction(TransactionCommand),
     /// Enqueue, inspect, cancel and schedule jobs
     #[command(subcommand)]
@@ -149,22 +149,22 @@ enum Command {
     Produce(ProduceCommand),
     /// Read the records of one or more topics
     Consume(ConsumeCommand),
-    /// Print the connection settings for an application: Java, librdkafka or environment variables
+    /// Print the connection settings for an application
     ///
     /// The settings are those with which this command would connect. With --user, they contain a
     /// placeholder for the password.
     ClientConfig(ClientConfigCommand),
-    /// Run a broker (`dmq broker --id 101`), or list and configure brokers
+    /// Run a broker (`dmq broker --id 101`), or manage brokers
     Broker(BrokerArgs),
     /// Run a metadata node (controller)
     MetadataNode(MetadataNodeCommand),
-    /// Check whether a broker or a metadata node can be stopped, or profile it
+    /// Check whether a process can be stopped, or profile it
     #[command(subcommand)]
     Node(NodeCommand),
     /// Inspect the Raft quorum and change its members
     #[command(subcommand)]
     Raft(RaftCommand),
-    /// Show the metadata and its history, or recover it after a disaster
+    /// Show the metadata and its history, or recover it
     #[command(subcommand)]
     Metadata(MetadataCommand),
     /// Create, list and delete users
@@ -176,7 +176,7 @@ enum Command {
     /// Assign roles to users
     #[command(subcommand)]
     Role(RoleCommand),
-    /// Grant permissions to a user: `dmq allow alice produce orders`
+    /// Grant permissions: `dmq allow alice produce orders`
     Allow(RuleArgs),
     /// Deny permissions to a user, even if another rule allows them
     Deny(RuleArgs),
@@ -185,14 +185,14 @@ enum Command {
     Acl(AclCommand),
     /// Show logins, refused requests and changes
     Audit(AuditArgs),
-    /// Limit throughput and request rates by user, client id or address
+    /// Limit throughput and request rates of users and clients
     #[command(subcommand)]
     Quota(QuotaCommand),
     /// Create TLS certificates for a cluster
     #[command(subcommand)]
     Cert(CertCommand),
     /// Inspect and verify log files without a broker
-    #[command(subcommand)]
+    #[command(subcommand, hide = true)]
     Log(LogCommand),
     /// Inject failures into a cluster and check its guarantees
     #[command(subcommand)]
@@ -204,10 +204,13 @@ enum Command {
     #[command(subcommand)]
     Context(ContextCommand),
     /// Print a shell completion script
+    #[command(hide = true)]
     Completion(CompletionCommand),
     /// Generate man pages
+    #[command(hide = true)]
     Man(ManCommand),
     /// Show the version of this program
+    #[command(hide = true)]
     Version,
 }
 
@@ -313,7 +316,6 @@ impl Command {
             Self::Schema(command) => Box::pin(command.run(connection)).await,
             Self::Backup(command) => command.run(connection).await,
             Self::Mirror(command) => Box::pin(command.run(connection)).await,
-            Self::Tier(command) => command.run().await,
             Self::Group(command) => command.run(connection).await,
             Self::Transaction(command) => command.run(connection).await,
             Self::Job(command) => command.run(connection).await,

@@ -1,18 +1,9 @@
 //! `dmq`: the single DistributedMQ executable. Results go to standard output, messages to standard
 //! error. Exit codes are in [`exit`].
 
-#[cfg(target_os = "linux")]
-mod allocator;
 mod args;
 mod commands;
-mod connection;
-mod contexts;
-mod denials;
-mod exit;
 mod kafka;
-mod output;
-mod security;
-mod services;
 mod suggestions;
 mod supervision;
 mod watch;
@@ -20,10 +11,11 @@ mod watch;
 use std::process::ExitCode;
 
 use clap::Parser as _;
+use cli_support::{connection, contexts, exit, output, security, services};
 
 fn main() -> ExitCode {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
-    allocator::limit_arenas();
+    allocator::limit_arenas(runtime::budget::memory_limit());
     if supervision::is_supervisor() {
         return supervision::supervise();
     }
@@ -41,3 +33,6 @@ fn main() -> ExitCode {
         }
     }
 }
+
+/// Marks this program's implementations of [`output::Render`] for types of other crates.
+enum Dmq {}

@@ -33,7 +33,7 @@ impl WatchArgs {
     /// # Errors
     /// Returns an error if `fetch` fails. With `--watch`, only if the arguments or the
     /// configuration are invalid.
-    pub(crate) async fn emit<T: Serialize + Render>(
+    pub(crate) async fn emit<Owner, T: Serialize + Render<Owner>>(
         self,
         format: Format,
         mut fetch: impl AsyncFnMut() -> Result<T, Failure>,
@@ -71,7 +71,7 @@ async fn repeat(
 }
 
 /// Formats a result for [`repeat`]. YAML documents in a sequence need separators.
-fn render<T: Serialize + Render>(format: Format, result: &T) -> Result<Vec<u8>, Failure> {
+fn render<Owner, T: Serialize + Render<Owner>>(format: Format, result: &T) -> Result<Vec<u8>, Failure> {
     let mut text = if format == Format::Yaml { b"---\n".to_vec() } else { Vec::new() };
     format.write(result, &mut text)?;
     Ok(text)

@@ -1,11 +1,13 @@
 //! [`FaultPoint`]: rare events that a simulation triggers frequently.
 //!
-//! They are not bugs: production code must handle them. Like a [`Mutant`](crate::Mutant), they
-//! exist only in builds with debug assertions.
+//! They are not bugs: production code must handle them. Like a [`Mutant`], they can be activated
+//! only by the simulator, and packages do not contain them.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use serde::{Deserialize, Serialize};
+
+use crate::Mutant;
 
 /// An active event occurs once in this many calls.
 const CALLS_PER_EVENT: u32 = 4;
@@ -40,7 +42,7 @@ impl FaultPoint {
     /// Whether the event occurs now.
     #[inline]
     pub fn occurs(self) -> bool {
-        cfg!(debug_assertions)
+        Mutant::ARE_COMPILED
             && ACTIVE.load(Ordering::Relaxed) & self.bit() != 0
             && CALLS.fetch_add(1, Ordering::Relaxed).is_multiple_of(CALLS_PER_EVENT)
     }
@@ -55,11 +57,12 @@ mod tests {
     use super::*;
 
     #[test]
+    #[expect(clippy::disallowed_methods, reason = "tests the activation")]
     fn only_active_events_occur() {
         let count = |point: FaultPoint| (0..8).filter(|_| point.occurs()).count();
         assert_eq!(count(FaultPoint::SkipMetadataPush), 0);
         FaultPoint::SkipMetadataPush.activate();
-        let expected = if cfg!(debug_assertions) { 2 } else { 0 };
+        let expected = if Mutant::ARE_COMPILED { 2 } else { 0 };
         assert_eq!(count(FaultPoint::SkipMetadataPush), expected);
         assert_eq!(count(FaultPoint::LoseIsrResponse), 0);
     }

@@ -1,8 +1,8 @@
 //! [`Mutant`]: known bugs that a simulation injects into its cluster to check that they are
 //! detected.
 //!
-//! Only builds with debug assertions can have a mutant. In all others, [`Mutant::is_active`] is a
-//! constant, so the compiler removes the code of the bugs.
+//! Only the simulator calls [`Mutant::activate`]; `clippy.toml` forbids it everywhere else. In
+//! packages, [`Mutant::is_active`] is a constant, so the compiler removes the code of the bugs.
 
 use std::sync::OnceLock;
 
@@ -45,6 +45,10 @@ pub enum Mutant {
 }
 
 impl Mutant {
+    /// Whether this build contains mutants and fault points. The workspace's `Cargo.toml` enables
+    /// debug assertions for this crate in each profile but `dist`.
+    pub const ARE_COMPILED: bool = cfg!(debug_assertions);
+
     pub const ALL: [Self; 15] = [
         Self::RestoreLeader,
         Self::ReadWithoutQuorum,
@@ -71,7 +75,7 @@ impl Mutant {
     /// Whether this process has the bug.
     #[inline]
     pub fn is_active(self) -> bool {
-        cfg!(debug_assertions) && ACTIVE.get() == Some(&self)
+        Self::ARE_COMPILED && ACTIVE.get() == Some(&self)
     }
 }
 
@@ -80,10 +84,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_builds_with_debug_assertions_have_a_mutant() {
+    #[expect(clippy::disallowed_methods, reason = "tests the activation")]
+    fn only_the_activated_mutant_is_active() {
         assert!(Mutant::ALL.iter().all(|mutant| !mutant.is_active()));
         Mutant::RestoreLeader.activate();
-        assert_eq!(Mutant::RestoreLeader.is_active(), cfg!(debug_assertions));
+        assert_eq!(Mutant::RestoreLeader.is_active(), Mutant::ARE_COMPILED);
         assert!(!Mutant::ReadWithoutQuorum.is_active());
     }
 }

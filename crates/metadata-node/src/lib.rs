@@ -8,7 +8,7 @@
 //! - `leadership`: the tasks of the controller: broker sessions, failure detection and pushes.
 //! - `kv`: the key-value store for users: write forwarding, reads with freshness guarantees, and
 //!   expiry.
-//! - `simulation` (only with this feature): runs a node on a simulated host.
+//! - `simulation`: runs a node on a simulated host.
 //! - `audit`: sends the events of this node to the audit log.
 //! - `metrics`: the Prometheus metrics.
 
@@ -22,7 +22,6 @@ mod options;
 mod raft;
 pub mod store;
 
-#[cfg(any(test, feature = "simulation"))]
 pub use node::simulation;
 pub use node::{EmbeddedNode, create_quorum, read_database, read_quorum_id, reset_term, run};
 pub use options::Options;

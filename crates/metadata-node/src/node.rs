@@ -1,12 +1,10 @@
 //! Start, wiring and shutdown of a metadata node.
 
 mod embedded;
-#[cfg(any(test, feature = "simulation"))]
 pub mod simulation;
 
 use std::{
     collections::BTreeMap,
-    future::Future,
     path::{Path, PathBuf},
     sync::Arc,
     time::Duration,
@@ -26,7 +24,7 @@ use uuid::Uuid;
 pub use self::embedded::EmbeddedNode;
 use crate::{
     Options, audit,
-    http::{self, Api},
+    http::{self, Api, ColdRoutes},
     kv::KvService,
     leadership::{Controller, ControllerConfig},
     metrics::Metrics,
@@ -201,14 +199,7 @@ fn with_data_dir(database: DatabaseUrl, data_dir: Option<&Path>) -> DatabaseUrl 
 }
 
 /// Runs the node until it receives SIGTERM or SIGINT, or until its Raft core stops unexpectedly.
-///
-/// The future is boxed, so that the node is compiled in this crate rather than in the calling
-/// binary.
-pub fn run(options: Options) -> BoxFuture<'static, Result<(), StartError>> {
-    Box::pin(run_node(options))
-}
-
-async fn run_node(options: Options) -> Result<(), StartError> {
+pub async fn run(options: Options) -> Result<(), StartError> {
     let config = NodeConfig::load(&options)?;
     let tasks = Tasks::new();
     runtime::shutdown::watch_signals(&tasks)
@@ -245,11 +236,7 @@ async fn run_until_restart(config: NodeConfig, process: &Tasks) -> Result<Admiss
 
 /// Resets the Raft term in a stopped node's database, so that elections are possible again. Use it
 /// after a forged term was stored. All nodes must be stopped.
-pub fn reset_term(options: &Options, term: Option<u64>) -> BoxFuture<'_, Result<TermChange, StartError>> {
-    Box::pin(reset_term_of_stopped_node(options, term))
-}
-
-async fn reset_term_of_stopped_node(options: &Options, term: Option<u64>) -> Result<TermChange, StartError> {
+pub async fn reset_term(options: &Options, term: Option<u64>) -> Result<TermChange, StartError> {
     let config = NodeConfig::load(options)?;
     let database = config.database.expose().to_owned();
     let reset = term_reset::reset_term(database, config.cluster_id, config.node_id, term).await;
@@ -263,59 +250,53 @@ async fn reset_term_of_stopped_node(options: &Options, term: Option<u64>) -> Res
 
 /// Reads the metadata in the database of a stopped node, which need not be in `services.json` any
 /// more.
-pub fn read_database(
+pub async fn read_database(
     services: PathBuf,
     id: NodeId,
     database: String,
-) -> BoxFuture<'static, Result<StoredMetadata, StartError>> {
-    Box::pin(async move {
-        let invalid = |text: String| StartError::Configuration(text);
-        let config = runtime::services_json::load(&services).map_err(|error| invalid(error.to_string()))?;
-        let database = DatabaseUrl::parse(&database).map_err(|error| invalid(error.to_string()))?;
-        let database = database.expand(|name| std::env::var(name).ok());
-        let database = database.map_err(|error| invalid(error.to_string()))?.expose().to_owned();
-        store::check_encryption(&database, config.security.mode)?;
-        Ok(recovery::read(database, config.cluster_id, id).await?)
-    })
+) -> Result<StoredMetadata, StartError> {
+    let invalid = |text: String| StartError::Configuration(text);
+    let config = runtime::services_json::load(&services).map_err(|error| invalid(error.to_string()))?;
+    let database = DatabaseUrl::parse(&database).map_err(|error| invalid(error.to_string()))?;
+    let database = database.expand(|name| std::env::var(name).ok());
+    let database = database.map_err(|error| invalid(error.to_string()))?.expose().to_owned();
+    store::check_encryption(&database, config.security.mode)?;
+    Ok(recovery::read(database, config.cluster_id, id).await?)
 }
 
 /// Reads the quorum id in the database of a stopped node. `None` if no broker has registered, or if
 /// the node has never used this database.
-pub fn read_quorum_id(
+pub async fn read_quorum_id(
     database: String,
     cluster_id: ClusterId,
     id: NodeId,
-) -> BoxFuture<'static, Result<Option<QuorumId>, StartError>> {
-    Box::pin(async move {
-        match recovery::read(database, cluster_id, id).await {
-            Err(recovery::RecoveryError::Open(store::OpenError::Missing { .. })) => Ok(None),
-            stored => Ok(stored?.state.quorum_id()),
-        }
-    })
+) -> Result<Option<QuorumId>, StartError> {
+    match recovery::read(database, cluster_id, id).await {
+        Err(recovery::RecoveryError::Open(store::OpenError::Missing { .. })) => Ok(None),
+        stored => Ok(stored?.state.quorum_id()),
+    }
 }
 
 /// Initializes the database for the first node of a new quorum, after the previous quorum lost most
 /// of its nodes. `known_term` is the highest term known from the previous quorum. `keys` is empty
 /// if none of its databases survived.
-pub fn create_quorum(
+pub async fn create_quorum(
     options: &Options,
     state: State,
     keys: KeyValueStore,
     known_term: u64,
-) -> BoxFuture<'_, Result<(), StartError>> {
-    Box::pin(async move {
-        let config = NodeConfig::load(options)?;
-        if config.cluster_id != *state.cluster_id() {
-            return Err(StartError::Configuration(format!(
-                "the metadata belongs to cluster `{}`, but services.json specifies `{}`",
-                state.cluster_id(),
-                config.cluster_id
-            )));
-        }
-        let url = config.founders.get(&config.node_id).cloned().unwrap_or_default();
-        let database = config.database.expose().to_owned();
-        Ok(recovery::create(database, config.node_id, url, state, keys, known_term).await?)
-    })
+) -> Result<(), StartError> {
+    let config = NodeConfig::load(options)?;
+    if config.cluster_id != *state.cluster_id() {
+        return Err(StartError::Configuration(format!(
+            "the metadata belongs to cluster `{}`, but services.json specifies `{}`",
+            state.cluster_id(),
+            config.cluster_id
+        )));
+    }
+    let url = config.founders.get(&config.node_id).cloned().unwrap_or_default();
+    let database = config.database.expose().to_owned();
+    Ok(recovery::create(database, config.node_id, url, state, keys, known_term).await?)
 }
 
 /// Starts the node. If the disk is full, it waits for space, because a supervisor might not restart
@@ -323,7 +304,7 @@ pub fn create_quorum(
 async fn start_when_disk_has_space(config: NodeConfig, tasks: &Tasks) -> Result<Node, StartError> {
     let mut is_logged = false;
     loop {
-        match Node::start(config.clone(), Store::open, tasks).await {
+        match Node::start(config.clone(), Box::new(Store::open), tasks).await {
             Err(StartError::DiskFull(reason)) if !tasks.shutdown().is_requested() => {
                 if !std::mem::replace(&mut is_logged, true) {
                     tracing::error!(
@@ -342,6 +323,11 @@ async fn start_when_disk_has_space(config: NodeConfig, tasks: &Tasks) -> Result<
     }
 }
 
+type OpeningStore = BoxFuture<'static, Result<(Store, StoreWriter, OpenedDatabase), OpenError>>;
+
+/// Opens an SQL database, or that of a simulation.
+type OpenStore = Box<dyn FnOnce(StoreConfig, Arc<dyn StoreObserver>) -> OpeningStore + Send>;
+
 /// A running node.
 struct Node {
     consensus: Consensus,
@@ -350,79 +336,74 @@ struct Node {
 impl Node {
     /// Opens the port and the database, and starts all tasks. The node participates in the quorum
     /// only after [`Self::serve`] has been called.
-    async fn start<F>(
-        config: NodeConfig,
-        open_store: impl FnOnce(StoreConfig, Arc<dyn StoreObserver>) -> F,
-        tasks: &Tasks,
-    ) -> Result<Self, StartError>
-    where
-        F: Future<Output = Result<(Store, StoreWriter, OpenedDatabase), OpenError>>,
-    {
+    async fn start(config: NodeConfig, open_store: OpenStore, tasks: &Tasks) -> Result<Self, StartError> {
         let listener = runtime::listen::bind(&config.host, config.port).await?;
-        Self::start_on(listener, config, open_store, tasks).await
+        Self::start_on(listener, config, open_store, ColdRoutes::new(), tasks).await
     }
 
-    /// Like [`Self::start`], with a port that is already open.
-    async fn start_on<F>(
+    /// Like [`Self::start`], with a port that is already open. The future is boxed, so that Raft is
+    /// compiled in this crate, with optimization.
+    fn start_on(
         listener: Listener,
         config: NodeConfig,
-        open_store: impl FnOnce(StoreConfig, Arc<dyn StoreObserver>) -> F,
+        open_store: OpenStore,
+        cold_routes: ColdRoutes,
         tasks: &Tasks,
-    ) -> Result<Self, StartError>
-    where
-        F: Future<Output = Result<(Store, StoreWriter, OpenedDatabase), OpenError>>,
-    {
-        let started = Instant::now();
-        let metrics = Arc::new(Metrics::default());
-        let database = config.database.expose();
-        let store_config = StoreConfig::new(database, config.cluster_id.clone(), config.node_id);
-        let observer: Arc<dyn StoreObserver> = metrics.store.clone();
-        let (store, writer, opened) = open_store(store_config, observer).await?;
-        start_writer(&store, writer, tasks);
-        let consensus_config = ConsensusConfig {
-            cluster_id: config.cluster_id.clone(),
-            node_id: config.node_id,
-            founders: config.founders.clone(),
-            timings: config.timings,
-        };
-        let consensus = Consensus::start(consensus_config, store.clone(), &opened, tasks).await?;
-        let controller_config = ControllerConfig {
-            session_timeout: config.session_timeout,
-            leader_rebalance: config.leader_rebalance,
-            leader_return_delay: config.leader_return_delay,
-            configured_brokers: config.brokers.clone(),
-            replication_factor_cap: config.replication_factor_cap,
-        };
-        let controller = Controller::start(consensus.clone(), Arc::clone(&metrics), controller_config, tasks);
-        let livez = Livez {
-            alive: true,
-            role: ProcessRole::MetadataNode,
-            id: config.node_id.0,
-            incarnation_id: IncarnationId(Uuid::new_v4()),
-            public_key: None,
-            max_feature_level: Some(FEATURE_LEVEL_MAX),
-        };
-        let authorizer = http::authorizer(&config.security, &consensus)?;
-        authorizer.start(tasks);
-        audit::start(&config.security, &consensus, &authorizer, tasks);
-        let kv = KvService::start(consensus.clone(), tasks);
-        let api = Api::new(consensus.clone(), store, controller, kv, metrics, authorizer, tasks);
-        let (server, mut pools) = (http_server(&consensus), PoolCollector::default());
-        server.report_pools(&mut pools);
-        api.report_pools(pools);
-        let routes = http::router(api).merge(http_server::livez(tasks, livez));
-        server.serve(tasks, listener, routes, config.known_hosts);
-        tracing::info!(
-            event = "node.started",
-            node = %config.node_id,
-            cluster_id = %config.cluster_id,
-            host = %config.host,
-            port = config.port,
-            storage = opened.backend.name(),
-            elapsed_ms = clock::as_ms(started.elapsed()),
-            "the metadata node is listening"
-        );
-        Ok(Self { consensus })
+    ) -> BoxFuture<'_, Result<Self, StartError>> {
+        Box::pin(async move {
+            let started = Instant::now();
+            let metrics = Arc::new(Metrics::default());
+            let database = config.database.expose();
+            let store_config = StoreConfig::new(database, config.cluster_id.clone(), config.node_id);
+            let observer: Arc<dyn StoreObserver> = metrics.store.clone();
+            let (store, writer, opened) = open_store(store_config, observer).await?;
+            start_writer(&store, writer, tasks);
+            let consensus_config = ConsensusConfig {
+                cluster_id: config.cluster_id.clone(),
+                node_id: config.node_id,
+                founders: config.founders.clone(),
+                timings: config.timings,
+            };
+            let consensus = Consensus::start(consensus_config, store.clone(), &opened, tasks).await?;
+            let controller_config = ControllerConfig {
+                session_timeout: config.session_timeout,
+                leader_rebalance: config.leader_rebalance,
+                leader_return_delay: config.leader_return_delay,
+                configured_brokers: config.brokers.clone(),
+                replication_factor_cap: config.replication_factor_cap,
+            };
+            let controller =
+                Controller::start(consensus.clone(), Arc::clone(&metrics), controller_config, tasks);
+            let livez = Livez {
+                alive: true,
+                role: ProcessRole::MetadataNode,
+                id: config.node_id.0,
+                incarnation_id: IncarnationId(Uuid::new_v4()),
+                public_key: None,
+                max_feature_level: Some(FEATURE_LEVEL_MAX),
+            };
+            let authorizer = http::authorizer(&config.security, &consensus)?;
+            authorizer.start(tasks);
+            audit::start(&config.security, &consensus, &authorizer, tasks);
+            let kv = KvService::start(consensus.clone(), tasks);
+            let api = Api::new(consensus.clone(), store, controller, kv, metrics, authorizer, tasks);
+            let (server, mut pools) = (http_server(&consensus), PoolCollector::default());
+            server.report_pools(&mut pools);
+            api.report_pools(pools);
+            let routes = http::router(api, cold_routes).merge(http_server::livez(tasks, livez));
+            server.serve(tasks, listener, routes, config.known_hosts);
+            tracing::info!(
+                event = "node.started",
+                node = %config.node_id,
+                cluster_id = %config.cluster_id,
+                host = %config.host,
+                port = config.port,
+                storage = opened.backend.name(),
+                elapsed_ms = clock::as_ms(started.elapsed()),
+                "the metadata node is listening"
+            );
+            Ok(Self { consensus })
+        })
     }
 
     /// Participates in the quorum until a shutdown is requested. Then transfers leadership and ends

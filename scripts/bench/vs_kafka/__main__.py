@@ -86,7 +86,7 @@ def main():
         return publish(report.Results([json.loads(line) for line in lines]), options)
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     if "DMQ" not in os.environ:
-        run("cargo", "build", "--quiet", "--release")
+        run("cargo", "xtask", "build")
     run("go", "build", "-C", SCRIPTS / "kafka-load", "-o", LOAD)
     runs, failures = [], []
     with contextlib.ExitStack() as stack:

@@ -135,6 +135,10 @@ def dmq_bench(*arguments):
     return json.loads(run(DMQ, "bench", *arguments, "-o", "json"))
 
 
+def lab_bench(*arguments):
+    return json.loads(run(DMQ.with_name("dmq-lab"), "bench", *arguments, "-o", "json"))
+
+
 def flatten(report):
     fields = ("perSecond", "p50Ms", "p99Ms", "refused")
     return {f"{one['name']}: {field}": one[field] for one in report["figures"] for field in fields if one.get(field)}
@@ -142,12 +146,12 @@ def flatten(report):
 
 def coordinator(cluster, seconds, arguments):
     window = Window(cluster.pids())
-    report = dmq_bench(*arguments.split(), "--seconds", seconds, "--bootstrap", cluster.bootstrap)
+    report = lab_bench(*arguments.split(), "--seconds", seconds, "--bootstrap", cluster.bootstrap)
     return window.close() | flatten(report)
 
 
 def failover(cluster, seconds, arguments):
-    return flatten(dmq_bench(*arguments.split(), "--within", 3 * seconds, *cluster.failover_options()))
+    return flatten(lab_bench(*arguments.split(), "--within", 3 * seconds, *cluster.failover_options()))
 
 
 def write_and_read(cluster, seconds, tls):

@@ -63,7 +63,7 @@ done
 [ "$mode" != --install ] || exit 0
 passed=0 failed=0
 if [ -z "${BOOTSTRAP:-}" ]; then
-    [ -n "${DMQ:-}" ] || { cargo xtask build && export DMQ=target/checked/dmq; }
+    [ -n "${DMQ:-}" ] || { cargo xtask build && export DMQ=target/release/dmq; }
     dir=$(mktemp -d)
     # Groups start at once instead of waiting for more members, and members heartbeat more often.
     export DMQ_SET=${DMQ_SET:-group.initial.rebalance.delay.ms=0,group.consumer.heartbeat.interval.ms=200}

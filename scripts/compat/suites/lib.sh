@@ -10,7 +10,7 @@
 #   build        directory for downloaded sources and builds: target/suites/SUITE
 #   out          empty directory for the output of tests and the logs of clusters:
 #                target/suites/SUITE/out
-#   DMQ          path of the binary; without it, the script builds one
+#   DMQ          path of the binary, next to `dmq-lab`; without it, the script builds both
 #
 # With INSTALL_ONLY=1, a script ends as soon as its tests are installed.
 set -euo pipefail
@@ -29,7 +29,7 @@ mkdir -p "$build" "$out"
 failed=''
 if [ -z "${DMQ:-}" ]; then
     cargo xtask build
-    export DMQ=$PWD/target/checked/dmq
+    export DMQ=$PWD/target/release/dmq
 fi
 
 # needs COMMAND...: fails if a command is missing.
@@ -117,7 +117,8 @@ add_user() {
     echo "$2" >"$password"
     "$DMQ" user add "$1" --password-stdin --services "$cluster_dir/services.json" <"$password" >/dev/null
     # Each client of the benchmark repeats a failed login, except for the first one.
-    bench=("$DMQ" bench logins -n 30 --clients 3 --bootstrap "$bootstrap" --services "$cluster_dir/services.json")
+    bench=("$(dirname "$DMQ")/dmq-lab" bench logins -n 30 --clients 3
+        --bootstrap "$bootstrap" --services "$cluster_dir/services.json")
     timeout 30 bash -c 'until "$@"; do :; done' add_user "${bench[@]}" --user "$1" --password-file "$password" \
         >"$out/add-user.log" 2>&1 || fail_with_log "$out/add-user.log"
 }

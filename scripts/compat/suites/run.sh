@@ -32,7 +32,7 @@ done
 [ -z "$list" ] || exec echo "${selected[*]}"
 if [ -z "${DMQ:-}" ]; then
     cargo xtask build
-    export DMQ=$PWD/target/checked/dmq
+    export DMQ=$PWD/target/release/dmq
 fi
 failed=0
 for name in "${selected[@]}"; do

@@ -14,6 +14,71 @@ fn the_command_line_is_valid() {
     CommandLine::command().debug_assert();
 }
 
+/// Returns all commands at all levels, each with its full name, such as `dmq topic create`.
+fn all_commands(root: &Clap) -> Vec<(String, &Clap)> {
+    let below = root.get_subcommands().flat_map(all_commands);
+    let below = below.map(|(name, command)| (format!("{} {name}", root.get_name()), command));
+    below.chain([(root.get_name().to_owned(), root)]).collect()
+}
+
+#[test]
+fn each_visible_command_is_under_exactly_one_heading() {
+    let root = CommandLine::command();
+    let visible = root.get_subcommands().filter(|command| !command.is_hide_set());
+    let mut visible: Vec<&str> = visible.map(Clap::get_name).collect();
+    let mut listed = help::HEADINGS.map(|(_, names)| names).concat();
+    visible.sort_unstable();
+    listed.sort_unstable();
+    assert_eq!(visible, listed);
+    assert!(visible.len() <= 36, "add the new command to an existing noun");
+}
+
+#[test]
+fn the_help_has_one_short_line_for_each_command() {
+    let text = CommandLine::try_parse_from(["dmq", "--help"]).unwrap_err().to_string();
+    let shown: Vec<&str> =
+        text.lines().filter_map(|line| line.strip_prefix("  ")?.split(' ').next()).collect();
+    assert_eq!(shown, help::HEADINGS.map(|(_, names)| names).concat());
+    assert!(text.lines().count() <= 55 && text.lines().all(|line| line.len() <= 80), "{text}");
+}
+
+#[test]
+fn the_short_option_k_is_always_the_key() {
+    for (name, command) in all_commands(&CommandLine::command()) {
+        for arg in command.get_arguments() {
+            let mut shorts = arg.get_all_short_aliases().into_iter().flatten().chain(arg.get_short());
+            assert_eq!(shorts.any(|it| it == 'k'), arg.get_long() == Some("key"), "{name}: {}", arg.get_id());
+        }
+    }
+}
+
+#[test]
+fn only_the_documented_commands_need_a_confirmation() {
+    let mut confirmed = BTreeSet::new();
+    for (name, command) in all_commands(&CommandLine::command()) {
+        let flag = |long: &str| command.get_arguments().find(|arg| arg.get_long() == Some(long));
+        assert!(["yes", "confirm", "no-confirm"].into_iter().all(|it| flag(it).is_none()), "{name}");
+        let has_group = |id: &str| command.get_groups().any(|group| group.get_id() == id);
+        let has_plan = flag("execute").is_some() || flag("dry-run").is_some();
+        assert_eq!(has_plan, has_group("ExecutionArgs") || has_group("DryRunArgs"), "{name}");
+
+        let helps = command.get_arguments().filter_map(Arg::get_help).chain(command.get_about());
+        if helps.map(ToString::to_string).any(|help| help.contains("without `--execute`")) {
+            assert!(has_plan, "{name}");
+            confirmed.insert(name);
+        } else {
+            assert!(!has_group("ExecutionArgs"), "the help of `{name}` must mention `--execute`");
+        }
+    }
+    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/command-line.md");
+    let text = std::fs::read_to_string(page).unwrap();
+    let (_, section) = text.split_once("## Check a plan before you execute it").unwrap();
+    let (list, _) = section.split_once("```").unwrap();
+    let documented = list.split('`').filter(|part| part.starts_with("dmq "));
+    let documented = documented.filter_map(|command| command.split(" --").next());
+    assert_eq!(confirmed, documented.map(str::to_owned).collect::<BTreeSet<_>>());
+}
+
 /// Replaces the placeholders of a format string, so that only values can be invalid.
 fn complete(format: &str) -> String {
     let (command, _comment) = format.split_once("   #").unwrap_or((format, ""));

@@ -29,7 +29,11 @@ use settings::SettingFamily;
 
 use super::{
     mirror::check_source,
-    shared::{configs::complete_setting, time::parse_age},
+    shared::{
+        configs::complete_setting,
+        execution::{DryRunArgs, ExecutionArgs, print_execution},
+        time::parse_age,
+    },
     topic::parse_setting,
     utc,
 };
@@ -85,7 +89,7 @@ pub(crate) enum BackupCommand {
     },
     /// Restore topics with their offsets, and the committed offsets of all groups
     Restore(RestoreArgs),
-    /// Delete old backups; the last complete backup is always kept
+    /// Delete old backups, but never the last complete one; without `--execute`, only show the plan
     Expire {
         #[command(flatten)]
         storage: StorageArgs,
@@ -95,9 +99,16 @@ pub(crate) enum BackupCommand {
         /// Allow the deletion of more than a quarter of the backups
         #[arg(long)]
         force: bool,
-        /// List what would be deleted, and delete nothing
-        #[arg(long)]
-        dry_run: bool,
+        #[command(flatten)]
+        execution: ExecutionArgs,
+    },
+    /// Check whether an object store can be used for backups and tiered storage
+    ///
+    /// Writes, reads, lists and deletes a few objects in a new directory. Does not need a cluster.
+    CheckStore {
+        /// A directory, s3://bucket/path, gs://bucket/path or az://container/path; credentials are
+        /// read from the usual environment variables, such as AWS_ACCESS_KEY_ID
+        url: String,
     },
 }
 
@@ -159,9 +170,8 @@ pub(crate) struct RestoreArgs {
     /// Restore dead letters even if a redrive would write to topics that are not their originals
     #[arg(long)]
     accept_dead_letters: bool,
-    /// Show what would be restored, and any conflicts
-    #[arg(long)]
-    dry_run: bool,
+    #[command(flatten)]
+    execution: DryRunArgs,
 }
 
 impl StorageArgs {
@@ -210,7 +220,7 @@ fn parse_keep(text: &str) -> Result<Duration, String> {
 }
 
 /// Opens object storage with credentials from the environment.
-pub(super) fn open_storage(url: &str) -> Result<ObjectStorage, Failure> {
+fn open_storage(url: &str) -> Result<ObjectStorage, Failure> {
     // `std::env::vars` panics if any variable, even an unrelated one, is not valid UTF-8.
     let variables = std::env::vars_os();
     let options = variables.filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
@@ -277,14 +287,25 @@ impl BackupCommand {
                 Err(Failure::new(Exit::VerdictFail, message))
             }
             Self::Restore(args) => args.run(connection).await,
-            Self::Expire { storage, keep, force, dry_run } => {
+            Self::Expire { storage, keep, force, execution } => {
+                let dry_run = execution.is_dry_run();
                 let (storage, keep_ms, now_ms) = (storage.open()?, clock::as_ms(keep), clock::unix_ms());
                 let expired = if dry_run {
                     plan_expiry(&storage, keep_ms, now_ms).await
                 } else {
                     expire(&storage, keep_ms, now_ms, force).await
                 };
-                connection.output.emit(&ExpiryReport::new(expired.map_err(failure)?, dry_run))
+                connection.output.emit(&ExpiryReport::new(expired.map_err(failure)?, dry_run))?;
+                if dry_run {
+                    print_execution();
+                }
+                Ok(())
+            }
+            Self::CheckStore { url } => {
+                let directory = format!("check-{}", uuid::Uuid::new_v4().simple());
+                open_storage(&url)?.check(&directory).await.map_err(Failure::failed)?;
+                say!("{url} can be used for tiered storage and backups");
+                Ok(())
             }
         }
     }
@@ -315,7 +336,7 @@ impl RestoreArgs {
         say!("backup {} from {time} UTC contains {topics}", manifest.id);
         let plan = RestorePlan::new(&target, &storage, &manifest, &options).await.map_err(failure)?;
         plan.warnings.iter().for_each(|warning| say!("warning: {warning}"));
-        if self.dry_run {
+        if self.execution.is_dry_run() {
             print_space(&target, &plan).await;
             plan.conflicts.iter().for_each(|conflict| say!("conflict: {conflict}"));
             return connection.output.emit(&PlanReport::new(&plan));

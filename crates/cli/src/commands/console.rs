@@ -42,7 +42,7 @@ pub(crate) struct ConsoleCommand {
     #[arg(long, env = "DMQ_ALLOWED_HOSTS", value_name = "NAME", value_delimiter = ',')]
     allowed_hosts: Vec<HostPattern>,
     /// Directory with scripts and styles that replace the built-in ones, for development
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", hide = true)]
     assets: Option<PathBuf>,
     #[command(flatten)]
     log: LogOptions,

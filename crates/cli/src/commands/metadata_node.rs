@@ -26,7 +26,7 @@ impl MetadataNodeCommand {
             return failure.report();
         }
         #[cfg(target_os = "linux")]
-        crate::allocator::enable_mimalloc();
+        allocator::enable_mimalloc();
         let server = metadata_node::run(self.options);
         runtime::executor::run_server(&self.log, WORKER_THREADS, server)
     }

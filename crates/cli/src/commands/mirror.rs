@@ -28,7 +28,7 @@ use tokio::time::sleep;
 
 use super::{
     mirror_schemas::{self, SchemaPlan},
-    shared::{configs::complete_setting, time::parse_timeout},
+    shared::{configs::complete_setting, execution::DryRunArgs, time::parse_timeout},
     topic::parse_setting,
 };
 use crate::{
@@ -114,6 +114,7 @@ impl SourceArgs {
 
 /// The source and the topics of a mirror.
 #[derive(Debug, Args)]
+#[command(mut_arg("dry_run", |flag| flag.requires("from")))]
 pub(crate) struct StartArgs {
     /// Name of the mirror
     name: String,
@@ -149,9 +150,8 @@ pub(crate) struct StartArgs {
     /// Do not run the mirror on a broker; run it with `dmq mirror run` instead
     #[arg(long)]
     external: bool,
-    /// Show what would be copied, and any conflicts
-    #[arg(long, requires = "from")]
-    dry_run: bool,
+    #[command(flatten)]
+    execution: DryRunArgs,
 }
 
 /// The topics to promote.
@@ -176,9 +176,8 @@ pub(crate) struct PromoteArgs {
     /// Promote even if a check fails, for example because the source is lost
     #[arg(long)]
     force: bool,
-    /// Check the conditions without promoting
-    #[arg(long)]
-    dry_run: bool,
+    #[command(flatten)]
+    execution: DryRunArgs,
 }
 
 impl MirrorCommand {
@@ -279,11 +278,11 @@ impl StartArgs {
         plan.conflicts.extend_from_slice(&schemas.conflicts);
         plan.warnings.iter().for_each(|warning| say!("warning: {warning}"));
         plan.conflicts.iter().for_each(|conflict| say!("conflict: {conflict}"));
-        if !self.dry_run && !plan.conflicts.is_empty() {
+        if !self.execution.is_dry_run() && !plan.conflicts.is_empty() {
             return Err(Failure::failed("the mirror was not started"));
         }
-        copy_permissions(&mirror, self.dry_run).await?;
-        if !self.dry_run {
+        copy_permissions(&mirror, self.execution.is_dry_run()).await?;
+        if !self.execution.is_dry_run() {
             schemas.start(create(&mirror)).await?;
             let next = if self.external { "run `dmq mirror run`" } else { "see `dmq mirror status`" };
             say!("created mirror `{}`; {next}", mirror.name);
@@ -324,7 +323,7 @@ impl PromoteArgs {
         if !self.report(checks, connection)? && !self.force {
             return Err(Failure::failed("the schemas are not ready; nothing was changed"));
         }
-        if self.dry_run {
+        if self.execution.is_dry_run() {
             return Ok(());
         }
         let own = schemas.promote(content, self.force).await.map_err(failure)?;
@@ -345,17 +344,17 @@ impl PromoteArgs {
         let mut checks = promotion.check(self.quiet).await;
         // The source is quiet by now, so the schemas of all its records exist.
         if let Some(schemas) = &schemas {
-            checks.extend(Box::pin(schemas.check_before_topics(self.dry_run)).await);
+            checks.extend(Box::pin(schemas.check_before_topics(self.execution.is_dry_run())).await);
         }
         if !self.report(checks, connection)? && !self.force {
             // After an interrupted promotion, no process copies the topics, so they would never
             // become ready unless the promotion is canceled.
-            if !self.dry_run && promotion.cancel().await.map_err(failure)? {
+            if !self.execution.is_dry_run() && promotion.cancel().await.map_err(failure)? {
                 return Err(Failure::failed("the topics are not ready; the mirror copies them again"));
             }
             return Err(Failure::failed("the topics are not ready; nothing was changed"));
         }
-        if self.dry_run {
+        if self.execution.is_dry_run() {
             return Ok(());
         }
         let promoted = promotion.run(self.force).await.map_err(failure)?;

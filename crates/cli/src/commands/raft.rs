@@ -58,6 +58,7 @@ pub(crate) enum RaftCommand {
     /// database. It prints the new term, which must be the same for all nodes; if it is not, run it
     /// again with `--term` set to the highest term printed. Then start the metadata nodes, and
     /// restart the brokers.
+    #[command(hide = true)]
     ResetTerm(ResetTermArgs),
 }
 

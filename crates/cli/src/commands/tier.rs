@@ -1,42 +1,14 @@
-//! `dmq tier`, and the sizes of topics in object storage, as the leaders of their partitions
-//! report them.
+//! The sizes of topics in object storage, as the leaders of their partitions report them.
 
 use std::{collections::BTreeMap, time::Duration};
 
-use clap::Subcommand;
 use common::{BrokerStatus, TopicId};
 use futures_util::future::join_all;
 use http_api::{BrokerInfo, StorageStatus, TopicInfo, paths, storage::TierStatus};
 use metadata_client::{HttpClient, HttpRequest, MetadataClient, api};
 
-use super::backup::open_storage;
-use crate::{exit::Failure, output::say};
-
 /// How long a broker may take to respond.
 const TIMEOUT: Duration = Duration::from_secs(2);
-
-/// Commands for tiered storage.
-#[derive(Debug, Subcommand)]
-pub(crate) enum TierCommand {
-    /// Check whether an object store can be used for tiered storage and backups
-    ///
-    /// Writes, reads, lists and deletes a few objects in a new directory. Does not need a cluster.
-    Check {
-        /// A directory, s3://bucket/path, gs://bucket/path or az://container/path; credentials are
-        /// read from the usual environment variables, such as AWS_ACCESS_KEY_ID
-        url: String,
-    },
-}
-
-impl TierCommand {
-    pub(crate) async fn run(self) -> Result<(), Failure> {
-        let Self::Check { url } = self;
-        let directory = format!("check-{}", uuid::Uuid::new_v4().simple());
-        open_storage(&url)?.check(&directory).await.map_err(Failure::failed)?;
-        say!("{url} can be used for tiered storage and backups");
-        Ok(())
-    }
-}
 
 /// Returns the sizes of the tiered topics among `topics`. Partitions whose leader does not respond
 /// are left out of the totals.

@@ -109,9 +109,7 @@ fn advise_to_write<'a>(topic: &'a str, mut args: Vec<&'a str>, count: Option<&'a
         return Some(format!("use `dmq topic create {topic} --if-not-exists && {}`", produce(&[], &args)?));
     }
     let is_tombstone = take_flag(&mut args, &TOMBSTONE_OPTIONS);
-    // `-k` is the separator in `dmq`, and the key in `rpk`.
-    let has_separator = args.iter().any(|arg| SEPARATOR_OPTIONS.iter().any(|option| arg.starts_with(option)))
-        || option_value(&args, "-k").is_some_and(|text| !text.contains(char::is_alphanumeric));
+    let has_separator = args.iter().any(|arg| SEPARATOR_OPTIONS.iter().any(|option| arg.starts_with(option)));
     if is_tombstone && has_separator {
         return Some(format!("use `{}`", produce(&["--empty-as-null"], &args)?));
     }

@@ -27,7 +27,7 @@ impl Address {
     }
 
     /// The address that a broker advertises; `None` if the host is empty or the port is invalid.
-    pub(crate) fn advertised(host: &str, port: i32) -> Option<Self> {
+    pub fn advertised(host: &str, port: i32) -> Option<Self> {
         let port = u16::try_from(port).ok().filter(|port| *port > 0)?;
         (!host.is_empty()).then(|| Self::new(host, port))
     }

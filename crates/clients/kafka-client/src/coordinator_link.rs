@@ -18,7 +18,7 @@ const MULTIPLE_KEYS: i16 = 4;
 
 /// The group id or transactional id that a coordinator is responsible for.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum CoordinatorKey {
+pub enum CoordinatorKey {
     /// The group with this id.
     Group(String),
     /// The transactional id.
@@ -43,21 +43,21 @@ impl CoordinatorKey {
 
 /// A dedicated connection to a coordinator, opened on demand.
 #[derive(Debug)]
-pub(crate) struct CoordinatorLink {
+pub struct CoordinatorLink {
     cluster: Cluster,
     key: CoordinatorKey,
     connection: SharedConnection<ClusterError>,
 }
 
 impl CoordinatorLink {
-    pub(crate) fn new(cluster: Cluster, key: CoordinatorKey) -> Self {
+    pub fn new(cluster: Cluster, key: CoordinatorKey) -> Self {
         Self { cluster, key, connection: SharedConnection::default() }
     }
 
     /// Sends a request to the coordinator. Does not retry, but after an error the next call looks
     /// up the coordinator again. `broker_wait` is the time that the request allows the broker to
     /// wait. `error_code` extracts the error code of the response.
-    pub(crate) async fn call<R: Request>(
+    pub async fn call<R: Request>(
         &self,
         request: &R,
         version_max: i16,

@@ -11,7 +11,6 @@
 //! | [`TransactionalProducer`] | writes records and group offsets atomically |
 //! | [`Consumer`] | reads assigned partitions |
 //! | [`GroupMember`] | joins a consumer group and reports its assignment |
-//! | [`ShareConsumer`] | reads and acknowledges records of a share group |
 //! | [`OpenTransaction`] | a transaction in a partition, which an administrator can abort |
 //!
 //! Every error says whether the broker may have carried out the request. See `OVERVIEW.md`.
@@ -21,20 +20,19 @@ pub mod admin;
 pub mod cluster;
 pub mod connection;
 pub mod consumer;
-mod coordinator_link;
+pub mod coordinator_link;
 mod delete_records;
 pub mod disk_usage;
 mod epoch_ends;
 pub mod fetch_session;
 mod foreign;
 pub mod group;
-mod member_id;
+pub mod member_id;
 #[cfg(test)]
 mod mock_broker;
 pub mod offsets;
 pub mod producer;
 mod resource_configs;
-pub mod share_group;
 mod single_flight;
 pub mod topic_configs;
 mod transaction_admin;
@@ -58,10 +56,6 @@ pub use offsets::{OffsetSpec, TopicPartition};
 pub use producer::{
     Ack, Acks, Delivery, ProduceError, Producer, ProducerOptions, TransactionError, TransactionFailure,
     TransactionOptions, TransactionalProducer,
-};
-pub use share_group::{
-    AcknowledgeResults, Acknowledgement, AcknowledgementMode, AcquireMode, AcquiredRange, AcquiredRecords,
-    ShareConsumer, ShareConsumerOptions, ShareError, ShareMember,
 };
 pub use topic_configs::{ConfigSource, ConfigValue, TopicConfigs};
 pub use transaction_admin::{ListedTransaction, OpenTransaction, TransactionDescription, TransactionFilter};

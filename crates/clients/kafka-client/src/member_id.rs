@@ -5,7 +5,7 @@ use uuid::Uuid;
 
 /// Returns a random id formatted like Kafka's `Uuid`: 22 base64 characters. Kafka 4.1 rejects other
 /// formats in ShareFetch.
-pub(crate) fn new_member_id() -> String {
+pub fn new_member_id() -> String {
     URL_SAFE_NO_PAD.encode(Uuid::new_v4().as_bytes())
 }
 

@@ -143,7 +143,7 @@ fn impaired(broker: &BrokerInfo, check: &Check) -> Option<Problem> {
         }
         TIER_CHECK => (
             ProblemKind::BrokerImpaired,
-            "dmq tier check URL   # on its machine, with its `remote.storage.url`".to_owned(),
+            "dmq backup check-store URL   # on its machine, with its `remote.storage.url`".to_owned(),
         ),
         disk::CHECK => (
             ProblemKind::DiskFull,

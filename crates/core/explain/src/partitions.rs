@@ -51,7 +51,7 @@ pub(crate) fn refused_writes_of(image: &ClusterImage, topic: &TopicInfo) -> Opti
     // records.
     if in_sync >= 2 && !topic.topic_name.is_internal() {
         problem =
-            problem.with_commands([format!("dmq topic alter {name} -c {MIN_INSYNC_REPLICAS}={in_sync}")]);
+            problem.with_commands([format!("dmq topic config {name} -c {MIN_INSYNC_REPLICAS}={in_sync}")]);
     }
     Some(problem)
 }

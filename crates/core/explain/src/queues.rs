@@ -32,7 +32,7 @@ pub fn explain(queue: &QueueInfo, now_ms: u64) -> GroupExplanation {
 fn find_cause(queue: &QueueInfo) -> (String, Vec<String>) {
     let (name, rates) = (shell_word(&queue.name), queue.last_minute);
     let show =
-        |state: &str, comment: &str| vec![format!("dmq job jobs {name} --state {state}   # {comment}")];
+        |state: &str, comment: &str| vec![format!("dmq job list {name} --state {state}   # {comment}")];
     let work = vec![format!("dmq job work {name} --concurrency 4 -- COMMAND")];
     if queue.paused {
         return (" because it is paused".to_owned(), vec![format!("dmq job queue {name} --paused false")]);

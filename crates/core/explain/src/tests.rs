@@ -172,7 +172,7 @@ fn refused_writes_are_reported_before_their_cause() {
     let refused = &problems[0];
     assert_eq!((refused.kind, refused.value, refused.limit), (ProblemKind::WritesRefused, Some(2), Some(3)));
     let start = "dmq broker --id 103   # on its machine";
-    assert_eq!(refused.next, [start, "dmq topic alter orders -c min.insync.replicas=2"]);
+    assert_eq!(refused.next, [start, "dmq topic config orders -c min.insync.replicas=2"]);
     assert_eq!(problems[2].next, [start]);
 }
 

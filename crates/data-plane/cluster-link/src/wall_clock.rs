@@ -270,7 +270,6 @@ impl WallClock {
     }
 
     /// Confirms the clock as it is now, for tests without controllers.
-    #[cfg(any(test, feature = "testing"))]
     pub fn confirm(&self) {
         self.update(&[clock::timestamp_ms().saturating_sub(self.monotonic_ms())], 1);
         self.update_trust(&mut TrustedTime::new(None), Duration::ZERO);

@@ -27,6 +27,8 @@ use settings::{
 use share_manager::ShareManager;
 
 use super::{
+    api,
+    cost::{DecodedRequest, RequestBody},
     fetch_sessions::FetchSessions,
     followers::FollowerCheck,
     limits::{CONNECTION_BYTES, KafkaLimits},
@@ -77,6 +79,8 @@ pub struct Services {
 #[derive(Debug)]
 pub struct Server {
     pub(super) settings: KafkaSettings,
+    /// A direct call of [`api::decode`] would compile all handlers in this crate.
+    pub(super) decode: fn(RequestBody<'_>) -> DecodedRequest,
     /// Current broker settings.
     pub(super) config: LiveConfig,
     /// The resource limits that the broker was started with.
@@ -119,6 +123,9 @@ fn connection_limits(config: &LiveConfig, possible: usize) -> ConnectionLimits {
 
 impl Server {
     /// Creates a server without connections.
+    ///
+    /// Inline, so that the cold caller compiles the handlers for administration.
+    #[inline]
     pub fn new(settings: KafkaSettings, services: Services, validator: Box<dyn RecordValidator>) -> Self {
         let limits = settings.limits;
         let config = services.partitions.services().config().clone();
@@ -129,6 +136,7 @@ impl Server {
             controller_proof: services.link.controller_proof(),
             followers: FollowerCheck::new(settings.broker_id, Arc::clone(&image), services.link),
             settings,
+            decode: api::decode,
             config,
             limits,
             metrics: KafkaMetrics::new(&image),

@@ -12,11 +12,10 @@ use axum::{
 };
 use http_api::{ErrorCode, Problem, ProcessRole, headers, paths, unknown_path_hint};
 use http_server::{
-    JsonBytesMax, LongReads, ProblemResponse, authorize, has_large_body, is_long_read, limit_reads,
-    method_not_allowed, only_if, path_not_found, reserve_json_bodies, with_document,
+    JsonBytesMax, LongReads, ProblemResponse, RouteTable, authorize, has_large_body, is_long_read,
+    limit_reads, method_not_allowed, only_if, path_not_found, reserve_json_bodies, resource,
 };
 use utoipa::OpenApi;
-use utoipa_axum::{router::OpenApiRouter, routes};
 
 use super::{
     audit, compaction_pause, connections, context::Context, groups, health, holds, jobs, kv, logs,
@@ -50,44 +49,53 @@ const KV_ROUTES: [&str; 8] = [
 struct Description;
 
 /// Creates the router with all routes. `livez` contains the route from `http_server`.
+///
+/// Inline, so that the cold caller compiles the handlers that are listed here.
+#[inline]
 pub fn router(context: Arc<Context>, livez: Router) -> Router {
-    let routes = OpenApiRouter::with_openapi(Description::openapi())
-        .routes(routes!(push::push))
-        .routes(routes!(audit::append))
-        .routes(routes!(status::status))
-        .routes(routes!(status::startup_settings))
-        .routes(routes!(holds::report))
-        .routes(routes!(connections::list))
-        .routes(routes!(recovery::logs))
-        .routes(routes!(recovery::snapshot))
-        .routes(routes!(logs::list))
-        .routes(routes!(would_refuse::list))
-        .routes(routes!(health::readyz))
-        .routes(routes!(health::metrics_text))
-        .routes(routes!(records::read))
-        .routes(routes!(records::trace))
-        .routes(routes!(records::writers))
-        .routes(routes!(records::stream))
-        .routes(routes!(records::produce))
-        .routes(routes!(records::write_transaction))
-        .routes(routes!(records::import))
-        .routes(routes!(marker_hold::post))
-        .routes(routes!(compaction_pause::post))
-        .routes(routes!(groups::list))
-        .routes(routes!(groups::describe, groups::delete))
-        .routes(routes!(groups::reset))
-        .routes(routes!(groups::poll))
-        .routes(routes!(groups::ack))
-        .merge(jobs::routes())
-        .routes(routes!(groups::partitions))
-        .routes(routes!(groups::list_dead))
-        .routes(routes!(groups::redrive))
-        .routes(routes!(groups::list_blocked))
-        .routes(routes!(groups::list_finished))
-        .routes(routes!(groups::list_share_states));
-    let routes = KV_ROUTES
-        .into_iter()
-        .fold(with_document(routes), |routes, path| routes.route(path, any(kv::forward)));
+    let routes = RouteTable::new(Description::openapi).with(jobs::cold_routes()).with(vec![
+        resource!(push::push),
+        resource!(audit::append),
+        resource!(status::status),
+        resource!(status::startup_settings),
+        resource!(holds::report),
+        resource!(connections::list),
+        resource!(recovery::logs),
+        resource!(recovery::snapshot),
+        resource!(logs::list),
+        resource!(would_refuse::list),
+        resource!(health::readyz),
+        resource!(health::metrics_text),
+        resource!(records::trace),
+        resource!(records::writers),
+        resource!(records::write_transaction),
+        resource!(marker_hold::post),
+        resource!(compaction_pause::post),
+        resource!(groups::list),
+        resource!(groups::describe, groups::delete),
+        resource!(groups::reset),
+        resource!(groups::partitions),
+        resource!(groups::list_dead),
+        resource!(groups::redrive),
+        resource!(groups::list_blocked),
+        resource!(groups::list_finished),
+        resource!(groups::list_share_states),
+    ]);
+    with_hot_routes(routes, context, livez)
+}
+
+/// Adds the routes that carry records, jobs, keys and schemas, and the layers of all routes.
+fn with_hot_routes(routes: RouteTable<Arc<Context>>, context: Arc<Context>, livez: Router) -> Router {
+    let routes = routes.with(jobs::hot_routes()).with(vec![
+        resource!(records::read),
+        resource!(records::stream),
+        resource!(records::produce),
+        resource!(records::import),
+        resource!(groups::poll),
+        resource!(groups::ack),
+    ]);
+    let routes =
+        KV_ROUTES.into_iter().fold(routes.into_router(), |routes, path| routes.route(path, any(kv::forward)));
     let routes = schemas::add_routes(routes);
     let requests = context.gateway_metrics.requests.clone();
     let authorizer = Arc::clone(&context.authorizer);

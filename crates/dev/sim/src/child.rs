@@ -129,6 +129,7 @@ fn wait(child: &mut Child, deadline: Option<Instant>, progress: &Path) -> Result
 }
 
 /// Runs the plan read from stdin, and writes the report to a file in `directory`.
+#[expect(clippy::disallowed_methods, reason = "the simulator is not part of `dmq`")]
 pub(crate) fn run_here(runner: Runner, directory: PathBuf) -> Result<(), String> {
     let plan: Plan =
         serde_json::from_reader(io::stdin()).map_err(|error| format!("cannot read the plan: {error}"))?;

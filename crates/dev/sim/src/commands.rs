@@ -32,10 +32,8 @@ const NIGHTLY_SECONDS: u64 = 4 * 60 * 60;
 
 /// Runs the command that the arguments select. A failed run is an error.
 pub(crate) fn run(args: &Args) -> Result<(), String> {
-    if (args.nightly || args.mutants || args.mutant.is_some()) && !cfg!(debug_assertions) {
-        return Err(
-            "known bugs need a build with debug assertions, as `cargo xtask sim` creates it".to_owned()
-        );
+    if (args.nightly || args.mutants || args.mutant.is_some()) && !common::Mutant::ARE_COMPILED {
+        return Err("the profile `dist` has no mutants; use `cargo xtask sim`".to_owned());
     }
     let runner = Runner { mutant: args.mutant, log: args.log };
     if let Some(directory) = &args.child {

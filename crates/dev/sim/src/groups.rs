@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use drill::{CopyWorkload, GroupWorkload, ShareGroupWorkload};
+use lab::{CopyWorkload, GroupWorkload, ShareGroupWorkload};
 use metadata_client::MetadataClient;
 use tokio::time::sleep;
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use drill::JobQueueWorkload;
+use lab::JobQueueWorkload;
 
 use crate::{
     cluster::url,

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use drill::KeyStoreWorkload;
+use lab::KeyStoreWorkload;
 
 use crate::{
     cluster::url,

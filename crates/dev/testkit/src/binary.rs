@@ -1,4 +1,4 @@
-//! Finds the `dmq` program that the tests start.
+//! Finds the programs that the tests start.
 
 use std::{
     env,
@@ -15,11 +15,7 @@ pub fn dmq() -> &'static Path {
     static BINARY: LazyLock<PathBuf> = LazyLock::new(|| {
         let binary = match env::var_os("DMQ") {
             Some(binary) => path::absolute(binary).expect("DMQ is a valid path"),
-            // A test executable is in `target/<profile>/deps`.
-            None => {
-                let test = env::current_exe().expect("the path of the test executable is known");
-                test.ancestors().nth(2).expect("the test is in a target directory").join("dmq")
-            }
+            None => built_program("dmq"),
         };
         assert!(
             binary.is_file(),
@@ -29,4 +25,15 @@ pub fn dmq() -> &'static Path {
         binary
     });
     &BINARY
+}
+
+/// Returns the absolute path of `dmq-lab` in the target directory of this test.
+pub fn dmq_lab() -> PathBuf {
+    built_program("dmq-lab")
+}
+
+fn built_program(name: &str) -> PathBuf {
+    // A test executable is in `target/<profile>/deps`.
+    let test = env::current_exe().expect("the path of the test executable is known");
+    test.ancestors().nth(2).expect("the test is in a target directory").join(name)
 }

@@ -17,7 +17,7 @@ pub mod sql;
 pub mod volume;
 pub mod web_server;
 
-pub use binary::dmq;
+pub use binary::{dmq, dmq_lab};
 pub use cluster::{Cluster, DEADLINE, Storage, eventually, wait_until, within_one_term};
 pub use local_cluster::{
     BrokerTimings, ClusterSpec, Database, Fault, FaultProxy, Leadership, Observer, SkewedClock,

@@ -38,7 +38,7 @@ enum Command {
         #[arg(value_name = "PART")]
         parts: Vec<long::Part>,
     },
-    /// Compile all programs and tests in target/checked.
+    /// Compile all programs and tests in target/release.
     Build,
     /// Run all fuzz targets, or the given ones, on mutated inputs. `-- --help` shows the options.
     Fuzz {
@@ -49,6 +49,12 @@ enum Command {
     /// Simulate clusters with random faults for 100 seconds. `-- --help` shows the options.
     Sim {
         /// Arguments for the simulator: `--seconds N`, `--seed N`, `--shrink`, `--plan FILE`.
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        args: Vec<String>,
+    },
+    /// Run a drill or benchmark that is not part of `dmq`. `-- --help` shows the commands.
+    Lab {
+        /// Arguments for dmq-lab: `drill list`, `drill run soak --ephemeral`, `bench metadata`.
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         args: Vec<String>,
     },
@@ -73,8 +79,9 @@ fn main() -> ExitCode {
         Command::Verify => suite::verify(),
         Command::Long { parts } => long::run(&parts),
         Command::Build => suite::build(),
-        Command::Fuzz { args } => suite::run_program("fuzz", &args),
-        Command::Sim { args } => suite::run_program("sim", &args),
+        Command::Fuzz { args } => suite::run_program("fuzz", "fuzz", &args),
+        Command::Sim { args } => suite::run_program("sim", "sim", &args),
+        Command::Lab { args } => suite::run_program("lab", "dmq-lab", &args),
         Command::Tidy => run_tidy(),
         Command::Site => suite::build_site(),
         Command::KafkaMessages { check } => {

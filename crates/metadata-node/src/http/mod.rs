@@ -72,4 +72,4 @@ pub(crate) mod tests;
 pub(crate) use api::{Api, authorizer};
 #[cfg(test)]
 pub(crate) use router::document;
-pub(crate) use router::router;
+pub(crate) use router::{ColdRoutes, router};

@@ -19,19 +19,12 @@ use common::ClusterId;
 use futures_util::future::BoxFuture;
 use http_api::{ErrorCode, Livez, Problem, ProcessRole, headers, paths, unknown_path_hint};
 use http_server::{
-    JsonBytesMax, LongReads, authorize, has_large_body, is_long_read, limit_reads, method_not_allowed,
-    only_if, path_not_found, with_document,
+    JsonBytesMax, LongReads, RouteTable, authorize, has_large_body, is_long_read, limit_reads,
+    method_not_allowed, only_if, path_not_found, resource,
 };
 use tokio::time::Instant;
 use tower::{Layer, Service};
-use utoipa::{
-    OpenApi,
-    openapi::{ComponentsBuilder, OpenApiBuilder},
-};
-use utoipa_axum::{
-    router::{OpenApiRouter, UtoipaMethodRouter},
-    routes,
-};
+use utoipa::OpenApi;
 
 use super::{
     acls,
@@ -101,9 +94,9 @@ async fn livez() {}
 async fn openapi() {}
 
 /// Creates the router of a metadata node, without `/livez`, which the runtime serves.
-pub(crate) fn router(api: Arc<Api>) -> Router {
+pub(crate) fn router(api: Arc<Api>, cold_routes: ColdRoutes) -> Router {
     let cluster_id = api.consensus.read(|state| state.cluster_id().clone());
-    let router = with_document(table(&api.metrics, cluster_id));
+    let router = table(cold_routes, &api.metrics, cluster_id).into_router();
     let between_nodes = raft_rpc::router(api.consensus.clone(), api.pools.raft_bodies.clone())
         .merge(raft_rpc::kv_router(api.kv.clone(), api.pools.raft_bodies.clone()));
     let large = LargeBodies::of_clients(&api, BODY_BYTES_MAX);
@@ -135,94 +128,100 @@ pub(crate) fn router(api: Arc<Api>) -> Router {
 
 #[cfg(test)]
 pub(crate) fn document() -> utoipa::openapi::OpenApi {
-    table(&Metrics::default(), ClusterId(String::new())).into_openapi()
+    table(ColdRoutes::new(), &Metrics::default(), ClusterId(String::new())).document()
 }
 
-/// The handlers of one path, with their descriptions.
-type Resource = UtoipaMethodRouter<Arc<Api>>;
+type Resource = http_server::Resource<Arc<Api>>;
+
+/// The routes that no steady load depends on, such as those for administration.
+pub(crate) struct ColdRoutes {
+    operations: Vec<Resource>,
+    /// These have no [`RequestGuard`].
+    probes: Vec<Resource>,
+}
+
+impl ColdRoutes {
+    /// Inline, so that the cold crate that starts a node compiles these handlers.
+    #[inline]
+    pub(crate) fn new() -> Self {
+        let operations = vec![
+            resource!(deleted_topics::list),
+            resource!(deleted_topics::restore, deleted_topics::purge),
+            resource!(brokers::register, brokers::list),
+            resource!(brokers::get, brokers::remove),
+            resource!(broker_configs::get_cluster_configs, broker_configs::alter_cluster_configs),
+            resource!(broker_configs::get_broker_configs, broker_configs::alter_broker_configs),
+            resource!(group_configs::list),
+            resource!(group_configs::get, group_configs::alter),
+            resource!(acls::list, acls::alter),
+            resource!(users::list),
+            resource!(users::get, users::remove),
+            resource!(users::set_password),
+            resource!(users::set_credential),
+            resource!(users::delete_credential),
+            resource!(users::create_token),
+            resource!(users::delete_token),
+            resource!(users::add_role, users::remove_role),
+            resource!(quotas::list, quotas::alter),
+            resource!(would_refuse::list),
+            resource!(suspicions::post),
+            resource!(elections::post),
+            resource!(leader_epochs::post),
+            resource!(tiers::post),
+            resource!(snapshot::get),
+            resource!(reassignments::post, reassignments::list),
+            resource!(producer_ids::allocate),
+            resource!(internal_topics::create),
+            resource!(features::get, features::set),
+            resource!(history::get),
+            resource!(diff::get),
+            resource!(logs::get),
+            resource!(raft::status),
+            resource!(raft::log),
+            resource!(raft::events),
+            resource!(raft::terms),
+            resource!(members::list, members::add),
+            resource!(members::remove),
+            resource!(members::replace),
+            resource!(members::transfer),
+            resource!(kv::start_session),
+            resource!(kv::renew_session, kv::end_session),
+            resource!(kv::status),
+            resource!(kv::key_snapshot),
+            resource!(kv::raise_revision),
+        ];
+        Self { operations, probes: vec![resource!(health::readyz), resource!(health::metrics)] }
+    }
+}
 
 /// The table of all routes and their descriptions.
-fn table(metrics: &Metrics, cluster_id: ClusterId) -> OpenApiRouter<Arc<Api>> {
+fn table(cold: ColdRoutes, metrics: &Metrics, cluster_id: ClusterId) -> RouteTable<Arc<Api>> {
+    let mut operations = vec![
+        resource!(controller::get),
+        resource!(cluster::get),
+        resource!(topics::create, topics::list),
+        resource!(topics::get, topics::alter, topics::delete),
+        resource!(topics::leader),
+        resource!(heartbeat::post),
+        resource!(isr::alter),
+        resource!(kv::get, kv::put, kv::add, kv::delete),
+        resource!(kv::list),
+        resource!(kv::batch),
+        resource!(kv::changes),
+        resource!(kv::stream),
+    ];
+    operations.extend(cold.operations);
     let cluster_id = Arc::new(cluster_id);
-    // Adds the guard to all operations of a path. Their metrics are labeled with the path template.
-    let guarded = |(schemas, described, handlers): Resource| {
-        let metrics = metrics.route(described.paths.keys().next().map_or("", String::as_str));
-        let guard = RequestGuard { cluster_id: Arc::clone(&cluster_id), metrics };
-        (schemas, described, handlers.layer(guard))
-    };
-    let table = OpenApiRouter::with_openapi(Document::openapi())
-        .routes(guarded(routes!(controller::get)))
-        .routes(guarded(routes!(cluster::get)))
-        .routes(guarded(routes!(topics::create, topics::list)))
-        .routes(guarded(routes!(topics::get, topics::alter, topics::delete)))
-        .routes(guarded(routes!(topics::leader)))
-        .routes(guarded(routes!(deleted_topics::list)))
-        .routes(guarded(routes!(deleted_topics::restore, deleted_topics::purge)))
-        .routes(guarded(routes!(brokers::register, brokers::list)))
-        .routes(guarded(routes!(brokers::get, brokers::remove)))
-        .routes(guarded(routes!(broker_configs::get_cluster_configs, broker_configs::alter_cluster_configs)))
-        .routes(guarded(routes!(broker_configs::get_broker_configs, broker_configs::alter_broker_configs)))
-        .routes(guarded(routes!(group_configs::list)))
-        .routes(guarded(routes!(group_configs::get, group_configs::alter)))
-        .routes(guarded(routes!(acls::list, acls::alter)))
-        .routes(guarded(routes!(users::list)))
-        .routes(guarded(routes!(users::get, users::remove)))
-        .routes(guarded(routes!(users::set_password)))
-        .routes(guarded(routes!(users::set_credential)))
-        .routes(guarded(routes!(users::delete_credential)))
-        .routes(guarded(routes!(users::create_token)))
-        .routes(guarded(routes!(users::delete_token)))
-        .routes(guarded(routes!(users::add_role, users::remove_role)))
-        .routes(guarded(routes!(quotas::list, quotas::alter)))
-        .routes(guarded(routes!(would_refuse::list)))
-        .routes(guarded(routes!(heartbeat::post)))
-        .routes(guarded(routes!(isr::alter)))
-        .routes(guarded(routes!(suspicions::post)))
-        .routes(guarded(routes!(elections::post)))
-        .routes(guarded(routes!(leader_epochs::post)))
-        .routes(guarded(routes!(tiers::post)))
-        .routes(guarded(routes!(snapshot::get)))
-        .routes(guarded(routes!(reassignments::post, reassignments::list)))
-        .routes(guarded(routes!(producer_ids::allocate)))
-        .routes(guarded(routes!(internal_topics::create)))
-        .routes(guarded(routes!(features::get, features::set)))
-        .routes(guarded(routes!(history::get)))
-        .routes(guarded(routes!(diff::get)))
-        .routes(guarded(routes!(logs::get)))
-        .routes(guarded(routes!(raft::status)))
-        .routes(guarded(routes!(raft::log)))
-        .routes(guarded(routes!(raft::events)))
-        .routes(guarded(routes!(raft::terms)))
-        .routes(guarded(routes!(members::list, members::add)))
-        .routes(guarded(routes!(members::remove)))
-        .routes(guarded(routes!(members::replace)))
-        .routes(guarded(routes!(members::transfer)))
-        .routes(routes!(health::readyz))
-        .routes(routes!(health::metrics));
-    with_keys(table, guarded)
-}
-
-/// Adds the routes of the key-value store.
-fn with_keys(
-    table: OpenApiRouter<Arc<Api>>,
-    guarded: impl Fn(Resource) -> Resource,
-) -> OpenApiRouter<Arc<Api>> {
-    // The OpenAPI document writes the parameter as `{key}`, but the router needs a different
-    // pattern to match keys with slashes.
-    let (schemas, described, handlers) = guarded(routes!(kv::get, kv::put, kv::add, kv::delete));
-    let components = ComponentsBuilder::new().schemas_from_iter(schemas).build();
-    let document = OpenApiBuilder::new().paths(described).components(Some(components)).build();
-    table
-        .merge(OpenApiRouter::with_openapi(document).route(paths::KV_KEY_ROUTE, handlers))
-        .routes(guarded(routes!(kv::list)))
-        .routes(guarded(routes!(kv::batch)))
-        .routes(guarded(routes!(kv::changes)))
-        .routes(guarded(routes!(kv::stream)))
-        .routes(guarded(routes!(kv::start_session)))
-        .routes(guarded(routes!(kv::renew_session, kv::end_session)))
-        .routes(guarded(routes!(kv::status)))
-        .routes(guarded(routes!(kv::key_snapshot)))
-        .routes(guarded(routes!(kv::raise_revision)))
+    for Resource { path, handlers, .. } in &mut operations {
+        let guard = RequestGuard { cluster_id: Arc::clone(&cluster_id), metrics: metrics.route(path) };
+        *handlers = std::mem::take(handlers).layer(guard);
+        // The document and the metrics write the parameter as `{key}`, but the router needs a
+        // different pattern to match keys with slashes.
+        if path == paths::KV_KEY {
+            paths::KV_KEY_ROUTE.clone_into(path);
+        }
+    }
+    RouteTable::new(Document::openapi).with(operations).with(cold.probes)
 }
 
 /// Wraps every operation: it refuses requests that are meant for another cluster (KAFKA-13528) and

@@ -1,12 +1,11 @@
 //! The metadata node of `dmq dev`, which shares a process with the only broker of its cluster.
 
-use futures_util::future::BoxFuture;
 use runtime::{StartError, Tasks};
 use settings::services_json::ClusterConfig;
 use transport::Listener;
 
 use super::{Node, NodeConfig};
-use crate::store::Store;
+use crate::{http::ColdRoutes, store::Store};
 
 /// A metadata node without signal handlers, TLS or options from the environment.
 ///
@@ -18,23 +17,21 @@ pub struct EmbeddedNode {
 
 impl EmbeddedNode {
     /// Starts the first metadata node of `config` on a port that is already open.
-    pub fn start<'a>(
-        config: &'a ClusterConfig,
+    pub async fn start(
+        config: &ClusterConfig,
         listener: Listener,
-        tasks: &'a Tasks,
-    ) -> BoxFuture<'a, Result<Self, StartError>> {
-        Box::pin(async move {
-            let missing = || StartError::Configuration("the cluster has no metadata node".to_owned());
-            let entry = config.metadata_nodes.first().ok_or_else(missing)?;
-            let config = NodeConfig { replication_factor_cap: Some(1), ..NodeConfig::new(config, entry) };
-            let node = Node::start_on(listener, config, Store::open, tasks).await?;
-            Ok(Self { node, tasks: tasks.clone() })
-        })
+        tasks: &Tasks,
+    ) -> Result<Self, StartError> {
+        let missing = || StartError::Configuration("the cluster has no metadata node".to_owned());
+        let entry = config.metadata_nodes.first().ok_or_else(missing)?;
+        let config = NodeConfig { replication_factor_cap: Some(1), ..NodeConfig::new(config, entry) };
+        let node = Node::start_on(listener, config, Box::new(Store::open), ColdRoutes::new(), tasks).await?;
+        Ok(Self { node, tasks: tasks.clone() })
     }
 
     /// Runs the node until the shutdown of its tasks is requested, and ends them.
-    pub fn serve(self) -> BoxFuture<'static, Result<(), StartError>> {
-        Box::pin(async move { self.node.serve(&self.tasks).await.map(drop) })
+    pub async fn serve(self) -> Result<(), StartError> {
+        self.node.serve(&self.tasks).await.map(drop)
     }
 }
 

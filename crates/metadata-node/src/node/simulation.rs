@@ -5,7 +5,7 @@ use futures_util::future::BoxFuture;
 use runtime::{StartError, Tasks};
 use settings::services_json::ClusterConfig;
 
-use super::{Node, NodeConfig, timings};
+use super::{Node, NodeConfig, OpenStore, timings};
 use crate::raft::Consensus;
 
 pub use crate::store::memory::{MemoryDatabase, MemoryFault};
@@ -68,7 +68,8 @@ impl SimulatedNode {
         Box::pin(async move {
             let config = self.config()?;
             let database = self.database;
-            let open = |config, observer| async move { database.open(config, observer).await };
+            let open: OpenStore =
+                Box::new(|config, observer| Box::pin(async move { database.open(config, observer).await }));
             let node = Node::start(config, open, &tasks).await?;
             observe(NodeProbe(node.consensus.clone()));
             node.serve(&tasks).await.map(drop)

@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use common::{ClusterId, FaultPoint, MetadataVersion, NodeId, Revision};
+use common::{ClusterId, CollectTree, FaultPoint, MetadataVersion, NodeId, Revision};
 use http_api::{
     RaftMember,
     raft::{MemberContact, RaftEvent, RaftTerm},
@@ -210,13 +210,13 @@ impl Consensus {
         let metrics = self.inner.raft.metrics();
         let metrics = metrics.borrow_watched();
         let membership = metrics.membership_config.membership();
-        let voters: std::collections::BTreeSet<RaftId> = membership.voter_ids().collect();
+        let voters: std::collections::BTreeSet<RaftId> = membership.voter_ids().collect_tree();
         // During a replacement, the newer generation of a node overwrites the older one.
         let members = membership.nodes().map(|(id, member)| {
             let (node_id, url) = (id.node(), member.url.clone());
             (node_id, RaftMember { node_id, url, voter: voters.contains(id) })
         });
-        let members: Vec<RaftMember> = members.collect::<BTreeMap<_, _>>().into_values().collect();
+        let members: Vec<RaftMember> = members.collect_tree::<BTreeMap<_, _>>().into_values().collect();
         let role = match metrics.state {
             openraft::ServerState::Leader => Role::Leader,
             openraft::ServerState::Candidate => Role::Candidate,
@@ -239,7 +239,7 @@ impl Consensus {
             purged_index: index(&metrics.purged),
             lost_databases: self.lost_databases(&members),
             members,
-            replication: replication.map(|(id, matched)| (id.node(), index(matched))).collect(),
+            replication: replication.map(|(id, matched)| (id.node(), index(matched))).collect_tree(),
             contacts,
             storage: self.inner.backend.name(),
             problem: self.problem(),
@@ -248,7 +248,6 @@ impl Consensus {
     }
 
     /// Returns the index and the digest of the applied state, to compare nodes.
-    #[cfg(any(test, feature = "simulation"))]
     pub(crate) fn state_digest(&self) -> (u64, u64) {
         self.inner
             .applied
@@ -279,7 +278,7 @@ impl Consensus {
         let contact = |(id, (member, last_caught_up)): (NodeId, (MemberProgress, _))| {
             (id, MemberContact { last_answer: member.answered_ms, last_caught_up })
         };
-        let mut contacts: BTreeMap<_, _> = progress.map(contact).collect();
+        let mut contacts: BTreeMap<_, _> = progress.map(contact).collect_tree();
         if self.leader().is_self {
             let now_ms = clock::unix_ms();
             let own = MemberContact { last_answer: now_ms, last_caught_up: Some(now_ms) };

@@ -15,7 +15,6 @@ pub enum Backend {
     Sqlite,
     /// A database on a Postgres server, or a schema in one, that only this node uses.
     Postgres,
-    #[cfg(any(test, feature = "simulation"))]
     Memory,
 }
 
@@ -25,7 +24,6 @@ impl Backend {
         match self {
             Self::Sqlite => "sqlite",
             Self::Postgres => "postgres",
-            #[cfg(any(test, feature = "simulation"))]
             Self::Memory => "memory",
         }
     }

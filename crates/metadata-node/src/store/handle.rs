@@ -123,24 +123,26 @@ pub(super) struct DatabaseParts<D> {
 impl Store {
     /// Opens, migrates and locks a database. Waits at most [`StoreConfig::connect_timeout`] for the
     /// database to become available.
-    pub async fn open(
+    pub fn open(
         mut config: StoreConfig,
         observer: Arc<dyn StoreObserver>,
-    ) -> Result<(Self, StoreWriter, OpenedDatabase), OpenError> {
-        match DatabaseUrl::parse(&config.database)? {
-            DatabaseUrl::Sqlite(url) => {
-                // Reconnecting does not help with a local file, so the writer waits no matter how
-                // slow the disk is.
-                config.commit_timeout = Duration::MAX;
-                let parts = sqlite::open(&config, &url).await?;
-                Self::start(parts, config, observer).await
+    ) -> BoxFuture<'static, Result<(Self, StoreWriter, OpenedDatabase), OpenError>> {
+        Box::pin(async move {
+            match DatabaseUrl::parse(&config.database)? {
+                DatabaseUrl::Sqlite(url) => {
+                    // Reconnecting does not help with a local file, so the writer waits no matter
+                    // how slow the disk is.
+                    config.commit_timeout = Duration::MAX;
+                    let parts = sqlite::open(&config, &url).await?;
+                    Self::start(parts, config, observer).await
+                }
+                DatabaseUrl::Postgres(connect) => {
+                    let url = redact_url(&config.database);
+                    let parts = postgres::open(&config, *connect, &url).await?;
+                    Self::start(parts, config, observer).await
+                }
             }
-            DatabaseUrl::Postgres(connect) => {
-                let url = redact_url(&config.database);
-                let parts = postgres::open(&config, *connect, &url).await?;
-                Self::start(parts, config, observer).await
-            }
-        }
+        })
     }
 
     /// Starts a store on an open database.

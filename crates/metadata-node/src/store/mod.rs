@@ -18,7 +18,6 @@ mod config;
 mod database;
 mod error;
 mod handle;
-#[cfg(any(test, feature = "simulation"))]
 pub(crate) mod memory;
 mod metrics;
 mod postgres;

@@ -1,7 +1,7 @@
 //! Serves an axum router over HTTP/1.1, in the same way for all processes.
 //!
 //! - [`HttpServer`]: accepts connections within [`HttpLimits`] and closes them at shutdown.
-//! - [`with_document`]: serves the OpenAPI document of the routes.
+//! - [`RouteTable`]: routes with their OpenAPI document.
 //! - [`authorize`]: identifies users and checks their permissions.
 //! - [`limit_reads`]: keeps listings away from the threads that serve connections.
 //! - [`only_if`]: lets most requests bypass a middleware.
@@ -47,13 +47,15 @@ pub use limits::HttpLimits;
 pub use listener::{HttpServer, serve};
 pub use livez::livez;
 pub use long_reads::{LongReads, is_long_read, limit_reads};
-pub use openapi::with_document;
+pub use openapi::{Resource, RouteTable};
 pub use params::{NoQueryParams, PathParams, QueryParams, parse_query};
 pub use peer_name::PeerName;
 pub use quotas::{kv_quota_keys, run_within_quotas};
 pub use refusal::ProblemResponse;
 pub use responses::FrameBytes;
 pub use schema_registry::{RegistryErrorResponse, RegistryTarget};
+#[doc(hidden)]
+pub use utoipa_axum;
 
 #[cfg(test)]
 mod tests;

@@ -56,6 +56,7 @@ const TRAFFIC: [(&str, &str); 16] = [
 ];
 
 /// Whether the server records a request of a user. `path` is the template of the route.
+#[inline]
 pub fn is_audited(method: &str, path: &str) -> bool {
     !(matches!(method, "GET" | "HEAD")
         || TRAFFIC.contains(&(method, path))

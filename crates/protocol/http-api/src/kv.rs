@@ -410,6 +410,7 @@ pub struct KvStreamQuery {
 ///
 /// # Errors
 /// Returns `INVALID_PARAMETER` if the key is invalid.
+#[inline]
 pub fn parse_key(text: &str) -> Result<Key, Problem> {
     Key::new(text).map_err(|error| {
         let problem = Problem::new(ErrorCode::InvalidParameter, error.to_string()).with("parameter", "key");
@@ -424,6 +425,7 @@ pub fn parse_key(text: &str) -> Result<Key, Problem> {
 ///
 /// # Errors
 /// Returns `PAYLOAD_TOO_LARGE` or `INVALID_REQUEST`.
+#[inline]
 pub fn parse_value(json: &RawValue) -> Result<JsonText, Problem> {
     JsonText::new(json.get()).map_err(|error| {
         let code = match error {
@@ -437,6 +439,7 @@ pub fn parse_value(json: &RawValue) -> Result<JsonText, Problem> {
 impl TryFrom<BatchRequest> for KvBatch {
     type Error = Problem;
 
+    #[inline]
     fn try_from(request: BatchRequest) -> Result<Self, Problem> {
         let condition = |it: BatchCondition| {
             // Such a condition would always hold, so a missing fencing token would guard nothing.
@@ -459,6 +462,7 @@ impl TryFrom<BatchRequest> for KvBatch {
 impl TryFrom<BatchOperation> for KvOperation {
     type Error = Problem;
 
+    #[inline]
     fn try_from(operation: BatchOperation) -> Result<Self, Problem> {
         Ok(match operation {
             BatchOperation::Put(put) => Self::Put {

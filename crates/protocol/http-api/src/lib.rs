@@ -7,6 +7,9 @@
 //! JSON names are in camelCase, times are Unix milliseconds, and ids are numbers. An error is a
 //! [`Problem`] with a stable [`ErrorCode`]. The code determines the HTTP status and whether a retry
 //! makes sense.
+//!
+//! This crate is cold (see `[profile.release]`). Functions that run for each request or record are
+//! `#[inline]`, so that their callers compile them with optimization.
 
 // The comments of the fields become their descriptions in the OpenAPI documents.
 #![warn(missing_docs)]

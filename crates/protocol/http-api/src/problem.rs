@@ -308,8 +308,8 @@ impl Problem {
     /// Adds a member that names an object, a value or a limit. `name` must not be a standard
     /// member.
     #[must_use]
-    pub fn with(mut self, name: &str, value: impl Into<Value>) -> Self {
-        debug_assert!(!matches!(name, "type" | "title" | "status" | "detail" | "code"), "{name} is taken");
+    pub fn with(mut self, name: &'static str, value: impl Into<Value>) -> Self {
+        assert!(!matches!(name, "type" | "title" | "status" | "detail" | "code"), "{name} is taken");
         self.fields.insert(name.to_owned(), value.into());
         self
     }

@@ -108,27 +108,32 @@ struct Base64Object {
     base64: String,
 }
 
+#[inline]
 fn is_base64_object(json: &str) -> bool {
     json.starts_with('{') && serde_json::from_str::<Base64Object>(json).is_ok()
 }
 
 impl JsonBytes {
     /// Returns the size of the JSON text in bytes.
+    #[inline]
     pub fn json_bytes(&self) -> usize {
         self.0.get().len()
     }
 
     /// Wraps the JSON text of a decoded key or value. Returns `None` if it is not valid JSON.
+    #[inline]
     pub fn from_json(json: String) -> Option<Self> {
         RawValue::from_string(json).ok().map(Self)
     }
 
     /// Returns the JSON text.
+    #[inline]
     pub fn as_json(&self) -> &str {
         self.0.get()
     }
 
     /// Encodes bytes for a response and returns the encoding. Returns `None` for null.
+    #[inline]
     pub fn encode(bytes: Option<&[u8]>, requested: RequestedFormat) -> Option<(Self, DataFormat)> {
         let bytes = bytes?;
         let text = std::str::from_utf8(bytes).ok().filter(|_| requested != RequestedFormat::Base64);
@@ -159,6 +164,7 @@ impl JsonBytes {
     ///
     /// # Errors
     /// Returns an error if the value of `{"base64": ...}` is not valid base64.
+    #[inline]
     pub fn decode(&self) -> Result<Option<Vec<u8>>, InvalidBytes> {
         let json = self.0.get();
         match json.as_bytes().first() {

@@ -173,11 +173,13 @@ pub static RIGHTS: &[(&str, &str, Right)] = &[
 pub const CREATE_TOPICS: Operation = Create;
 
 /// Returns the rows of [`RIGHTS`], followed by those of the schema registry.
+#[inline]
 pub fn all() -> impl Iterator<Item = &'static (&'static str, &'static str, Right)> {
     RIGHTS.iter().chain(REGISTRY_RIGHTS)
 }
 
 /// Returns the permission for a request. `path` is the template of the route.
+#[inline]
 pub fn find(method: &str, path: &str) -> Option<Right> {
     // HEAD is handled like GET.
     let method = if method == "HEAD" { "GET" } else { method };
@@ -188,6 +190,7 @@ pub fn find(method: &str, path: &str) -> Option<Right> {
 
 /// Returns the route template and required permission for a request. `path` is the actual request
 /// path, with percent-encoded segments.
+#[inline]
 pub fn find_request(method: &str, path: &str) -> Option<(&'static str, Right)> {
     let method = if method == "HEAD" { "GET" } else { method };
     let found = all().find(|(known, template, _)| *known == method && is_instance(path, template));
@@ -196,6 +199,7 @@ pub fn find_request(method: &str, path: &str) -> Option<(&'static str, Right)> {
 
 /// Whether `path` matches `template`, where each `{name}` matches one segment. Keys in the
 /// key-value store can span several segments.
+#[inline]
 fn is_instance(path: &str, template: &str) -> bool {
     if template == paths::KV_KEY {
         let key = path.strip_prefix(paths::KV_KEYS).and_then(|rest| rest.strip_prefix('/'));

@@ -101,6 +101,7 @@ impl TopicInfo {
 }
 
 impl From<Topic> for TopicInfo {
+    #[inline]
     fn from(topic: Topic) -> Self {
         Self {
             num_partitions: topic.partitions.len(),
@@ -114,6 +115,7 @@ impl From<Topic> for TopicInfo {
 }
 
 impl From<TopicInfo> for Topic {
+    #[inline]
     fn from(info: TopicInfo) -> Self {
         Self {
             topic_name: info.topic_name,
@@ -147,6 +149,7 @@ impl TopicRef<'_> {
 }
 
 impl<'a> From<&'a Topic> for TopicRef<'a> {
+    #[inline]
     fn from(topic: &'a Topic) -> Self {
         Self {
             topic_name: &topic.topic_name,

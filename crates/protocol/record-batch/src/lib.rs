@@ -11,6 +11,7 @@
 //! - `producer`, `control`, `aborted`: idempotent producers and transactions.
 //! - `compacted`: copy a batch without some of its records, for compaction.
 //! - `record_copy`: copy one record of any size, for dead letters.
+//! - `runs`: select and group whole batches, for backups and mirrors.
 //! - `memory_limit`: bounds the buffers of all of them.
 //!
 //! All input is untrusted. Every length is checked against the remaining bytes before it is used,
@@ -35,6 +36,7 @@ mod producer;
 mod recompress;
 mod record;
 mod record_copy;
+mod runs;
 mod snappy;
 mod stream;
 mod timestamps;
@@ -53,6 +55,7 @@ pub use producer::{ProducerId, ProducerStamp};
 pub use recompress::{TargetCodec, recompress};
 pub use record::{Headers, NewRecord, Payload, Record, RecordHeader, Records};
 pub use record_copy::RecordCopy;
+pub use runs::{BatchRun, BatchSelection};
 pub use stream::{RecordPosition, RecordStream};
 pub use timestamps::{compute_max_timestamp, correct_max_timestamp};
 pub use validate::{BatchRules, InvalidBatch, LeaderTime, RecordCheck, validate, validate_header};

@@ -12,7 +12,7 @@ use kafka_client::{
     TopicPartition,
 };
 use object_storage::{ObjectStorage, ObjectWriter};
-use record_batch::Batch;
+use record_batch::{Batch, BatchSelection};
 use tokio::time::timeout;
 use uuid::Uuid;
 
@@ -252,33 +252,15 @@ impl<'a> LogWriter<'a> {
     async fn push_all(
         &mut self,
         records: &FetchedRecords,
-        mut position: Offset,
+        position: Offset,
         end: Offset,
     ) -> Result<Offset, BackupError> {
-        let mut selected = 0..0;
-        for batch in Batch::all(records.batches()).flatten() {
-            let header = batch.header();
-            if header.base_offset >= end {
-                break;
-            }
-            if batch.bytes().len() > IMPORT_BYTES_MAX {
-                return Err(BackupError::BatchTooLarge {
-                    offset: header.base_offset,
-                    bytes: batch.bytes().len(),
-                });
-            }
-            selected.end += batch.bytes().len();
-            if header.next_offset() > position {
-                self.has_gaps |=
-                    header.base_offset > position || header.record_count <= header.last_offset_delta;
-                position = header.next_offset();
-            } else if selected.len() == batch.bytes().len() {
-                // The first batches are already in an earlier object.
-                selected.start = selected.end;
-            }
-        }
-        self.push(records.batches().slice(selected)).await?;
-        self.has_gaps |= position < records.next.min(end);
+        let selected =
+            BatchSelection::of(records.batches(), position..end, IMPORT_BYTES_MAX).map_err(|batch| {
+                BackupError::BatchTooLarge { offset: batch.header().base_offset, bytes: batch.bytes().len() }
+            })?;
+        self.has_gaps |= selected.has_gaps || selected.end < records.next.min(end);
+        self.push(records.batches().slice(selected.bytes)).await?;
         Ok(records.next)
     }
 
@@ -296,9 +278,7 @@ impl<'a> LogWriter<'a> {
         });
         let partition = &self.partition;
         let invalid = |source| BackupError::Records { partition: partition.clone(), source };
-        for batch in Batch::all(&batches).flatten() {
-            current.builder.push(&batch).map_err(invalid)?;
-        }
+        current.builder.push_all(&batches).map_err(invalid)?;
         Ok(current.writer.write_shared(batches).await?)
     }
 

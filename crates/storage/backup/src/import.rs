@@ -10,7 +10,7 @@ use http_api::{
     backups::{ImportQuery, ImportResponse},
 };
 use metadata_client::{CallError, api};
-use record_batch::Batch;
+use record_batch::BatchRun;
 use tokio::time::{Instant, sleep};
 
 use crate::{BackupError, controllers::Controllers, copy::name_of};
@@ -43,25 +43,13 @@ pub struct ImportBatches {
 impl ImportBatches {
     /// Splits batches into requests.
     pub fn divide(batches: &Bytes) -> Vec<Self> {
-        let mut requests: Vec<Self> = Vec::new();
-        let mut start = 0;
-        for batch in Batch::all(batches).flatten() {
-            let (header, size) = (batch.header(), batch.bytes().len());
-            let (end, epoch) = (header.next_offset(), header.leader_epoch);
-            let position = start + requests.last().map_or(0, |request| request.records.len());
-            match requests.last_mut() {
-                Some(last) if last.records.len() + size <= REQUEST_BYTES => {
-                    (last.end, last.last_epoch) = (end, epoch);
-                    last.records = batches.slice(start..position + size);
-                }
-                _ => {
-                    start = position;
-                    let records = batches.slice(start..start + size);
-                    requests.push(Self { end, first_epoch: epoch, last_epoch: epoch, records });
-                }
-            }
-        }
-        requests
+        let request = |BatchRun { bytes, end, first_epoch, last_epoch }| Self {
+            end,
+            first_epoch,
+            last_epoch,
+            records: batches.slice(bytes),
+        };
+        BatchRun::split(batches, REQUEST_BYTES).into_iter().map(request).collect()
     }
 }
 

@@ -1,5 +1,5 @@
 //! Checks that an object store behaves as backups and tiered storage expect. This crate's tests run
-//! the check against every backend, and `dmq tier check` runs it against the operator's store.
+//! the check against every backend, and `dmq backup check-store` runs it for operators.
 
 use bytes::Bytes;
 

@@ -22,15 +22,15 @@ const RESPONSE_BYTES_MAX: usize = 64 << 20;
 
 /// The result of a run.
 #[derive(Debug)]
-pub(super) struct LoadResult {
+pub struct LoadResult {
     /// Latencies of the expected responses, in microseconds.
-    pub(super) latencies_us: Histogram<u64>,
+    pub latencies_us: Histogram<u64>,
     /// Number of responses with an unexpected status.
-    pub(super) refused: u64,
+    pub refused: u64,
     /// One of the unexpected responses.
-    pub(super) example: Option<String>,
+    pub example: Option<String>,
     /// Time from the first request to the last response.
-    pub(super) elapsed: Duration,
+    pub elapsed: Duration,
 }
 
 impl LoadResult {
@@ -39,7 +39,7 @@ impl LoadResult {
     }
 
     /// Expected responses per second.
-    pub(super) fn rate(&self) -> f64 {
+    pub fn rate(&self) -> f64 {
         self.latencies_us.len() as f64 / self.elapsed.as_secs_f64().max(1e-9)
     }
 
@@ -52,7 +52,7 @@ impl LoadResult {
 
 /// When a run ends.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum LoadLimit {
+pub enum LoadLimit {
     /// After this time.
     Duration(Duration),
     /// After this number of requests from each client.
@@ -63,7 +63,7 @@ pub(super) enum LoadLimit {
 ///
 /// `request(client, n, bytes)` writes the n-th request of a client. `expected` is the status of a
 /// successful response.
-pub(super) async fn run<F>(
+pub async fn run<F>(
     address: SocketAddr,
     clients: usize,
     limit: LoadLimit,
@@ -89,19 +89,19 @@ where
 }
 
 /// A persistent connection.
-pub(super) struct Connection {
+pub struct Connection {
     stream: Stream,
     buffer: Vec<u8>,
 }
 
 /// The status and body of a response.
-pub(super) struct Response<'a> {
-    pub(super) status: u16,
-    pub(super) body: &'a [u8],
+pub struct Response<'a> {
+    pub status: u16,
+    pub body: &'a [u8],
 }
 
 impl Connection {
-    pub(super) async fn open(address: SocketAddr) -> io::Result<Self> {
+    pub async fn open(address: SocketAddr) -> io::Result<Self> {
         let stream = transport::connect(&address.ip().to_string(), address.port()).await?;
         Ok(Self { stream, buffer: Vec::with_capacity(16 << 10) })
     }
@@ -146,7 +146,7 @@ impl Connection {
     }
 
     /// Sends a request and waits for the response.
-    pub(super) async fn send(&mut self, request: &[u8]) -> io::Result<Response<'_>> {
+    pub async fn send(&mut self, request: &[u8]) -> io::Result<Response<'_>> {
         self.stream.write_all(request).await?;
         self.stream.flush().await?;
         self.buffer.clear();
@@ -213,7 +213,7 @@ impl Head {
 }
 
 /// Returns the address of a base URL.
-pub(super) async fn resolve(url: &str) -> io::Result<SocketAddr> {
+pub async fn resolve(url: &str) -> io::Result<SocketAddr> {
     let authority = url.trim_start_matches("http://");
     let found = tokio::net::lookup_host(authority).await;
     let mut addresses = found
@@ -222,7 +222,7 @@ pub(super) async fn resolve(url: &str) -> io::Result<SocketAddr> {
 }
 
 /// Appends a request with a JSON body to `bytes`.
-pub(super) fn write_request(bytes: &mut Vec<u8>, method: &str, path: &str, body: &str) {
+pub fn write_request(bytes: &mut Vec<u8>, method: &str, path: &str, body: &str) {
     use std::io::Write;
     write!(
         bytes,

@@ -12,15 +12,15 @@ use serde::Serialize;
 use super::http_load::LoadResult;
 
 /// Maximum latency in a histogram, in microseconds: one minute.
-pub(super) const LATENCY_US_MAX: u64 = 60_000_000;
+pub const LATENCY_US_MAX: u64 = 60_000_000;
 
 /// Creates a histogram for latencies in microseconds, with three significant digits.
-pub(super) fn latency_histogram() -> Histogram<u64> {
+pub fn latency_histogram() -> Histogram<u64> {
     Histogram::new_with_bounds(1, LATENCY_US_MAX, 3).expect("the bounds are constant and valid")
 }
 
 /// Records the time since `begun`.
-pub(super) fn record(latencies_us: &mut Histogram<u64>, begun: Instant) {
+pub fn record(latencies_us: &mut Histogram<u64>, begun: Instant) {
     latencies_us.saturating_record(begun.elapsed().as_micros() as u64);
 }
 
@@ -50,7 +50,7 @@ pub struct Measurement {
 
 impl Measurement {
     /// Summarizes latencies in microseconds.
-    pub(super) fn from_histogram(name: impl Into<String>, latencies_us: &Histogram<u64>) -> Self {
+    pub fn from_histogram(name: impl Into<String>, latencies_us: &Histogram<u64>) -> Self {
         let at = |quantile: f64| latencies_us.value_at_quantile(quantile) as f64 / 1000.0;
         Self {
             name: name.into(),
@@ -65,11 +65,11 @@ impl Measurement {
         }
     }
 
-    pub(super) fn from_samples(name: impl Into<String>, samples: &[Duration]) -> Self {
+    pub fn from_samples(name: impl Into<String>, samples: &[Duration]) -> Self {
         Self::from_timing(name, &Timing::of(samples))
     }
 
-    pub(super) fn from_timing(name: impl Into<String>, timing: &Timing) -> Self {
+    pub fn from_timing(name: impl Into<String>, timing: &Timing) -> Self {
         Self {
             name: name.into(),
             n: timing.n as u64,
@@ -85,7 +85,7 @@ impl Measurement {
 
     /// Creates a measurement from a load generator result. Prints an example of the unexpected
     /// responses.
-    pub(super) fn from_load(name: &str, load: &LoadResult) -> Self {
+    pub fn from_load(name: &str, load: &LoadResult) -> Self {
         if let Some(example) = &load.example {
             progress!("{name}: {} requests were refused, for example: {example}", load.refused);
         }

@@ -132,7 +132,7 @@ export function queuePage(name, search) {
     <td class="dim wide">${when(job)}</td><td class="num">${state === 'dead' ? html`<button class="plain link" @click=${() => openForm(redrive(name, job.id))}>Run again…</button> ` : nothing}<button class="plain link" @click=${() => openForm(cancel(name, job.id))}>Delete…</button></td></tr>`;
   return {
     title: name, section: '/jobs', parent: '/jobs', interval: 2000, refresh: async () => { await Promise.all([queue.refresh(), showsSchedules || list.refresh(), schedules.refresh()]); },
-    command: () => (showsSchedules ? read(`${url}/schedules`, `dmq job schedules ${shell(name)}`) : read(`${url}/jobs${query({ state })}`, `dmq job jobs ${shell(name)} --state ${state}`)),
+    command: () => (showsSchedules ? read(`${url}/schedules`, `dmq job schedules ${shell(name)}`) : read(`${url}/jobs${query({ state })}`, `dmq job list ${shell(name)} --state ${state}`)),
     view() {
       const { data, error } = queue;
       if (!data) return withoutData(name, error);

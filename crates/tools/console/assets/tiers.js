@@ -78,7 +78,7 @@ export function tiersPage(search) {
         ${data.total || filter ? filterInput(filter, text => { filter = text; list.refresh(); }) : nothing}${failure(list.error)}
         ${data.total ? html`<table><thead><tr><th>Topic</th><th class="num" title="One replica of each partition">On disk</th><th class="num">Remote</th><th class="num wide">To copy</th><th class="num wide">Local retention</th><th><span class="hidden">Actions</span></th></tr></thead>
           <tbody>${repeat(data.topics, (/** @type {any} */ it) => it.topicName, row)}</tbody></table>${data.total > data.topics.length ? html`<p class="faint">and ${exact(data.total - data.topics.length)} more</p>` : nothing}`
-          : filter ? nothing : html`<section><p class="dim">All brokers need the same <code>remote.storage.url</code> when they start. This command checks an object store:</p><pre class="command">dmq tier check s3://records/prod</pre></section>`}`;
+          : filter ? nothing : html`<section><p class="dim">All brokers need the same <code>remote.storage.url</code> when they start. This command checks an object store:</p><pre class="command">dmq backup check-store s3://records/prod</pre></section>`}`;
     },
   };
 }

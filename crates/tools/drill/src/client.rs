@@ -8,13 +8,13 @@ use local_cluster::Observer;
 use metadata_client::{MetadataClient, MetadataClientOptions};
 
 /// How long a client retries. This is longer than any outage that a drill causes.
-pub(crate) const DELIVERY_TIMEOUT: Duration = Duration::from_secs(30);
+pub const DELIVERY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Pause between two attempts.
 const RETRY_PAUSE: Duration = Duration::from_millis(5);
 
 /// Creates a client with its own connections.
-pub(crate) fn connect(bootstrap: &[Address]) -> Cluster {
+pub fn connect(bootstrap: &[Address]) -> Cluster {
     let connection = ConnectionOptions {
         client_id: "drill".to_owned(),
         connection_setup_timeout: Duration::from_millis(500),

@@ -10,7 +10,6 @@ use std::{
 use common::{BrokerId, NodeId};
 use explain::history::{DrillRecord, DrillResult};
 use http_api::kv::PutKeyRequest;
-pub use local_cluster::process::{broker_name, node_name};
 use local_cluster::{
     ClusterSpec, ControlClient, ControlError, Fault, LocalCluster, Member, Observer, Role,
     process::describe_exit, wait_for, wait_until_ready,
@@ -22,10 +21,9 @@ use settings::services_json::{SecurityMode, TimingProfile};
 use tempfile::TempDir;
 use transport::Tls;
 
-use crate::{
-    client::patient_client, error::DrillError, object_store::ObjectStore, timeouts::Timeouts, topics,
-};
+use crate::{client::patient_client, error::DrillError, timeouts::Timeouts, topics};
 
+pub use local_cluster::process::{broker_name, node_name};
 /// How long a process may take to exit.
 const EXIT_DEADLINE: Duration = Duration::from_secs(15);
 
@@ -34,7 +32,7 @@ const READY_DEADLINE: Duration = Duration::from_secs(60);
 
 /// The direction of traffic to block between a broker and its peers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum BlockedTraffic {
+pub enum BlockedTraffic {
     /// Both directions.
     Both,
     /// Everything that the broker sends.
@@ -129,7 +127,7 @@ impl DrillCluster {
     }
 
     /// The timing profile of the metadata nodes, or the default one if it cannot be read.
-    pub(crate) fn profile(&self) -> TimingProfile {
+    pub fn profile(&self) -> TimingProfile {
         match self {
             Self::Temporary { cluster, .. } => cluster.config().profile,
             Self::Running { control, .. } => services_json::load(&control.directory().join(UP_SERVICES_FILE))
@@ -147,7 +145,7 @@ impl DrillCluster {
         Ok(brokers.filter_map(|member| i32::try_from(member.id).ok().map(BrokerId)).collect())
     }
 
-    pub(crate) fn broker_urls(&self) -> Result<Vec<String>, DrillError> {
+    pub fn broker_urls(&self) -> Result<Vec<String>, DrillError> {
         let brokers = self.members()?.into_iter().filter(|member| member.role == Role::Broker);
         Ok(brokers.map(|member| member.url).collect())
     }
@@ -184,12 +182,12 @@ impl DrillCluster {
     }
 
     /// Sends SIGSTOP.
-    pub(crate) fn pause(&mut self, name: &str) -> Result<(), DrillError> {
+    pub fn pause(&mut self, name: &str) -> Result<(), DrillError> {
         self.signal(name, Signal::SIGSTOP)
     }
 
     /// Sends SIGCONT.
-    pub(crate) fn resume(&mut self, name: &str) -> Result<(), DrillError> {
+    pub fn resume(&mut self, name: &str) -> Result<(), DrillError> {
         self.signal(name, Signal::SIGCONT)
     }
 
@@ -218,7 +216,7 @@ impl DrillCluster {
     }
 
     /// The program with which a temporary cluster was created.
-    pub(crate) fn program(&self) -> Result<&Path, DrillError> {
+    pub fn program(&self) -> Result<&Path, DrillError> {
         match self {
             Self::Temporary { cluster, .. } => Ok(cluster.program()),
             Self::Running { .. } => {
@@ -228,7 +226,7 @@ impl DrillCluster {
     }
 
     /// Sets the program that a process of a temporary cluster runs at its next start.
-    pub(crate) fn set_program(&mut self, name: &str, program: &Path) -> Result<(), DrillError> {
+    pub fn set_program(&mut self, name: &str, program: &Path) -> Result<(), DrillError> {
         self.program()?;
         if let Self::Temporary { cluster, .. } = self {
             cluster.process_mut(name).map_err(DrillError::failed)?.set_program(program.to_owned());
@@ -236,18 +234,8 @@ impl DrillCluster {
         Ok(())
     }
 
-    /// The object store of a temporary cluster.
-    pub(crate) fn object_store(&self) -> Result<ObjectStore, DrillError> {
-        match self {
-            Self::Temporary { cluster, .. } => Ok(ObjectStore::of_cluster(cluster.directory())),
-            Self::Running { .. } => {
-                Err(DrillError::usage("this drill interrupts an object store: run it with --ephemeral"))
-            }
-        }
-    }
-
     /// The directory with the certificates of a temporary cluster.
-    pub(crate) fn security_directory(&self) -> Result<PathBuf, DrillError> {
+    pub fn security_directory(&self) -> Result<PathBuf, DrillError> {
         match self {
             Self::Temporary { cluster, .. } => Ok(PathBuf::from(&cluster.config().security.directory)),
             Self::Running { .. } => {
@@ -257,7 +245,7 @@ impl DrillCluster {
     }
 
     /// The data directories of a broker in a temporary cluster.
-    pub(crate) fn data_directories(&self, broker: BrokerId) -> Result<Vec<PathBuf>, DrillError> {
+    pub fn data_directories(&self, broker: BrokerId) -> Result<Vec<PathBuf>, DrillError> {
         match self {
             Self::Temporary { cluster, .. } => {
                 let brokers = cluster.config().brokers.iter().filter(|entry| entry.id == broker);
@@ -374,19 +362,19 @@ impl DrillCluster {
     }
 
     /// Disconnects a metadata node from the other nodes. Clients and brokers still reach it.
-    pub(crate) fn disconnect_node(&self, node: NodeId) -> Result<(), DrillError> {
+    pub fn disconnect_node(&self, node: NodeId) -> Result<(), DrillError> {
         self.with_fault_proxies()?.isolate(node, Fault::Silence);
         Ok(())
     }
 
     /// Disconnects a broker from the metadata nodes.
-    pub(crate) fn disconnect_from_controllers(&self, broker: BrokerId) -> Result<(), DrillError> {
+    pub fn disconnect_from_controllers(&self, broker: BrokerId) -> Result<(), DrillError> {
         self.with_fault_proxies()?.isolate_broker(broker, Fault::Silence);
         Ok(())
     }
 
     /// Blocks traffic between a broker and all other brokers.
-    pub(crate) fn block_peers(&self, broker: BrokerId, blocked: BlockedTraffic) -> Result<(), DrillError> {
+    pub fn block_peers(&self, broker: BrokerId, blocked: BlockedTraffic) -> Result<(), DrillError> {
         let cluster = self.with_fault_proxies()?;
         for peer in self.brokers()?.into_iter().filter(|peer| *peer != broker) {
             if blocked != BlockedTraffic::Incoming {
@@ -400,14 +388,14 @@ impl DrillCluster {
     }
 
     /// Ends all network faults.
-    pub(crate) fn heal(&self) {
+    pub fn heal(&self) {
         if let Self::Temporary { cluster, .. } = self {
             cluster.heal();
         }
     }
 
     /// Skews the wall clock of a process; see [`LocalCluster::set_clock`].
-    pub(crate) fn set_clock(&self, name: &str, difference: &str) -> Result<(), DrillError> {
+    pub fn set_clock(&self, name: &str, difference: &str) -> Result<(), DrillError> {
         match self {
             Self::Temporary { cluster, .. } => {
                 cluster.set_clock(name, difference).map_err(DrillError::failed)
@@ -419,7 +407,7 @@ impl DrillCluster {
     }
 
     /// Processes of a temporary cluster that exited unexpectedly, with their exit status.
-    pub(crate) fn take_exited(&mut self) -> Vec<(String, String)> {
+    pub fn take_exited(&mut self) -> Vec<(String, String)> {
         match self {
             Self::Temporary { cluster, .. } => {
                 let exited = cluster.take_exited().into_iter();
@@ -451,4 +439,11 @@ impl DrillCluster {
         };
         Ok(format!("{kind} of {} metadata nodes and {} brokers", count(Role::Metadata), count(Role::Broker)))
     }
+}
+
+/// Returns the most resident memory that a process has had, in bytes. `None` without `/proc`.
+pub fn peak_memory_bytes(pid: u32) -> Option<usize> {
+    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
+    let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"))?;
+    line.split_whitespace().next()?.parse::<usize>().ok().map(|kib| kib << 10)
 }

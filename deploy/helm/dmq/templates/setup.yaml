@@ -1,7 +1,7 @@
 {{- define "dmq.setupScript" -}}
 until dmq health {{ include "dmq.name" . }}.{{ include "dmq.domain" . }}:8081; do sleep 2; done
 {{- if .Values.clusterFile.content }}
-dmq cluster apply /etc/dmq/config/cluster.yaml --timeout 1m{{ if .Values.clusterFile.prune }} --prune{{ end }}
+dmq cluster apply /etc/dmq/config/cluster.yaml --timeout 1m{{ if .Values.clusterFile.prune }} --prune --execute{{ end }}
 {{- end }}
 {{- if and .Values.security.enabled .Values.metrics.podMonitor }}
 dmq allow prometheus monitor --timeout 1m

@@ -20,6 +20,7 @@ use serde::Serialize;
 
 use super::would_refuse;
 use crate::{
+    Dmq,
     connection::ConnectionArgs,
     exit::Failure,
     output::{Render, Table, count, say},
@@ -52,12 +53,6 @@ impl From<Activity> for grant::Activity {
             Activity::Monitor => Self::Monitor,
             Activity::Admin => Self::Admin,
         }
-    }
-}
-
-impl From<InvalidGrant> for Failure {
-    fn from(error: InvalidGrant) -> Self {
-        Self::usage(error.to_string())
     }
 }
 
@@ -158,7 +153,7 @@ pub(crate) struct ResourceArgs {
     #[arg(long)]
     transactional_id: Option<String>,
     /// Key in the key-value store; `app/*` means all keys with this prefix
-    #[arg(long)]
+    #[arg(long, short)]
     key: Option<String>,
     /// Subject in the schema registry; `orders*` means all subjects with this prefix
     #[arg(long)]
@@ -370,7 +365,7 @@ impl Render for AclTable {
     }
 }
 
-impl Render for AccessAnswer {
+impl Render<Dmq> for AccessAnswer {
     fn render(&self, out: &mut dyn Write) -> io::Result<()> {
         writeln!(out, "{}: {}", if self.allowed { "yes" } else { "no" }, self.reason)
     }

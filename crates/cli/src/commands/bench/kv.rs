@@ -4,9 +4,10 @@ use std::{fs, path::PathBuf, time::Duration};
 
 use bench::kv::{self, KvOptions, KvPart};
 use clap::Args;
+use cli_support::drills::TemporaryClusterArgs;
 use settings::Quantity;
 
-use crate::{commands::drill::TemporaryClusterArgs, connection::ConnectionArgs, exit::Failure};
+use crate::{connection::ConnectionArgs, exit::Failure};
 
 /// Measure the key-value store of a running or temporary cluster. It creates keys under
 /// `bench<number>/` and deletes them at the end
@@ -31,7 +32,8 @@ pub(crate) struct KvBench {
 
 impl KvBench {
     pub(super) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
-        let (connection, mut cluster) = self.temporary.start_for(connection).await?;
+        let (connection, mut cluster) =
+            self.temporary.start_for(connection, &std::env::current_exe()?).await?;
         let duration = Duration::from_secs(self.seconds);
         let options = KvOptions { parts: self.parts, kills: self.kills, duration };
         let measured = kv::measure(connection.client()?, cluster.as_mut(), &options).await?;

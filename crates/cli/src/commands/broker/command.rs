@@ -79,7 +79,7 @@ pub(crate) enum BrokerCommand {
         ids: Vec<BrokerId>,
     },
     /// Unregister stopped brokers that have no replicas
-    #[command(visible_alias = "rm")]
+    #[command(visible_alias = "rm", alias = "delete")]
     Remove {
         /// IDs of the brokers to remove
         #[arg(value_name = "ID", required = true, value_delimiter = ',')]

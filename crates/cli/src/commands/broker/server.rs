@@ -24,7 +24,7 @@ fn worker_threads(cores: usize, memory_bytes: usize) -> usize {
 /// runs in the working directory, or the one described in `services.json`.
 pub(crate) fn run(mut options: Options, log: &LogOptions, connection: &ConnectionArgs) -> ExitCode {
     #[cfg(all(target_os = "linux", target_env = "musl"))]
-    crate::allocator::enable_mimalloc();
+    allocator::enable_mimalloc();
     if let Err(failure) = refuse_directory_of_server(connection) {
         return failure.report();
     }

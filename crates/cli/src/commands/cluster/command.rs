@@ -7,7 +7,7 @@ use super::{
     init::InitArgs,
     restart::RestartArgs,
     status,
-    upgrade::{FeatureLevelArgs, UpgradeCommand},
+    upgrade::UpgradeCommand,
 };
 use crate::{
     commands::shared::{
@@ -56,14 +56,11 @@ pub(crate) enum ClusterCommand {
     Export,
     /// Create and change topics and settings so that the cluster matches a file
     ///
-    /// The changes are applied immediately; use --dry-run to preview them.
+    /// Without --prune, the changes are applied immediately; use --dry-run to preview them.
     Apply(ApplyArgs),
     /// Show the state of an upgrade to another release, and finalize it
     #[command(subcommand)]
     Upgrade(UpgradeCommand),
-    /// Former name of `dmq cluster upgrade`
-    #[command(hide = true)]
-    FeatureLevel(FeatureLevelArgs),
 }
 
 impl ClusterCommand {
@@ -78,7 +75,6 @@ impl ClusterCommand {
             Self::Export => file::export(connection).await,
             Self::Apply(args) => args.run(connection).await,
             Self::Upgrade(command) => command.run(connection).await,
-            Self::FeatureLevel(args) => args.command().run(connection).await,
         }
     }
 }

@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use clap::{Args, Subcommand};
+use clap::Subcommand;
 use futures_util::future::join_all;
 use http_api::features::{FeatureLevel, SetFeatureLevelRequest};
 use metadata_client::{HttpClient, api};
@@ -30,21 +30,6 @@ pub(crate) enum UpgradeCommand {
     ///
     /// Fails if any process is unreachable or still runs an earlier release.
     Finalize,
-}
-
-/// Options of `dmq cluster feature-level`, the former name of these commands.
-#[derive(Debug, Args)]
-pub(crate) struct FeatureLevelArgs {
-    /// Same as `dmq cluster upgrade finalize`
-    #[arg(long)]
-    raise: bool,
-}
-
-impl FeatureLevelArgs {
-    /// Returns the equivalent `dmq cluster upgrade` command.
-    pub(crate) fn command(&self) -> UpgradeCommand {
-        if self.raise { UpgradeCommand::Finalize } else { UpgradeCommand::Status }
-    }
 }
 
 impl UpgradeCommand {

@@ -8,13 +8,16 @@ use explain::text::shell_word;
 use kafka_client::{
     Cluster, IsolationLevel, OffsetSpec, StartAt, cluster::TopicMetadata, producer::partition_of_key,
 };
+use record_io::{
+    format::{RecordFormat, Template},
+    output::{SelectedOutput, Selection},
+};
 
 use super::{
     filter::FilterArgs,
-    format::{RecordFormat, Template},
     group::ReadingGroup,
     position::Position,
-    printer::{Printer, Selection, Stop},
+    printer::{Printer, Stop},
     reader::{Offsets, Reader, TopicOffsets, follow, non_empty, read_for, select_partitions},
     topics::{find_matching, find_named},
 };
@@ -81,7 +84,7 @@ pub(crate) struct ConsumeCommand {
     #[arg(long, short, value_name = "ID", value_delimiter = ',')]
     partition: Vec<i32>,
     /// Print only records with this key, starting with the partition that producers use by default
-    #[arg(long, value_name = "KEY", short_alias = 'k')]
+    #[arg(long, short, value_name = "KEY")]
     key: Option<String>,
     /// Print only the last record of each key that is not deleted, as after compaction
     #[arg(long, aliases = ["compact", "compacted"], conflicts_with_all = ["tail", "count", "follow", "group"])]
@@ -101,7 +104,7 @@ pub(crate) struct ConsumeCommand {
     #[arg(long, short, value_name = "GROUP", conflicts_with_all = ["to", "tail", "partition", "key"])]
     group: Option<String>,
     /// Omit records of aborted transactions, and stop before the first open transaction
-    #[arg(long)]
+    #[arg(long, alias = "committed")]
     read_committed: bool,
     /// Output format: %t topic, %p partition, %o offset, %T timestamp, %k key, %s value, %h headers
     #[arg(long, value_name = "TEMPLATE", default_value = "%s\\n")]
@@ -155,7 +158,11 @@ impl ConsumeCommand {
             find_named(&cluster, &self.topic).await?
         };
         let output = if self.json { Format::Json } else { connection.output };
-        let format = RecordFormat { template: &self.format, output };
+        let format = match output {
+            Format::Table | Format::Wide => RecordFormat::Template(&self.format),
+            Format::Json => RecordFormat::Json,
+            Format::Yaml => RecordFormat::Yaml,
+        };
         let selection = Selection {
             filter: self.filter.to_filter(self.key.as_deref()),
             count: self.count,
@@ -165,15 +172,18 @@ impl ConsumeCommand {
         };
         let decodes = !self.filter.raw && (selection.filter.is_set() || !self.count_only);
         let schemas = SchemaResolver::new(connection, self.bootstrap.unverified(&cluster, connection));
-        let mut printer = Printer::new(format, selection, schemas.enabled(decodes).tolerating_outages());
+        let mut printer = Printer {
+            schemas: schemas.enabled(decodes).tolerating_outages(),
+            output: SelectedOutput::new(format, selection),
+        };
         let result = match &self.group {
             Some(group) => self.read_as_member(&cluster, &topics, group, &mut printer).await,
             None => self.read_topics(&cluster, &topics, &mut printer).await,
         };
-        if result.is_ok() && self.filter.is_set() && printer.has_rejected_all() {
+        if result.is_ok() && self.filter.is_set() && printer.output.has_rejected_all() {
             say!("no record of `{}` in this range matches", self.topic);
         }
-        let is_full = printer.is_full();
+        let is_full = printer.output.is_full();
         printer.finish(result)?;
         match (self.wait, self.count) {
             (Some(wait), Some(expected)) if !is_full => {
@@ -207,8 +217,8 @@ impl ConsumeCommand {
                 positions.extend(reader.with_topic(ends));
             }
         }
-        printer.print_latest()?;
-        printer.print_tail()?;
+        printer.output.print_latest()?;
+        printer.output.print_tail()?;
         if !self.follow {
             return Ok(());
         }
@@ -242,7 +252,7 @@ impl ConsumeCommand {
         match (&self.key, self.tail) {
             (Some(key), _) => {
                 search(reader, key, topic, starts, ends, printer).await?;
-                if !printer.has_found() && !self.filter.is_set() {
+                if !printer.output.has_found() && !self.filter.is_set() {
                     say!("`{}` has no record with the key `{key}` in this range", reader.topic);
                     self.name_partition_of_key(partition_count);
                 }
@@ -310,8 +320,8 @@ async fn search(
         starts.into_iter().partition(|(partition, _)| Some(*partition) == default);
     reader.read(&first, ends, printer).await?;
     let left = non_empty(&others, ends).len();
-    if left > 0 && !printer.is_full() {
-        printer.flush()?;
+    if left > 0 && !printer.output.is_full() {
+        printer.output.flush()?;
         if let Some(partition) = first.keys().next() {
             say!(
                 "searched partition {partition}, the default for this key; now searching {}",

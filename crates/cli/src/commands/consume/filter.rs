@@ -2,10 +2,8 @@
 
 use clap::Args;
 use explain::text::shell_word;
-use kafka_client::Record;
+use record_io::filter::Filter;
 use record_service::{condition::Condition, convert::RecordFilter};
-
-use crate::commands::schema::{DecodedRecord, RecordPart};
 
 /// The options that select records by their contents.
 #[derive(Debug, Args)]
@@ -45,30 +43,6 @@ impl FilterArgs {
         let grep = self.grep.iter().map(|text| format!("--grep {}", shell_word(text)));
         let conditions = self.conditions.iter().map(|(text, _)| format!("--where {}", shell_word(text)));
         grep.chain(conditions).chain(self.raw.then(|| "--raw".to_owned())).collect()
-    }
-}
-
-/// Selects the records that pass all filters.
-pub(crate) struct Filter(Vec<RecordFilter>);
-
-impl Filter {
-    /// Whether any record can be left out.
-    pub(crate) fn is_set(&self) -> bool {
-        !self.0.is_empty()
-    }
-
-    pub(crate) fn selects(&self, record: &DecodedRecord<'_>) -> bool {
-        if !self.is_set() {
-            return true;
-        }
-        // `--key ann` must find the decoded key `"ann"`.
-        let [key, value] = RecordPart::BOTH.map(|part| {
-            let string = record.json(part).filter(|json| json.starts_with('"'));
-            string.and_then(|json| serde_json::from_str::<String>(json).ok())
-        });
-        let key = key.as_deref().map(str::as_bytes).or_else(|| record.bytes(RecordPart::Key));
-        let value = value.as_deref().map(str::as_bytes).or_else(|| record.bytes(RecordPart::Value));
-        self.0.iter().all(|filter| filter.selects(&Record { key, value, ..record.stored }))
     }
 }
 

@@ -121,7 +121,7 @@ impl ReadingMember<'_> {
         let mut ticks = interval(COMMIT_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut is_tick = false;
-        while !printer.is_full() && !self.is_finished(is_tick).await? {
+        while !printer.output.is_full() && !self.is_finished(is_tick).await? {
             is_tick = false;
             tokio::select! {
                 biased;
@@ -227,7 +227,7 @@ impl ReadingMember<'_> {
         let partition = &TopicPartition::new(&*fetched.topic, fetched.partition);
         let next = printer.print(&mut fetched, self.group.end(partition)).await?;
         // Only records that have been written to standard output count as processed.
-        printer.flush()?;
+        printer.output.flush()?;
         if let Some(position) = self.positions.get_mut(partition) {
             position.next = next;
         }

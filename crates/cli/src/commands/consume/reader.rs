@@ -86,7 +86,7 @@ impl Reader<'_> {
         let mut starts = self.with_topic(starts.clone());
         starts.retain(|start, _| unfinished.contains_key(&start.partition));
         let mut consumer = start_consumer(self.cluster, self.isolation_level, starts).await?;
-        while !printer.is_full() && !unfinished.is_empty() {
+        while !printer.output.is_full() && !unfinished.is_empty() {
             let mut fetched = fetch_next(&mut consumer, printer).await?;
             let Some(end) = unfinished.get(&fetched.partition).copied() else { continue };
             printer.print(&mut fetched, end).await?;
@@ -116,7 +116,7 @@ impl Reader<'_> {
             };
             let near_ends: Offsets = starts.iter().map(near_end).collect();
             self.read(&near_ends, ends, printer).await?;
-            let Some(tail) = printer.tail() else { return Ok(()) };
+            let Some(tail) = printer.output.tail() else { return Ok(()) };
             starts.retain(|partition, start| {
                 let is_read = near_ends.get(partition).is_none_or(|read_from| *read_from <= *start);
                 !is_read && !tail.is_complete(&TopicPartition::new(self.topic, *partition))
@@ -138,7 +138,7 @@ pub(super) async fn follow(
     printer: &mut Printer<'_>,
 ) -> Result<(), Stop> {
     let mut consumer = start_consumer(cluster, isolation_level, starts).await?;
-    while !printer.is_full() {
+    while !printer.output.is_full() {
         let mut fetched = fetch_next(&mut consumer, printer).await?;
         printer.print(&mut fetched, Offset(i64::MAX)).await?;
     }
@@ -162,7 +162,7 @@ async fn fetch_next(consumer: &mut Consumer, printer: &mut Printer<'_>) -> Resul
     let fetched = match consumer.next().now_or_never() {
         Some(fetched) => fetched,
         None => {
-            printer.flush()?;
+            printer.output.flush()?;
             consumer.next().await
         }
     };

@@ -139,7 +139,7 @@ impl DevCluster {
         config.broker.session_timeout = SESSION_TIMEOUT;
         config.metadata_nodes.push(node);
         let node = EmbeddedNode::start(&config, listener, &self.node.tasks).await.map_err(failure_of)?;
-        self.node.serve(&self.owner, node.serve());
+        self.node.serve(&self.owner, Box::pin(node.serve()));
         // A broker that finds no controller backs off.
         wait_until_ready(&config.metadata_urls(), START_DEADLINE).await.map_err(Failure::failed)?;
 

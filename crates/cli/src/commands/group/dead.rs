@@ -10,12 +10,12 @@ use http_api::{
     records::{JsonBytes, RequestedFormat},
 };
 use metadata_client::api;
+use record_io::describe_schema;
 use serde::Serialize;
 
 use super::brokers::Brokers;
 use crate::{
     commands::{
-        schema::describe_schema,
         shared::{
             execution::{ExecutionArgs, print_execution},
             similar_names::{NameKind, warn_if_misspelled},

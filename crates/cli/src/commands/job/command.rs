@@ -57,20 +57,13 @@ pub(crate) enum JobCommand {
     /// List queues with the number of jobs in each state, or the jobs of a queue
     #[command(visible_alias = "ls")]
     List {
-        /// Name of a queue, to list its jobs
+        /// Name of a queue, to list its jobs in the order in which workers take them
         queue: Option<String>,
-        #[command(flatten)]
-        watch: WatchArgs,
-    },
-    /// List the jobs of a queue in the order in which workers take them
-    Jobs {
-        /// Name of the queue
-        queue: String,
         /// List only jobs in this state
-        #[arg(long)]
+        #[arg(long, requires = "queue")]
         state: Option<StateArg>,
         /// Maximum number of jobs
-        #[arg(long, default_value_t = LIST_JOBS)]
+        #[arg(long, default_value_t = LIST_JOBS, requires = "queue")]
         limit: usize,
         #[command(flatten)]
         watch: WatchArgs,
@@ -157,7 +150,7 @@ pub(crate) struct AddArgs {
     #[arg(long)]
     priority: Option<u8>,
     /// Run the job after this delay, such as 15m
-    #[arg(long, value_name = "TIME", value_parser = parse_age)]
+    #[arg(long, value_name = "TIME", value_parser = parse_age, aliases = ["in", "after"])]
     delay: Option<Duration>,
     /// Run the job at this time, such as 2026-12-01T10:00
     #[arg(long, value_name = "TIME", value_parser = parse_due_time, conflicts_with = "delay")]
@@ -178,7 +171,7 @@ pub(crate) struct ChangeArgs {
     #[arg(long, required_unless_present_any = ["delay", "at"])]
     priority: Option<u8>,
     /// Run the job after this delay, such as 15m
-    #[arg(long, value_name = "TIME", value_parser = parse_age)]
+    #[arg(long, value_name = "TIME", value_parser = parse_age, aliases = ["in", "after"])]
     delay: Option<Duration>,
     /// Run the job at this time, such as 2026-12-01T10:00
     #[arg(long, value_name = "TIME", value_parser = parse_due_time, conflicts_with = "delay")]
@@ -191,7 +184,7 @@ pub(crate) struct QueueArgs {
     /// Name of the queue
     queue: String,
     /// Number of attempts after which a job is dead
-    #[arg(long, value_name = "NUMBER")]
+    #[arg(long, value_name = "NUMBER", alias = "attempts")]
     max_attempts: Option<u32>,
     /// Whether jobs with a higher priority always come first
     #[arg(long, value_name = "BOOL")]
@@ -266,13 +259,7 @@ impl JobCommand {
 
     async fn execute(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         let output = connection.output;
-        let command = match self {
-            Self::List { queue: Some(queue), watch } => {
-                Self::Jobs { queue, state: None, limit: LIST_JOBS, watch }
-            }
-            command => command,
-        };
-        match command {
+        match self {
             Self::Add(args) => args.run(connection).await,
             Self::Change(args) => args.run(connection).await,
             Self::Work(args) => Box::pin(args.run(connection)).await,
@@ -283,13 +270,13 @@ impl JobCommand {
             Self::Redrive(args) => args.run(connection).await,
             Self::Queue(args) => args.run(connection).await,
             Self::Schedule(args) => args.run(connection).await,
-            Self::List { watch, .. } => {
+            Self::List { queue: None, watch, .. } => {
                 let (mut brokers, call) = (None, queues::list());
                 let fetch =
                     async || Brokers::find_and_call(&mut brokers, connection, &call).await.map(QueueTable);
                 watch.emit(output, fetch).await
             }
-            Self::Jobs { queue, state, limit, watch } => {
+            Self::List { queue: Some(queue), state, limit, watch } => {
                 let (mut brokers, state) = (None, state.map(JobState::from));
                 let fetch =
                     async || list_jobs(&mut brokers, connection, &queue, state, limit).await.map(JobTable);

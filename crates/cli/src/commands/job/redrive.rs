@@ -76,7 +76,7 @@ impl RedriveArgs {
             return Ok(());
         }
         Err(Failure::failed(format!(
-            "no matching dead job for {}\n     `dmq job jobs {queue} --state dead` lists the dead jobs",
+            "no matching dead job for {}\n     `dmq job list {queue} --state dead` lists the dead jobs",
             skipped.join(", ")
         )))
     }

@@ -9,6 +9,7 @@ use http_api::queues::{
 use serde::Serialize;
 
 use crate::{
+    Dmq,
     commands::{shared::time::utc_or_number, summary},
     output::{Render, Table, count, highlighted, or_dash},
 };
@@ -106,7 +107,7 @@ impl Render for JobView {
     }
 }
 
-impl Render for JobStatus {
+impl Render<Dmq> for JobStatus {
     fn render(&self, out: &mut dyn Write) -> io::Result<()> {
         writeln!(out, "{}", self.id)
     }
@@ -224,7 +225,7 @@ mod tests {
     use super::*;
     use crate::output::Format;
 
-    fn text<T: Serialize + Render>(format: Format, data: &T) -> String {
+    fn text<Owner, T: Serialize + Render<Owner>>(format: Format, data: &T) -> String {
         let mut out = Vec::new();
         format.write(data, &mut out).unwrap();
         String::from_utf8(out).unwrap()

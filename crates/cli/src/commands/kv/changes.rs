@@ -114,7 +114,7 @@ fn as_change(info: http_api::kv::KeyInfo) -> KeyChangeInfo {
 }
 
 /// Prints a change. In JSON format, each change takes one line.
-fn print<T: Serialize + Render>(format: Format, change: &T) -> io::Result<()> {
+fn print<Owner, T: Serialize + Render<Owner>>(format: Format, change: &T) -> io::Result<()> {
     let mut out = io::stdout().lock();
     if format.is_structured() { format.write_item(change, &mut out) } else { format.write(change, &mut out) }
 }

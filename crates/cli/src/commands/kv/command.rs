@@ -77,6 +77,7 @@ pub(crate) enum KvCommand {
         since: Option<Revision>,
     },
     /// Add to a counter and print the result: `dmq kv add visits`
+    #[command(mut_arg("through", |it| it.hide(false)), mut_arg("times", |it| it.hide(false)))]
     Add {
         /// Key of the counter; a missing key counts as 0
         key: String,

@@ -49,7 +49,7 @@ pub(crate) struct LockArgs {
     #[arg(long, value_name = "TIME", value_parser = parse_timeout)]
     wait: Option<Duration>,
     /// Exit with code 1 at once if another process holds the lock
-    #[arg(long, short, aliases = ["nonblock", "try"], conflicts_with = "wait")]
+    #[arg(long, short, aliases = ["nonblock", "nowait", "try"], conflicts_with = "wait")]
     no_wait: bool,
     /// Command to run while this process holds the lock
     #[arg(last = true, required = true, value_name = "COMMAND")]

@@ -7,6 +7,7 @@ use http_api::kv::{BatchResult, DeleteResult, KeyChangeInfo, KeyInfo, KeyList, K
 use metadata_core::kv::JsonText;
 
 use crate::{
+    Dmq,
     commands::summary,
     output::{Render, Table, or_dash},
 };
@@ -21,7 +22,7 @@ fn cell(value: &JsonText) -> String {
     serde_json::from_str(value.get()).map_or_else(|_| value.get().to_owned(), |value| summary(&value))
 }
 
-impl Render for KeyInfo {
+impl Render<Dmq> for KeyInfo {
     fn render(&self, out: &mut dyn Write) -> io::Result<()> {
         writeln!(out, "{}", plain(&self.value))
     }
@@ -39,7 +40,7 @@ impl Render for KeyInfo {
     }
 }
 
-impl Render for KeyList {
+impl Render<Dmq> for KeyList {
     fn render(&self, out: &mut dyn Write) -> io::Result<()> {
         let mut table = Table::new(["KEY", "REVISION", "VALUE"]);
         for info in &self.keys {
@@ -49,7 +50,7 @@ impl Render for KeyList {
     }
 }
 
-impl Render for WriteResult {
+impl Render<Dmq> for WriteResult {
     fn render(&self, out: &mut dyn Write) -> io::Result<()> {
         match &self.value {
             Some(value) => writeln!(out, "{}", plain(value)),
@@ -58,13 +59,13 @@ impl Render for WriteResult {
     }
 }
 
-impl Render for DeleteResult {
+impl Render<Dmq> for DeleteResult {
     fn render(&self, out: &mut dyn Write) -> io::Result<()> {
         writeln!(out, "{}", if self.deleted { "deleted" } else { "the key did not exist" })
     }
 }
 
-impl Render for BatchResult {
+impl Render<Dmq> for BatchResult {
     fn render(&self, out: &mut dyn Write) -> io::Result<()> {
         let branch = if self.succeeded { "do" } else { "else" };
         writeln!(out, "performed `{branch}` at revision {}", self.revision)?;
@@ -75,14 +76,14 @@ impl Render for BatchResult {
     }
 }
 
-impl Render for KeyChangeInfo {
+impl Render<Dmq> for KeyChangeInfo {
     fn render(&self, out: &mut dyn Write) -> io::Result<()> {
         let value = self.value.as_ref().map_or("(deleted)", JsonText::get);
         writeln!(out, "{}  {}  {value}", self.revision, self.key)
     }
 }
 
-impl Render for KvStatus {
+impl Render<Dmq> for KvStatus {
     fn render(&self, out: &mut dyn Write) -> io::Result<()> {
         let size = |bytes: usize| text::size(bytes as u64);
         let known = |value: Option<String>| value.unwrap_or_else(|| "-".to_owned());

@@ -15,16 +15,17 @@ use crate::{connection::ConnectionArgs, exit::Failure, output::say};
 /// Pause before a request is sent to another process.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
-/// The arguments of commands that send requests to selected processes.
+/// The arguments that send requests to selected processes. Only the help of `kv add` shows them.
 #[derive(Debug, Clone, Copy, Args)]
 pub(crate) struct SenderArgs {
     /// Process that receives the request: the id of a metadata node or broker, or `random` for any
     /// of them [default: a metadata node]
-    #[arg(long, value_name = "ID", value_parser = parse_through)]
+    #[arg(long, value_name = "ID", value_parser = parse_through, hide = true)]
     through: Option<Through>,
     /// Number of times to send the request; the rate, the latency and the processes that served it
     /// are reported on standard error
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..))]
+    #[arg(hide = true)]
     times: u32,
 }
 

@@ -25,6 +25,7 @@ use crate::{
     commands::{
         backup::StorageArgs,
         raft::{DatabaseLocation, QuorumView, database_failure, stopped_node},
+        shared::execution::DryRunArgs,
     },
     connection::ConnectionArgs,
     exit::{Exit, Failure},
@@ -59,9 +60,8 @@ pub(crate) struct RecoverArgs {
     /// outdated. The missing records and changes are lost
     #[arg(long)]
     allow_missing: bool,
-    /// Show what would be recovered, and change nothing
-    #[arg(long)]
-    dry_run: bool,
+    #[command(flatten)]
+    execution: DryRunArgs,
 }
 
 /// A node of the previous quorum and its database.
@@ -188,7 +188,7 @@ impl RecoverArgs {
             );
         }
         warn_of_outdated_copy(&recovered.state);
-        if self.dry_run {
+        if self.execution.is_dry_run() {
             return Ok(());
         }
         let options = stopped_node(connection, self.id, &self.location);
@@ -253,7 +253,7 @@ impl RecoverArgs {
             say!("topic `{topic}` was restored after the copy; bring it back with `dmq topic restore {id}`");
         }
         gaps.iter().for_each(|gap| say!("{gap}"));
-        if gaps.is_empty() || self.allow_missing || self.dry_run {
+        if gaps.is_empty() || self.allow_missing || self.execution.is_dry_run() {
             return Ok(());
         }
         let message = "the recovery would be incomplete; start all brokers with all their disks and specify \

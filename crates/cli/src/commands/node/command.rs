@@ -11,7 +11,7 @@ use serde::Serialize;
 
 use super::profile::ProfileArgs;
 use crate::{
-    commands::{cluster::status::CollectedCluster, logs::LogsCommand},
+    commands::cluster::status::CollectedCluster,
     connection::ConnectionArgs,
     exit::{Exit, Failure},
     output::{Render, say},
@@ -35,8 +35,6 @@ pub(crate) enum NodeCommand {
         #[arg(long)]
         wait: bool,
     },
-    /// Show the log lines of processes; the same as `dmq logs`
-    Logs(LogsCommand),
     /// Record a CPU profile of a process on this machine
     ///
     /// Requires `perf`. The process keeps running normally.
@@ -47,7 +45,6 @@ impl NodeCommand {
     pub(crate) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         match self {
             Self::CanStop { id, wait } => can_stop(connection, id, wait).await,
-            Self::Logs(args) => args.run(connection).await,
             Self::Profile(args) => args.run(connection.output).await,
         }
     }

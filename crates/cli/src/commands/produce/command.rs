@@ -1,31 +1,29 @@
 //! Arguments and execution of `dmq produce`.
 
 use std::{
-    collections::{BTreeMap, VecDeque},
     fs::File,
-    io::{self, BufRead, BufReader, IsTerminal as _, Read as _, Write},
+    io::{self, IsTerminal as _, Write},
     os::{fd::AsFd as _, unix::fs::FileExt as _},
     path::{Path, PathBuf},
     pin::pin,
     time::Duration,
 };
 
-use clap::Args;
+use clap::{Args, ValueEnum};
 use common::PartitionId;
 use explain::text::shell_word;
-use kafka_client::{
-    Ack, Cluster, Delivery, NewRecord, ProduceError, Producer, ProducerOptions, RecordHeader,
+use kafka_client::{ProduceError, Producer, ProducerOptions, producer::partition_of_key};
+use record_io::{
+    deliveries::{Deliveries, Importance, PartitionSummary},
+    input::InputOptions,
+    placement::{KeyPartitioner, partition_by_crc32},
+    sender::{LineSender, SendError, SendPlan},
 };
-use runtime::{blocking, clock};
 use serde::Serialize;
 use settings::Quantity;
-use tokio::{sync::mpsc, time::Instant};
+use tokio::time::Instant;
 
-use super::{
-    encoder::{Encoder, SchemaOptions},
-    input::{InputOptions, ParsedRecord, separator_in_format},
-    placement::{Partitioner, Rotation, repartition},
-};
+use super::schemas::{SchemaLoader, SchemaOptions};
 use crate::{
     commands::shared::time::{parse_time, parse_timeout},
     connection::ConnectionArgs,
@@ -33,9 +31,6 @@ use crate::{
     kafka::{AcksArg, BootstrapArgs, CompressionArg, find_topic},
     output::{Render, Table, count, or_dash, say},
 };
-
-/// Maximum length of a line, in bytes. It is much larger than the default `max.message.bytes`.
-const LINE_BYTES_MAX: u64 = 64 << 20;
 
 /// Maximum size of a record, in bytes. The topic decides whether it accepts a large one.
 pub(crate) const RECORD_BYTES_MAX: usize = 32 << 20;
@@ -45,9 +40,6 @@ const RETRY_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Time after which the reason for retries is reported. Most elections are shorter.
 const RETRY_REPORT_DELAY: Duration = Duration::from_secs(2);
-
-/// Number of lines that are read ahead.
-const LINES_AHEAD: usize = 1024;
 
 /// Number of bytes at the start of a file that decide whether it is binary.
 const BINARY_PROBE_BYTES: usize = 8192;
@@ -62,16 +54,16 @@ pub(crate) struct ProduceCommand {
     /// File to read; `-` is standard input, the default
     #[arg(long, short, alias = "input", value_name = "FILE")]
     file: Option<PathBuf>,
-    /// Parse each line as a JSON object and use this field as the key; the whole line is the value.
-    /// Use dots for nested fields, as in `user.id`
-    #[arg(long, alias = "key-field", value_name = "FIELD", conflicts_with_all = ["json", "key_separator"])]
+    /// Key for all records
+    #[arg(long, short, value_name = "KEY", conflicts_with_all = ["json", "key_field", "key_separator"])]
     key: Option<String>,
     /// Separator between key and value [default: the whole line is the value]
-    #[arg(long, short, short_alias = 'K', value_name = "TEXT", conflicts_with = "json")]
+    #[arg(long, short = 'K', value_name = "TEXT", conflicts_with = "json")]
     key_separator: Option<String>,
-    /// Key for all records
-    #[arg(long, value_name = "KEY", conflicts_with_all = ["json", "key", "key_separator"])]
-    fixed_key: Option<String>,
+    /// Parse each line as a JSON object and use this field as the key; the whole line is the value.
+    /// Use dots for nested fields, as in `user.id`
+    #[arg(long, value_name = "FIELD", conflicts_with_all = ["json", "key_separator"])]
+    key_field: Option<String>,
     /// Read JSON lines: {"key", "value", "headers", "partition", "timestamp"}; only `value` is
     /// required
     #[arg(long)]
@@ -86,7 +78,7 @@ pub(crate) struct ProduceCommand {
     empty_as_null: bool,
     /// Timestamp for records without one: Unix milliseconds, 15m (ago) or 2026-12-01T10:00
     /// [default: now]
-    #[arg(long, value_name = "TIME", value_parser = parse_timestamp)]
+    #[arg(long, value_name = "TIME", value_parser = parse_timestamp, alias = "time")]
     timestamp: Option<i64>,
     /// Header for every record; can be repeated
     #[arg(long = "header", short = 'H', value_name = "NAME=VALUE", value_parser = parse_header)]
@@ -101,7 +93,7 @@ pub(crate) struct ProduceCommand {
     #[arg(long, value_enum, default_value_t, allow_negative_numbers = true)]
     acks: AcksArg,
     /// Compression codec for record batches
-    #[arg(long, value_enum, default_value_t)]
+    #[arg(long, value_enum, default_value_t, short = 'z', aliases = ["codec", "compress"])]
     compression: CompressionArg,
     /// Maximum rate, in records per second
     #[arg(long, value_name = "RATE")]
@@ -127,7 +119,7 @@ impl ProduceCommand {
             self.explain_file(failure.explain_denial(&format!("write to `{topic}`"), command))
         })?;
         let unverified = self.bootstrap.unverified(&cluster, connection);
-        let encoder = Encoder::new(&self.schemas, connection, unverified).await?;
+        let schemas = SchemaLoader::new(&self.schemas, connection, unverified).await?;
         if input.is_terminal() {
             say!("each line that you type becomes a record; Ctrl-D ends the input");
         }
@@ -140,23 +132,41 @@ impl ProduceCommand {
         };
         let producer = Producer::new(cluster.clone(), options);
         let partitions = topic.partitions.len();
-        let mut placement = Placement {
-            cluster,
+        let plan = SendPlan {
+            topic: &self.topic,
             partitions,
-            rotation: Rotation::default(),
-            has_moved: false,
-            tombstone_key: None,
+            input: InputOptions {
+                is_json: self.json,
+                key_separator: self.key_separator.clone(),
+                key_field: self.key_field.clone(),
+                encodes_keys: self.schemas.key_schema.is_some(),
+                encodes_values: self.schemas.schema.is_some(),
+            },
+            is_one_record: self.whole_file,
+            key: self.key.as_deref(),
+            empty_as_null: self.empty_as_null,
+            timestamp_ms: self.timestamp,
+            headers: &self.headers,
+            partition: self.partition.map(PartitionId),
+            partitioner: self.partitioner.map(Partitioner::function),
+            rate: self.rate,
         };
-        let mut deliveries = Deliveries::default();
-        let produced = self.send_and_report(input, encoder, &producer, &mut placement, &mut deliveries).await;
-        deliveries.collect_results();
-        let summary = deliveries.summary(&self.topic);
+        let input_name = input.name();
+        let mut sender = LineSender::new(plan, &cluster, &producer, input.into_file());
+        let produced = self.send_and_report(&input_name, schemas, &producer, &mut sender).await;
+        sender.deliveries.collect_results();
+        let written = &sender.deliveries.written;
+        let summary = Summary {
+            topic: self.topic.clone(),
+            records: written.values().map(|partition| partition.records).sum(),
+            partitions: written.values().cloned().collect(),
+        };
         connection.output.emit(&summary)?;
-        if let Some(key) = placement.tombstone_key.filter(|_| summary.records > 0 && partitions > 1) {
+        if let Some(key) = sender.tombstone_key.filter(|_| summary.records > 0 && partitions > 1) {
             self.explain_tombstone(&key);
         }
         // A record with an unknown result matters more than a later line that was not sent.
-        deliveries.failure().and(produced).map_err(|mut failure| {
+        check_deliveries(sender.deliveries).and(produced).map_err(|mut failure| {
             if summary.records > 0 {
                 let records = count(summary.records, "record");
                 failure.message += &format!("\n     stopped after writing {records} to `{}`", self.topic);
@@ -179,7 +189,8 @@ impl ProduceCommand {
 
     /// Refuses to cut an image or an archive into records at its line feeds.
     fn refuse_binary(&self, input: &Input) -> Result<(), Failure> {
-        let has_format = self.whole_file || self.json || self.key.is_some() || self.key_separator.is_some();
+        let has_format =
+            self.whole_file || self.json || self.key_field.is_some() || self.key_separator.is_some();
         if has_format || !input.is_binary_file() {
             return Ok(());
         }
@@ -204,14 +215,13 @@ impl ProduceCommand {
     /// Sends all records and waits for their results. Reports persistent errors while it waits.
     async fn send_and_report(
         &self,
-        input: Input,
-        encoder: Encoder<'_>,
+        input_name: &str,
+        schemas: SchemaLoader<'_>,
         producer: &Producer,
-        placement: &mut Placement,
-        deliveries: &mut Deliveries,
+        sender: &mut LineSender<'_>,
     ) -> Result<(), Failure> {
         let mut sending = pin!(async {
-            let produced = self.send_all(input, encoder, producer, placement, deliveries).await;
+            let produced = self.send_all(input_name, schemas, sender).await;
             producer.flush().await;
             produced
         });
@@ -224,122 +234,48 @@ impl ProduceCommand {
         }
     }
 
+    /// Sends all lines, and loads the schemas that they name.
     async fn send_all(
         &self,
-        input: Input,
-        mut encoder: Encoder<'_>,
-        producer: &Producer,
-        placement: &mut Placement,
-        deliveries: &mut Deliveries,
+        input_name: &str,
+        mut schemas: SchemaLoader<'_>,
+        sender: &mut LineSender<'_>,
     ) -> Result<(), Failure> {
-        let options = InputOptions {
-            is_json: self.json,
-            key_separator: self.key_separator.clone(),
-            key_field: self.key.clone(),
-            encodes_keys: self.schemas.key_schema.is_some(),
-            encodes_values: self.schemas.schema.is_some(),
-        };
-        let name = input.name();
-        let mut lines = input.read_lines(self.whole_file);
-        let begun = Instant::now();
-        let mut number = 0_u64;
-        while let Some(line) = lines.recv().await {
-            number += 1;
-            let mut parsed = line
-                .map_err(|error| format!("cannot read {name}: {error}"))
-                .and_then(|line| options.parse(&line).map_err(|error| self.explain_line(number, &error)))
-                .map_err(Failure::failed)?;
-            parsed.key = parsed.key.or_else(|| self.fixed_key.clone().map(String::into_bytes));
-            parsed.value.take_if(|value| self.empty_as_null && value.is_empty());
+        loop {
+            let Err(error) = sender.send_all(&schemas.encoder).await else { return Ok(()) };
+            let number = sender.line_number;
             let in_line =
                 |failure: Failure| Failure { message: format!("line {number}: {failure}"), ..failure };
-            encoder.encode(&mut parsed).await.map_err(in_line)?;
-            if let Some(rate) = self.rate {
-                let due = Duration::from_secs_f64((number - 1) as f64 / f64::from(rate));
-                tokio::time::sleep_until(begun + due).await;
-            }
-            let partition = self.choose_partition(&parsed, placement);
-            if partition.is_none() && placement.tombstone_key.is_none() && parsed.value.is_none() {
-                placement.tombstone_key.clone_from(&parsed.key);
-            }
-            let delivery = self.send(producer, partition, &parsed).await.map_err(in_line)?;
-            deliveries.pending.push_back((number, delivery));
-            deliveries.collect_results();
-            if deliveries.failed > 0 {
-                break;
-            }
-        }
-        Ok(())
-    }
-
-    /// Describes an invalid line. In other tools, `--key` and `-k` are the key itself.
-    fn explain_line(&self, number: u64, error: &str) -> String {
-        let separator = self.key_separator.as_ref().filter(|text| text.contains(char::is_alphanumeric));
-        let key = self.key.as_ref().or(separator).filter(|_| number == 1);
-        let advice =
-            key.map(|key| format!("\n     if this is the key itself, use --fixed-key {}", shell_word(key)));
-        format!("line {number}: {error}{}", advice.unwrap_or_default())
-    }
-
-    /// Returns `None` to let the producer choose the partition by the key.
-    fn choose_partition(&self, record: &ParsedRecord, placement: &mut Placement) -> Option<PartitionId> {
-        let option = self.partition.map(PartitionId);
-        let by_key = self.partitioner.zip(record.key.as_deref());
-        let option =
-            option.or_else(|| by_key.and_then(|(it, key)| it.partition_of(key, placement.partitions)));
-        match record.partition {
-            Some(_) if self.partition.is_some() || (record.is_exported && option.is_some()) => option,
-            Some(source) if record.is_exported && !placement.has(source) => {
-                if !std::mem::replace(&mut placement.has_moved, true) {
-                    say!(
-                        "`{}` has no partition {source}; records of missing partitions are placed by their \
-                         keys\n     `dmq topic copy` places all records by their keys",
-                        self.topic
-                    );
+            return Err(match error {
+                SendError::MissingSchema(named) => {
+                    schemas.load(named).await.map_err(in_line)?;
+                    continue;
                 }
-                repartition(source, record.key.as_deref(), placement.partitions)
-            }
-            Some(partition) => Some(partition),
-            None if option.is_some() || record.key.is_some() => option,
-            None => placement.rotation.next(&placement.cluster, &self.topic),
+                SendError::Read(error) => Failure::failed(format!("cannot read {input_name}: {error}")),
+                SendError::Invalid(error) => in_line(Failure::failed(error)),
+                SendError::Produce(error) => in_line(error.into()),
+            });
         }
     }
-
-    async fn send(
-        &self,
-        producer: &Producer,
-        partition: Option<PartitionId>,
-        parsed: &ParsedRecord,
-    ) -> Result<Delivery, Failure> {
-        let common = self.headers.iter().map(|(key, value)| (key, Some(value.as_bytes())));
-        let own = parsed.headers.iter().map(|(key, value)| (key, value.as_deref()));
-        let headers: Vec<RecordHeader<'_>> =
-            common.chain(own).map(|(key, value)| RecordHeader { key: key.as_bytes(), value }).collect();
-        let record = NewRecord {
-            timestamp_ms: parsed.timestamp_ms.or(self.timestamp).unwrap_or_else(clock::timestamp_ms),
-            key: parsed.key.as_deref(),
-            value: parsed.value.as_deref(),
-            headers: &headers,
-        };
-        Ok(producer.send(&self.topic, partition, &record).await?)
-    }
 }
 
-/// The state of the choice of partitions.
-struct Placement {
-    cluster: Cluster,
-    /// The number of partitions at the start.
-    partitions: usize,
-    rotation: Rotation,
-    /// Whether an exported record had a partition that the topic lacks.
-    has_moved: bool,
-    /// The key of the first tombstone for which the default partitioner chose the partition.
-    tombstone_key: Option<Vec<u8>>,
+/// The hash that chooses the partition of a key.
+#[derive(Debug, Clone, Copy, ValueEnum)]
+enum Partitioner {
+    /// Like Kafka's Java client, KafkaJS, kafka-python and franz-go
+    #[value(alias = "java", alias = "murmur2_random")]
+    Murmur2,
+    /// Like kcat, confluent-kafka and other clients that use librdkafka
+    #[value(alias = "librdkafka", alias = "consistent", alias = "consistent_random")]
+    Crc32,
 }
 
-impl Placement {
-    fn has(&self, partition: PartitionId) -> bool {
-        usize::try_from(partition.0).is_ok_and(|index| index < self.partitions)
+impl Partitioner {
+    fn function(self) -> KeyPartitioner {
+        match self {
+            Self::Murmur2 => partition_of_key,
+            Self::Crc32 => partition_by_crc32,
+        }
     }
 }
 
@@ -414,56 +350,16 @@ impl Input {
         matches!(self, Self::Stdin) && io::stdin().is_terminal()
     }
 
-    /// Reads the lines on a separate thread, because a pipe may block it indefinitely.
-    fn read_lines(self, is_one_record: bool) -> mpsc::Receiver<io::Result<Vec<u8>>> {
-        let (lines, receiver) = mpsc::channel(LINES_AHEAD);
-        let read = blocking::run(move || match self {
-            Self::File(_, file) => send_lines(&mut BufReader::new(file), is_one_record, &lines),
-            Self::Stdin => send_lines(&mut io::stdin().lock(), is_one_record, &lines),
-        });
-        // The thread continues after its handle is dropped.
-        drop(read);
-        receiver
+    fn into_file(self) -> Option<File> {
+        if let Self::File(_, file) = self { Some(file) } else { None }
     }
 }
 
-fn send_lines(input: &mut impl BufRead, is_one_record: bool, lines: &mpsc::Sender<io::Result<Vec<u8>>>) {
-    if is_one_record {
-        let _ = lines.blocking_send(read_all(input));
-        return;
-    }
-    while let Some(line) = read_line(input).transpose() {
-        let failed = line.is_err();
-        if lines.blocking_send(line).is_err() || failed {
-            return;
-        }
-    }
-}
-
-fn read_all(input: &mut impl BufRead) -> io::Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    if input.take(LINE_BYTES_MAX).read_to_end(&mut bytes)? as u64 == LINE_BYTES_MAX {
-        return Err(io::Error::new(io::ErrorKind::InvalidData, "the input is longer than 64 MiB"));
-    }
-    Ok(bytes)
-}
-
-/// Reads the next line without its line terminator. The last line may have no line feed.
-fn read_line(input: &mut impl BufRead) -> io::Result<Option<Vec<u8>>> {
-    let mut line = Vec::new();
-    let read = input.by_ref().take(LINE_BYTES_MAX).read_until(b'\n', &mut line)?;
-    if read == 0 {
-        return Ok(None);
-    }
-    if line.last() == Some(&b'\n') {
-        line.pop();
-        if line.last() == Some(&b'\r') {
-            line.pop();
-        }
-    } else if line.len() as u64 == LINE_BYTES_MAX {
-        return Err(io::Error::new(io::ErrorKind::InvalidData, "a line is longer than 64 MiB"));
-    }
-    Ok(Some(line))
+/// Returns `:` for `%k:%v\n`. In `rpk`, `-f` is the format of the input, not a file.
+pub(crate) fn separator_in_format(format: &str) -> Option<&str> {
+    let (_, rest) = format.split_once("%k")?;
+    let (separator, _) = rest.split_once("%v")?;
+    (!separator.is_empty()).then_some(separator)
 }
 
 fn parse_timestamp(text: &str) -> Result<i64, String> {
@@ -478,108 +374,34 @@ fn parse_header(text: &str) -> Result<(String, String), String> {
     }
 }
 
-/// The results of all records.
-#[derive(Default)]
-struct Deliveries {
-    /// The records without a result, each with the number of its line.
-    pending: VecDeque<(u64, Delivery)>,
-    written: BTreeMap<PartitionId, PartitionSummary>,
-    /// Number of records that were refused or have an unknown result.
-    failed: usize,
-    /// The first of the most important errors, and its line.
-    first_failure: Option<(Importance, u64, ProduceError)>,
-}
-
-/// The order in which errors take precedence.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Importance {
-    /// A valid record is also refused if its batch has an invalid one.
-    Refusal,
-    InvalidRecord,
-    UnknownResult,
-}
-
-/// A summary of the records written to a partition.
-#[derive(Debug, Clone, Serialize)]
-#[serde(rename_all = "camelCase")]
-struct PartitionSummary {
-    partition: PartitionId,
-    records: u64,
-    first_offset: Option<i64>,
-    last_offset: Option<i64>,
-}
-
-impl Deliveries {
-    /// Collects the known results, in the order in which the records were sent.
-    fn collect_results(&mut self) {
-        while let Some(outcome) = self.pending.front().and_then(|(_, delivery)| delivery.try_acked())
-            && let Some((line, delivery)) = self.pending.pop_front()
+/// Returns the most important error of the records that were sent.
+fn check_deliveries(deliveries: Deliveries) -> Result<(), Failure> {
+    let Some((importance, line, error)) = deliveries.first_failure else { return Ok(()) };
+    // The broker begins the reason of a failed validation with the part of the record.
+    let advice = match &error {
+        ProduceError::Refused { topic, message: Some(reason), .. }
+            if importance == Importance::InvalidRecord
+                && (reason.starts_with("key:") || reason.starts_with("value:")) =>
         {
-            match outcome {
-                Ok(ack) => self.count(ack),
-                Err(mut error) => {
-                    self.failed += 1;
-                    let importance = match (&mut error, delivery.record_error()) {
-                        (ProduceError::Unknown { .. }, _) => Importance::UnknownResult,
-                        (ProduceError::Refused { message, .. }, Some(reason)) => {
-                            *message = Some(reason.into());
-                            Importance::InvalidRecord
-                        }
-                        _ => Importance::Refusal,
-                    };
-                    if self.first_failure.as_ref().is_none_or(|(first, ..)| importance > *first) {
-                        self.first_failure = Some((importance, line, error));
-                    }
-                }
-            }
+            format!(
+                "\n     `dmq topic describe {topic}` shows the validation; --schema and --key-schema encode JSON"
+            )
         }
+        _ => String::new(),
+    };
+    let mut failure = Failure::from(error);
+    failure.message += &advice;
+    // A missing permission applies to all lines.
+    if failure.denied.is_none() {
+        failure.message = format!("line {line}: {}", failure.message);
     }
-
-    fn failure(self) -> Result<(), Failure> {
-        let Some((importance, line, error)) = self.first_failure else { return Ok(()) };
-        // The broker begins the reason of a failed validation with the part of the record.
-        let advice = match &error {
-            ProduceError::Refused { topic, message: Some(reason), .. }
-                if importance == Importance::InvalidRecord
-                    && (reason.starts_with("key:") || reason.starts_with("value:")) =>
-            {
-                format!(
-                    "\n     `dmq topic describe {topic}` shows the validation; --schema and --key-schema encode JSON"
-                )
-            }
-            _ => String::new(),
-        };
-        let mut failure = Failure::from(error);
-        failure.message += &advice;
-        // A missing permission applies to all lines.
-        if failure.denied.is_none() {
-            failure.message = format!("line {line}: {}", failure.message);
-        }
-        if self.failed > 1 {
-            failure.message = format!(
-                "{} records were refused or have an unknown result; {}",
-                self.failed, failure.message
-            );
-        }
-        Err(failure)
+    if deliveries.failed > 1 {
+        failure.message = format!(
+            "{} records were refused or have an unknown result; {}",
+            deliveries.failed, failure.message
+        );
     }
-
-    fn count(&mut self, ack: Ack) {
-        let partition = ack.partition;
-        let empty = PartitionSummary { partition, records: 0, first_offset: None, last_offset: None };
-        let written = self.written.entry(partition).or_insert(empty);
-        written.records += 1;
-        if let Some(offset) = ack.offset {
-            written.first_offset = Some(written.first_offset.map_or(offset.0, |first| first.min(offset.0)));
-            written.last_offset = written.last_offset.max(Some(offset.0));
-        }
-    }
-
-    fn summary(&self, topic: &str) -> Summary {
-        let partitions: Vec<PartitionSummary> = self.written.values().cloned().collect();
-        let records = partitions.iter().map(|partition| partition.records).sum();
-        Summary { topic: topic.to_owned(), records, partitions }
-    }
+    Err(failure)
 }
 
 #[derive(Serialize)]
@@ -621,12 +443,9 @@ mod tests {
     }
 
     #[test]
-    fn lines_may_end_with_crlf_lf_or_nothing() {
-        let mut input = io::Cursor::new(b"a\r\nb\n\nc");
-        let mut lines = Vec::new();
-        while let Some(line) = read_line(&mut input).unwrap() {
-            lines.push(String::from_utf8(line).unwrap());
-        }
-        assert_eq!(lines, ["a", "b", "", "c"]);
+    fn formats_of_rpk_contain_the_separator() {
+        assert_eq!(separator_in_format(r"%k:%v\n"), Some(":"));
+        assert_eq!(separator_in_format("%k%v"), None);
+        assert_eq!(separator_in_format("orders.json"), None);
     }
 }

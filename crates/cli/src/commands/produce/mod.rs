@@ -1,10 +1,6 @@
 //! `dmq produce`: write lines of a file or of standard input as records.
 
 mod command;
-mod encoder;
-mod input;
-mod placement;
+mod schemas;
 
-pub(crate) use command::{ProduceCommand, RECORD_BYTES_MAX};
-pub(crate) use input::separator_in_format;
-pub(crate) use placement::repartition;
+pub(crate) use command::{ProduceCommand, RECORD_BYTES_MAX, separator_in_format};

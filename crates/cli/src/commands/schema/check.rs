@@ -9,13 +9,13 @@ use clap::Args;
 use common::{SchemaId, schemas::CompatibilityReport};
 use explain::text::shell_word;
 use http_api::schemas::{RegistryCode, RegistryQuery, SchemaRequest, Scope, Subject, VersionSelector};
+use record_io::schemas::RecordPart;
 use schema_formats::{EarlierVersion, Steps, check_compatibility};
 use serde::Serialize;
 
 use super::{
     files::{FileOptions, References, SchemaFile, SchemaFiles},
     registry::{Registry, name_version, unless_missing},
-    resolver::RecordPart,
     stored_records::{RecordsReport, check_records},
 };
 use crate::{

@@ -1,6 +1,6 @@
 //! The subcommands of `dmq schema`.
 
-use clap::{Args, Subcommand};
+use clap::Subcommand;
 
 use super::{
     check::{AddArgs, CheckArgs},
@@ -11,21 +11,11 @@ use super::{
     transfer::TransferArgs,
     usage,
 };
-use crate::{connection::ConnectionArgs, exit::Failure, output::Format};
+use crate::{connection::ConnectionArgs, exit::Failure};
 
-/// The arguments of `dmq schema`.
-#[derive(Debug, Args)]
-#[command(arg_required_else_help = true)]
-pub(crate) struct SchemaArgs {
-    #[command(subcommand)]
-    command: SchemaCommand,
-    /// The same as `-o json`
-    #[arg(long, global = true)]
-    json: bool,
-}
-
+/// Commands for schemas.
 #[derive(Debug, Subcommand)]
-enum SchemaCommand {
+pub(crate) enum SchemaCommand {
     /// List the subjects with their latest versions
     #[command(visible_alias = "ls")]
     List(ListArgs),
@@ -63,24 +53,21 @@ enum SchemaCommand {
     Export(TransferArgs),
 }
 
-impl SchemaArgs {
+impl SchemaCommand {
     pub(crate) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
-        let output = if self.json { Format::Json } else { connection.output };
-        let connection = &ConnectionArgs { output, ..connection.clone() };
+        let output = connection.output;
         let registry = || Registry::connect(connection);
-        match self.command {
-            SchemaCommand::List(args) => args.run(&registry().await?, output).await,
-            SchemaCommand::Get(args) => args.run(&registry().await?, output).await,
-            SchemaCommand::Add(args) => args.run(&registry().await?, connection).await,
-            SchemaCommand::Check(args) => Box::pin(args.run(&registry().await?, connection)).await,
-            SchemaCommand::Diff(args) => args.run(&registry().await?, output).await,
-            SchemaCommand::Usage { topic } => {
-                Box::pin(usage::run(&topic, &registry().await?, connection)).await
-            }
-            SchemaCommand::Config(args) => args.run(&registry().await?, output).await,
-            SchemaCommand::Delete(args) => Box::pin(args.run(&registry().await?, connection)).await,
-            SchemaCommand::Import(args) => Box::pin(args.import(connection)).await,
-            SchemaCommand::Export(args) => Box::pin(args.export(connection)).await,
+        match self {
+            Self::List(args) => args.run(&registry().await?, output).await,
+            Self::Get(args) => args.run(&registry().await?, output).await,
+            Self::Add(args) => args.run(&registry().await?, connection).await,
+            Self::Check(args) => Box::pin(args.run(&registry().await?, connection)).await,
+            Self::Diff(args) => args.run(&registry().await?, output).await,
+            Self::Usage { topic } => Box::pin(usage::run(&topic, &registry().await?, connection)).await,
+            Self::Config(args) => args.run(&registry().await?, output).await,
+            Self::Delete(args) => Box::pin(args.run(&registry().await?, connection)).await,
+            Self::Import(args) => Box::pin(args.import(connection)).await,
+            Self::Export(args) => Box::pin(args.export(connection)).await,
         }
     }
 }

@@ -13,11 +13,12 @@ use http_api::schemas::{
 };
 use kafka_client::{Cluster, ClusterError, ErrorCode, Record};
 use metadata_client::{RegistryCallError, api};
+use record_io::schemas::{RecordPart, SchemaCache};
 use serde::Serialize;
 
 use super::{
     registry::{Registry, VersionArg, name_version},
-    resolver::{RecordPart, SchemaResolver},
+    resolver::SchemaResolver,
     scan::{self, Scan},
 };
 use crate::{
@@ -259,7 +260,7 @@ async fn find_use(
         return Ok(None);
     }
     let mut found = None;
-    let mut visit = |_: &SchemaResolver, partition, record: &Record<'_>| {
+    let mut visit = |_: &SchemaCache, partition, record: &Record<'_>| {
         let version =
             RecordPart::BOTH.into_iter().find_map(|part| versions.get(&part.framing(record)?.0.schema));
         found = version.map(|version| (*version, format!("{partition}:{}", record.offset)));

@@ -12,12 +12,10 @@
 //! | `transfer` | `import` and `export` |
 //! | `scan` | reads all records of a topic, or a sample |
 //! | `resolver` | finds and caches the schemas that records name |
-//! | `decoded` | converts records to JSON |
 
 mod check;
 mod command;
 mod config;
-mod decoded;
 mod delete;
 mod files;
 mod registry;
@@ -28,7 +26,6 @@ mod stored_records;
 mod transfer;
 mod usage;
 
-pub(crate) use command::SchemaArgs;
-pub(crate) use decoded::{DecodedRecord, describe_schema};
+pub(crate) use command::SchemaCommand;
 pub(crate) use registry::{Registry, VersionArg, name_version};
-pub(crate) use resolver::{RecordPart, SchemaResolver};
+pub(crate) use resolver::SchemaResolver;

@@ -1,4 +1,4 @@
-//! Connects to the schema registry, and explains its errors.
+//! Connects to the schema registry.
 
 use std::{fmt, str::FromStr, time::Duration};
 
@@ -13,7 +13,7 @@ use schema_formats::{InvalidSchema, ReferencedSchema, Schema};
 use crate::{
     commands::{group::Brokers, shared::similar_names::suggest_among},
     connection::{ConnectionArgs, is_same_address},
-    exit::{Exit, Failure},
+    exit::Failure,
 };
 
 /// The versions in one page of a list. Even with the largest schemas, a page is within the limit
@@ -167,28 +167,6 @@ pub(crate) fn name_version(subject: impl fmt::Display, version: i32) -> String {
     format!("version {version} of `{subject}`")
 }
 
-impl From<RegistryCallError> for Failure {
-    fn from(error: RegistryCallError) -> Self {
-        let exit = match &error {
-            RegistryCallError::OutcomeUnknown { .. } => Exit::Unknown,
-            error if error.is_temporary() => Exit::Unavailable,
-            _ => Exit::Failed,
-        };
-        let advice = match error.code() {
-            Some(RegistryCode::SUBJECT_NOT_FOUND) => {
-                "`dmq schema list` lists all subjects, and `dmq schema add SUBJECT FILE` creates one"
-            }
-            Some(RegistryCode::VERSION_NOT_FOUND | RegistryCode::SCHEMA_NOT_FOUND) => {
-                "`dmq schema list --all` lists all versions"
-            }
-            Some(RegistryCode::NOT_PERMITTED) => "`dmq schema config [SUBJECT]` shows and changes the mode",
-            Some(RegistryCode::UNAVAILABLE) => "`dmq cluster status` shows the problems of the cluster",
-            _ => return Self::new(exit, error.to_string()),
-        };
-        Self::new(exit, format!("{error}\n     {advice}"))
-    }
-}
-
 /// An argument of the form `SUBJECT[:VERSION]`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct VersionArg {
@@ -226,6 +204,7 @@ mod tests {
     use http_api::schemas::RegistryError;
 
     use super::*;
+    use crate::exit::Exit;
 
     #[test]
     fn only_a_number_after_a_whole_subject_is_a_version() {

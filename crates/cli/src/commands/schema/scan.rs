@@ -14,6 +14,7 @@ use kafka_client::{
     Cluster, ConsumeError, Consumer, ConsumerOptions, FetchedRecords, IsolationLevel, OffsetSpec, Record,
     StartAt, TopicPartition,
 };
+use record_io::schemas::SchemaCache;
 use tokio::time::{Instant, timeout};
 
 use super::resolver::SchemaResolver;
@@ -91,7 +92,7 @@ impl<'a> Scan<'a> {
     pub(super) async fn run(
         &self,
         resolver: &mut SchemaResolver,
-        visit: &mut dyn FnMut(&SchemaResolver, PartitionId, &Record<'_>) -> bool,
+        visit: &mut dyn FnMut(&SchemaCache, PartitionId, &Record<'_>) -> bool,
     ) -> Result<(), Failure> {
         let mut progress = Progress::new(self.windows.values().flatten().map(|window| window.limit).sum());
         for round in 0..self.windows.values().map(Vec::len).max().unwrap_or(0) {
@@ -108,16 +109,16 @@ impl<'a> Scan<'a> {
                 let Some(window) = windows.get_mut(&partition) else { continue };
                 let mut continues = true;
                 if let Some(mut fetched) = fetched {
-                    let read = resolver.for_each_record(&mut fetched, |resolver, record| {
+                    let mut visitor = |schemas: &SchemaCache, record: Record<'_>| {
                         if record.offset.0 >= window.offsets.end {
                             return false;
                         }
                         window.limit -= 1;
                         progress.records += 1;
-                        continues = visit(resolver, partition, &record);
+                        continues = visit(schemas, partition, &record);
                         continues && window.limit > 0
-                    });
-                    read.await?;
+                    };
+                    resolver.for_each_record(&mut fetched, &mut visitor).await?;
                 }
                 if !continues {
                     return Ok(());

@@ -7,12 +7,13 @@ use std::{
 
 use common::{Offset, PartitionId};
 use http_api::schemas::Subject;
+use record_io::schemas::{RecordPart, Resolved, SchemaCache};
 use schema_formats::Steps;
 use serde::Serialize;
 
 use super::{
     files::SchemaFile,
-    resolver::{RecordPart, Resolved, SchemaResolver},
+    resolver::SchemaResolver,
     scan::{self, Scan},
 };
 use crate::{
@@ -75,8 +76,8 @@ pub(super) async fn check_records(
         RecordsReport { topic: topic.to_owned(), is_sample: scan.is_sample, ..RecordsReport::default() };
     let mut versions: BTreeMap<Option<(Subject, i32)>, VersionResult> = BTreeMap::new();
     let mut resolver = SchemaResolver::new(connection, None).preferring(subject.clone());
-    let mut visit = |resolver: &SchemaResolver, partition, record: &kafka_client::Record<'_>| {
-        let (version, result) = match resolver.resolve(&scan.topic, part, record) {
+    let mut visit = |schemas: &SchemaCache, partition, record: &kafka_client::Record<'_>| {
+        let (version, result) = match schemas.resolve(&scan.topic, part, record) {
             // With subjects that are named after types, a topic has records of several subjects.
             Resolved::Known(known, framed) if named.is_some() || known.version.subject == *subject => {
                 let mut steps = Steps::for_payloads(part.of(record).unwrap_or_default().len());

@@ -14,7 +14,7 @@ use http_api::schemas::{ContextName, ImportReport};
 use serde::Serialize;
 
 use crate::{
-    commands::backup::failure,
+    commands::{backup::failure, shared::execution::DryRunArgs},
     connection::ConnectionArgs,
     exit::Failure,
     output::{Render, count, say},
@@ -32,9 +32,8 @@ pub(crate) struct TransferArgs {
     /// Write to this context, which has its own ids, in order to avoid conflicts
     #[arg(long, value_name = "NAME")]
     into_context: Option<ContextName>,
-    /// Show what would be copied, and any conflicts
-    #[arg(long)]
-    dry_run: bool,
+    #[command(flatten)]
+    execution: DryRunArgs,
 }
 
 impl TransferArgs {
@@ -46,7 +45,7 @@ impl TransferArgs {
             other.add_read_only_subjects(&mut content).await?;
             content = self.move_to_context(std::mem::take(&mut content))?;
             content.spare_settings_of(&(&own.subjects().await? - &content.subjects()));
-            import(&own, &content, self.dry_run).await
+            import(&own, &content, self.execution.is_dry_run()).await
         };
         let report = copy.await.map_err(failure)?;
         self.finish(connection, &content, report)
@@ -55,7 +54,7 @@ impl TransferArgs {
     pub(crate) async fn export(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         let (own, other) = self.connect(connection).await?;
         let mut content = self.move_to_context(self.read(&own).await?).map_err(failure)?;
-        let report = export(&other, &mut content, self.dry_run).await.map_err(failure)?;
+        let report = export(&other, &mut content, self.execution.is_dry_run()).await.map_err(failure)?;
         self.finish(connection, &content, report)
     }
 
@@ -94,7 +93,7 @@ impl TransferArgs {
             say!("warning: {problem}; it is served, but cannot be used to decode or validate records");
         }
         let conflicts = report.conflicts.len();
-        connection.output.emit(&TransferReport { report, dry_run: self.dry_run })?;
+        connection.output.emit(&TransferReport { report, dry_run: self.execution.is_dry_run() })?;
         if conflicts == 0 {
             return Ok(());
         }

@@ -15,11 +15,12 @@ use http_api::{
 use itertools::Itertools as _;
 use kafka_client::Record;
 use metadata_client::api;
+use record_io::schemas::{RecordPart, Resolved, SchemaCache};
 use serde::Serialize;
 
 use super::{
     registry::Registry,
-    resolver::{RecordPart, Resolved, SchemaResolver},
+    resolver::SchemaResolver,
     scan::{self, Scan},
 };
 use crate::{
@@ -168,9 +169,9 @@ pub(super) async fn run(
         Err(failure) => return Err(explain_subject(failure, topic, registry).await),
     };
     let mut usages = list_versions(registry, topic).await?;
-    let mut visit = |resolver: &SchemaResolver, partition, record: &Record<'_>| {
+    let mut visit = |schemas: &SchemaCache, partition, record: &Record<'_>| {
         for part in RecordPart::BOTH {
-            let (schema, unknown) = match resolver.resolve(&scan.topic, part, record) {
+            let (schema, unknown) = match schemas.resolve(&scan.topic, part, record) {
                 Resolved::Known(known, _) => {
                     let (subject, version, id) =
                         (known.version.subject.clone(), known.version.version, known.version.id);

@@ -10,15 +10,15 @@ use common::BrokerId;
 use explain::text;
 use http_api::BrokerInfo;
 use kafka_client::Cluster;
-pub(crate) use replica_mover::Goal;
 use replica_mover::{
-    DEFAULT_THROTTLE, MoveError, MoveOptions, MovePlan, MoveReport, ReplicaMover, THROTTLE_MAX, name_brokers,
+    DEFAULT_THROTTLE, MoveOptions, MovePlan, MoveReport, ReplicaMover, THROTTLE_MAX, name_brokers,
 };
 use runtime::Tasks;
 use settings::Quantity;
 
 use super::execution::DryRunArgs;
 use crate::{
+    Dmq,
     commands::{
         broker::{cordon, find_local_process},
         name_of,
@@ -29,6 +29,7 @@ use crate::{
     output::{Render, Table, comma_separated, count, say},
 };
 
+pub(crate) use replica_mover::Goal;
 /// The pause between two lines with the progress.
 const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -99,23 +100,7 @@ fn print_removal(brokers: &[BrokerInfo], ids: &[BrokerId]) {
     );
 }
 
-impl From<MoveError> for Failure {
-    fn from(error: MoveError) -> Self {
-        match error {
-            MoveError::Call(error) => error.into(),
-            MoveError::Cluster(error) => error.into(),
-            MoveError::UnknownBroker(_) => Self::failed(error),
-            MoveError::Impossible { reason, advice } => Self::failed(format!("{reason}\n     {advice}")),
-            MoveError::Interrupted => Self::failed(
-                "interrupted; the moves in progress continue in the cluster, without the limit of --throttle. \
-                 Run the same command again to move the remaining replicas",
-            ),
-            MoveError::NotRestored(ref cause) => Self::new(Self::from(cause.clone()).exit, error.to_string()),
-        }
-    }
-}
-
-impl Render for MovePlan {
+impl Render<Dmq> for MovePlan {
     fn render(&self, out: &mut dyn Write) -> io::Result<()> {
         if self.moves.is_empty() {
             return writeln!(out, "No replica has to move.");

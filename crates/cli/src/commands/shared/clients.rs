@@ -18,6 +18,7 @@ use metadata_client::api;
 
 use super::time::{age, utc};
 use crate::{
+    Dmq,
     commands::group::Brokers,
     connection::ConnectionArgs,
     exit::Failure,
@@ -87,7 +88,7 @@ fn cells(ClientInfo { client_id, host, user, software }: &ClientInfo) -> [String
     ]
 }
 
-impl Render for ConnectedClients {
+impl Render<Dmq> for ConnectedClients {
     fn render(&self, out: &mut dyn Write) -> io::Result<()> {
         let columns =
             ["CLIENT", "HOST", "USER", "SOFTWARE", "CONNECTIONS", "WITHOUT TLS", "BROKERS", "LAST REQUEST"];
@@ -113,7 +114,7 @@ impl Render for ConnectedClients {
     }
 }
 
-impl Render for TopicWriters {
+impl Render<Dmq> for TopicWriters {
     fn render(&self, out: &mut dyn Write) -> io::Result<()> {
         let columns = ["CLIENT", "HOST", "USER", "SOFTWARE", "RECORDS/S", "LAST RECORD", "PARTITIONS"];
         let mut table = Table::new(columns);
@@ -133,7 +134,7 @@ impl Render for TopicWriters {
     }
 }
 
-impl Render for RecordTrace {
+impl Render<Dmq> for RecordTrace {
     fn render(&self, out: &mut dyn Write) -> io::Result<()> {
         let [client, host, user, software] = cells(&self.producer);
         let columns =

@@ -1,6 +1,8 @@
-//! The flags `--execute` and `--dry-run`. Commands that change many records, jobs or offsets only
-//! show their plan by default. Commands that change the cluster execute their plan by default. Both
-//! kinds accept both flags.
+//! The rule for confirmations: a command needs `--execute` if it works out for itself what to
+//! delete, skip or deliver again ([`ExecutionArgs`]).
+//!
+//! All other commands act at once. Those that have a plan show it with `--dry-run`
+//! ([`DryRunArgs`]). Both kinds accept both flags, and no command prompts.
 
 use std::env;
 
@@ -9,7 +11,7 @@ use explain::text::shell_word;
 
 use crate::{output::say, suggestions::keep_cluster};
 
-/// Selects whether the plan is only shown or also executed.
+/// The flags of commands that only show their plan by default.
 #[derive(Debug, Clone, Copy, Args)]
 pub(crate) struct ExecutionArgs {
     /// Execute the plan instead of showing it
@@ -35,7 +37,7 @@ impl ExecutionArgs {
 /// The flags of commands that execute their plan by default.
 #[derive(Debug, Clone, Copy, Default, Args)]
 pub(crate) struct DryRunArgs {
-    /// Show the plan without executing it [default: execute it immediately]
+    /// Show what the command would do, and change nothing
     #[arg(long, conflicts_with = "execute")]
     dry_run: bool,
     /// Execute the plan (the default)
@@ -47,6 +49,11 @@ impl DryRunArgs {
     /// Whether to show the plan without changing anything.
     pub(crate) fn is_dry_run(self) -> bool {
         self.dry_run && !self.execute
+    }
+
+    /// Returns the same flags for use with an option that needs `--execute`, such as `--prune`.
+    pub(crate) fn require_execute(self) -> ExecutionArgs {
+        ExecutionArgs { execute: self.execute, dry_run: self.dry_run }
     }
 }
 
@@ -98,6 +105,7 @@ mod tests {
             let shown = ShownByDefault::try_parse_from(args.clone()).unwrap().flags;
             let executed = ExecutedByDefault::try_parse_from(args).unwrap().flags;
             assert_eq!((shown.is_dry_run(), !executed.is_dry_run()), (is_shown, is_executed), "{flag:?}");
+            assert_eq!(executed.require_execute().is_dry_run(), is_shown, "{flag:?}");
         }
         assert!(ExecutedByDefault::try_parse_from(["dmq", "--dry-run", "--execute"]).is_err());
     }

@@ -31,6 +31,7 @@ use super::{
     trim::TrimArgs,
 };
 use crate::{
+    Dmq,
     commands::{
         shared::{
             clients::ProducersArgs,
@@ -77,7 +78,7 @@ pub(crate) enum TopicCommand {
     },
     /// List the clients that have written to a topic in the last minute
     Producers(ProducersArgs),
-    /// Add partitions or replicas, or change settings
+    /// Add partitions or replicas, or change the retention; `dmq topic config` changes all settings
     Alter {
         /// Name of the topic
         name: String,
@@ -90,11 +91,12 @@ pub(crate) enum TopicCommand {
         /// Retention: a time such as 7d, a size per partition such as 10GiB, or forever
         #[arg(long, alias = "max-age", value_name = "TIME|SIZE", value_parser = parse_retention)]
         retention: Option<Retention>,
-        /// Setting to change, such as `segment.ms=1d`; can be repeated
+        /// As in `dmq topic config`; users of Kafka's scripts expect it here
+        #[arg(hide = true)]
         #[arg(long = "config", short, alias = "set", value_name = "NAME=VALUE", value_parser = parse_setting)]
         configs: Vec<(String, String)>,
-        /// Setting to reset to its default; can be repeated
-        #[arg(long = "reset", value_name = "NAME")]
+        /// As in `dmq topic config`
+        #[arg(long = "reset", value_name = "NAME", hide = true)]
         resets: Vec<String>,
         #[command(flatten)]
         replication: ReplicationArgs,
@@ -138,7 +140,7 @@ pub(crate) struct CreateArgs {
     #[arg(long, short, conflicts_with = "assignment")]
     partitions: Option<i64>,
     /// Replicas per partition [default: 3, at most the number of brokers]
-    #[arg(long, short, conflicts_with = "assignment", aliases = ["replicas", "replication"])]
+    #[arg(long, short, conflicts_with = "assignment", aliases = ["replicas", "replication", "rf"])]
     replication_factor: Option<i64>,
     /// Retention: a time such as 7d, a size per partition such as 10GiB, or forever
     #[arg(long, alias = "max-age", value_name = "TIME|SIZE", value_parser = parse_retention)]
@@ -344,7 +346,7 @@ fn alter_request(
     let changes = merge_changes(SettingFamily::Topic, configs, resets)?;
     if num_partitions.is_none() && changes.is_empty() {
         return Err(Failure::usage(
-            "nothing to change: use --partitions, --replication-factor, --retention, --config or --reset",
+            "nothing to change: use --partitions, --replication-factor, --retention or `dmq topic config`",
         ));
     }
     Ok(AlterTopicRequest { num_partitions, configs: changes, assignments: None })
@@ -555,7 +557,7 @@ fn write_validation(topic: &TopicInfo, out: &mut dyn Write) -> io::Result<()> {
     Ok(())
 }
 
-impl Render for TopicInfo {
+impl Render<Dmq> for TopicInfo {
     fn render(&self, out: &mut dyn Write) -> io::Result<()> {
         writeln!(
             out,

@@ -39,7 +39,7 @@ pub(crate) struct DeleteArgs {
     #[arg(long)]
     purge: bool,
     /// Succeed without a change if the topic does not exist
-    #[arg(long)]
+    #[arg(long, aliases = ["ignore-not-found", "ignore-missing"])]
     if_exists: bool,
 }
 

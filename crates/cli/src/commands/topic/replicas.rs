@@ -70,7 +70,7 @@ pub(crate) struct ElectArgs {
 #[derive(Debug, Args)]
 pub(crate) struct ReplicationArgs {
     /// New number of replicas per partition; it can only increase. Waits until they are in sync
-    #[arg(long, short, aliases = ["replicas", "replication"])]
+    #[arg(long, short, aliases = ["replicas", "replication", "rf"])]
     #[arg(value_parser = clap::value_parser!(u16).range(1..))]
     #[arg(conflicts_with_all = ["partitions", "add_partitions", "retention", "configs", "resets"])]
     pub(super) replication_factor: Option<u16>,

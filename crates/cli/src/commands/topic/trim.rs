@@ -58,7 +58,7 @@ impl TrimArgs {
         let problem = if config.deletion_protection {
             format!(
                 "topic `{name}` has `deletion.protection=true`, so its records cannot be deleted\n     \
-                 `dmq topic alter {name} --config deletion.protection=false` removes the protection"
+                 `dmq topic config {name} --config deletion.protection=false` removes the protection"
             )
         } else if config.cleanup_policy.compact && !config.cleanup_policy.delete {
             format!(

@@ -3,10 +3,9 @@
 
 use std::path::Path;
 
-use clap::{Args, ValueEnum as _};
+use clap::Args;
 use common::{Endpoint, endpoint::check_host};
 use console::{ConsoleOptions, DrillInfo, DrillProgram};
-use drill::Drill;
 use http_server::{HostPattern, KnownHosts};
 use local_cluster::{LaunchOptions, log_files::LOGS_DIRECTORY};
 use runtime::{Tasks, listen::BindError};
@@ -37,8 +36,10 @@ fn drills(launch: &LaunchOptions) -> Option<DrillProgram> {
     if launch.config.security.mode != SecurityMode::Off {
         return None;
     }
-    let all = Drill::value_variants().iter().filter(|drill| !drill.needs_temporary_cluster());
-    let drills = all.map(|drill| DrillInfo { name: drill.name(), about: drill.description() }).collect();
+    let all = drill::catalogue().into_iter().filter(|drill| !drill.needs_temporary_cluster());
+    let drills = all
+        .map(|drill| DrillInfo { name: drill.name.to_owned(), about: drill.description.to_owned() })
+        .collect();
     let data_dir = launch.directory.parent()?.to_owned();
     Some(DrillProgram { program: launch.program.clone(), data_dir, drills })
 }

@@ -16,9 +16,9 @@ use runtime::services_json::LoadError;
 use settings::services_json::BrokerEntry;
 
 use crate::{
-    connection::{ConnectionArgs, is_same_address},
+    connection::ConnectionArgs,
     exit::Failure,
-    services::{CLUSTER_DIRECTORY, SERVICES_FILE},
+    services::{CLUSTER_DIRECTORY, SERVICES_FILE, find_up_cluster},
 };
 
 /// The start of the name of the temporary directory of `dmq up --ephemeral`.
@@ -76,11 +76,8 @@ impl UpCluster {
     /// Finds the cluster that `dmq up` runs in this directory, provided that it has these metadata
     /// nodes.
     pub(crate) fn find(directory: &Path, nodes: &[String]) -> Option<Self> {
-        let control = ControlClient::open(directory).ok()?;
-        let members = control.state().ok()?.members;
-        let is_same =
-            members.iter().any(|member| nodes.iter().any(|node| is_same_address(node, &member.url)));
-        is_same.then(|| Self { control, members, services: directory.join(SERVICES_FILE) })
+        let (control, members) = find_up_cluster(directory, nodes)?;
+        Some(Self { control, members, services: directory.join(SERVICES_FILE) })
     }
 
     /// Finds the cluster that these connection options refer to, if `dmq up` runs it on this

@@ -8,7 +8,7 @@ use super::{Cluster, ClusterError, TopicMetadata};
 
 /// Tracks the freshness of a producer's or consumer's metadata.
 #[derive(Debug)]
-pub(crate) struct MetadataRefresher {
+pub struct MetadataRefresher {
     cluster: Cluster,
     /// When the metadata was last refreshed.
     refreshed_at: Instant,
@@ -21,11 +21,11 @@ pub(crate) struct MetadataRefresher {
 }
 
 /// The result of a refresh: whether it changed any metadata.
-pub(crate) type RefreshResult = Result<bool, ClusterError>;
+pub type RefreshResult = Result<bool, ClusterError>;
 
 impl MetadataRefresher {
     /// Creates a refresher that treats the current metadata as fresh.
-    pub(crate) fn new(cluster: Cluster) -> Self {
+    pub fn new(cluster: Cluster) -> Self {
         let now = Instant::now();
         Self {
             cluster,
@@ -38,13 +38,13 @@ impl MetadataRefresher {
     }
 
     /// Marks the metadata as outdated. The next refresh starts as soon as the back-off allows.
-    pub(crate) fn mark_stale(&mut self) {
+    pub fn mark_stale(&mut self) {
         self.is_stale = true;
     }
 
     /// When to call [`refresh`](Self::refresh); `None` while a refresh is running. `is_incomplete`
     /// means that required metadata is missing.
-    pub(crate) fn next_refresh(&self, is_incomplete: bool) -> Option<Instant> {
+    pub fn next_refresh(&self, is_incomplete: bool) -> Option<Instant> {
         let at = if is_incomplete || self.is_stale {
             self.next_attempt
         } else {
@@ -54,7 +54,7 @@ impl MetadataRefresher {
     }
 
     /// Refreshes the metadata of these topics. Pass the result to [`finish`](Self::finish).
-    pub(crate) fn refresh(
+    pub fn refresh(
         &mut self,
         topics: Vec<Arc<str>>,
         now: Instant,
@@ -77,7 +77,7 @@ impl MetadataRefresher {
     }
 
     /// Records the result of a refresh.
-    pub(crate) fn finish(&mut self, result: &RefreshResult, now: Instant) {
+    pub fn finish(&mut self, result: &RefreshResult, now: Instant) {
         self.is_refreshing = false;
         match result {
             Ok(_) => self.refreshed_at = now,

@@ -11,7 +11,7 @@ mod options;
 pub use error::ClusterError;
 pub use handle::Cluster;
 pub use metadata::{Leader, LeaderHint, Metadata, PartitionMetadata, TopicMetadata};
-pub(crate) use metadata_refresher::{MetadataRefresher, RefreshResult};
+pub use metadata_refresher::{MetadataRefresher, RefreshResult};
 pub use options::ClusterOptions;
 
 #[cfg(test)]

@@ -83,7 +83,7 @@ impl FetchedRecords {
 
 /// The complete batches at the beginning of `bytes`, and the offset after them. A broker may
 /// truncate the last batch.
-pub(crate) fn complete_batches(bytes: &Bytes) -> Result<Option<(Bytes, Offset)>, BatchError> {
+pub fn complete_batches(bytes: &Bytes) -> Result<Option<(Bytes, Offset)>, BatchError> {
     let mut rest: &[u8] = bytes;
     let mut next = None;
     while !rest.is_empty() {

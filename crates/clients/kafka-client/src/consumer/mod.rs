@@ -23,7 +23,7 @@ mod responses;
 
 pub use error::ConsumeError;
 pub use fetched_records::FetchedRecords;
-pub(crate) use fetched_records::complete_batches;
+pub use fetched_records::complete_batches;
 pub use handle::Consumer;
 pub use options::{ConsumerOptions, IsolationLevel, StartAt};
 

@@ -135,7 +135,7 @@ async fn start_traced(
 async fn start_charged(context: RequestContext, body: Bytes) -> Result<PendingOutcome, String> {
     match context.time_charge() {
         Some(charge) => Box::pin(start_timed(context, body, charge)).await,
-        None => cost::admit(context, &body, decode).await,
+        None => cost::admit(context, &body).await,
     }
 }
 
@@ -145,7 +145,7 @@ async fn start_timed(
     body: Bytes,
     charge: TimeCharge,
 ) -> Result<PendingOutcome, String> {
-    let (pending, started) = measure(cost::admit(context, &body, decode)).await;
+    let (pending, started) = measure(cost::admit(context, &body)).await;
     let pending = pending?;
     let outcome = async move {
         let (outcome, finished) = measure(pending).await;
@@ -155,20 +155,33 @@ async fn start_timed(
     Ok(outcome.boxed())
 }
 
+/// Compiles a handler in this crate, with optimization.
+macro_rules! hot {
+    ($run:ident($body:ident, $handler:path)) => {{
+        fn decode_hot(body: RequestBody<'_>) -> DecodedRequest {
+            $run(body, $handler)
+        }
+        decode_hot($body)
+    }};
+}
+
 /// Decodes a request for the handler of its API.
-fn decode(body: RequestBody<'_>) -> DecodedRequest {
+///
+/// Inline, so that the cold crate `broker` compiles the handlers that are not marked as hot.
+#[inline]
+pub(crate) fn decode(body: RequestBody<'_>) -> DecodedRequest {
     match body.context.header.key {
-        ApiKey::Produce => run_pipelined(body, produce::start),
-        ApiKey::Fetch => run_fetch(body, fetch::handle),
-        ApiKey::ListOffsets => run_in_turn(body, list_offsets::handle),
-        ApiKey::Metadata => run_in_turn(body, metadata::handle),
-        ApiKey::OffsetCommit => run_pipelined(body, offset_commit::start),
-        ApiKey::OffsetFetch => run_in_turn(body, offset_fetch::handle),
+        ApiKey::Produce => hot!(run_pipelined(body, produce::start)),
+        ApiKey::Fetch => hot!(run_fetch(body, fetch::handle)),
+        ApiKey::ListOffsets => hot!(run_in_turn(body, list_offsets::handle)),
+        ApiKey::Metadata => hot!(run_in_turn(body, metadata::handle)),
+        ApiKey::OffsetCommit => hot!(run_pipelined(body, offset_commit::start)),
+        ApiKey::OffsetFetch => hot!(run_in_turn(body, offset_fetch::handle)),
         ApiKey::FindCoordinator => run_in_turn(body, find_coordinator::handle),
-        ApiKey::JoinGroup => run_in_turn(body, join_group::handle),
-        ApiKey::Heartbeat => run_in_turn(body, heartbeat::handle),
+        ApiKey::JoinGroup => hot!(run_in_turn(body, join_group::handle)),
+        ApiKey::Heartbeat => hot!(run_in_turn(body, heartbeat::handle)),
         ApiKey::LeaveGroup => run_in_turn(body, leave_group::handle),
-        ApiKey::SyncGroup => run_in_turn(body, sync_group::handle),
+        ApiKey::SyncGroup => hot!(run_in_turn(body, sync_group::handle)),
         ApiKey::DescribeGroups => run_in_turn(body, describe_groups::handle),
         ApiKey::ListGroups => run_in_turn(body, list_groups::handle),
         ApiKey::ApiVersions => run_in_turn(body, api_versions::handle),
@@ -180,11 +193,11 @@ fn decode(body: RequestBody<'_>) -> DecodedRequest {
         ApiKey::DeleteRecords => run_in_turn(body, delete_records::handle),
         ApiKey::InitProducerId => run_in_turn(body, init_producer_id::handle),
         ApiKey::OffsetForLeaderEpoch => run_in_turn(body, offset_for_leader_epoch::handle),
-        ApiKey::AddPartitionsToTxn => run_in_turn(body, add_partitions_to_txn::handle),
-        ApiKey::AddOffsetsToTxn => run_in_turn(body, add_offsets_to_txn::handle),
-        ApiKey::EndTxn => run_in_turn(body, end_txn::handle),
-        ApiKey::WriteTxnMarkers => run_in_turn(body, write_txn_markers::handle),
-        ApiKey::TxnOffsetCommit => run_in_turn(body, txn_offset_commit::handle),
+        ApiKey::AddPartitionsToTxn => hot!(run_in_turn(body, add_partitions_to_txn::handle)),
+        ApiKey::AddOffsetsToTxn => hot!(run_in_turn(body, add_offsets_to_txn::handle)),
+        ApiKey::EndTxn => hot!(run_in_turn(body, end_txn::handle)),
+        ApiKey::WriteTxnMarkers => hot!(run_in_turn(body, write_txn_markers::handle)),
+        ApiKey::TxnOffsetCommit => hot!(run_in_turn(body, txn_offset_commit::handle)),
         ApiKey::DescribeAcls => run_in_turn(body, describe_acls::handle),
         ApiKey::CreateAcls => run_in_turn(body, create_acls::handle),
         ApiKey::DeleteAcls => run_in_turn(body, delete_acls::handle),
@@ -212,26 +225,18 @@ fn decode(body: RequestBody<'_>) -> DecodedRequest {
         ApiKey::DescribeCluster => run_in_turn(body, describe_cluster::handle),
         ApiKey::ListConfigResources => run_in_turn(body, list_config_resources::handle),
         ApiKey::DescribeTopicPartitions => run_in_turn(body, describe_topic_partitions::handle),
-        ApiKey::ConsumerGroupHeartbeat => run_in_turn(body, consumer_group_heartbeat::handle),
+        ApiKey::ConsumerGroupHeartbeat => hot!(run_in_turn(body, consumer_group_heartbeat::handle)),
         ApiKey::ConsumerGroupDescribe => run_in_turn(body, consumer_group_describe::handle),
-        _ => decode_share_or_streams_request(body),
-    }
-}
-
-/// Decodes a request of a share group or a streams group.
-fn decode_share_or_streams_request(body: RequestBody<'_>) -> DecodedRequest {
-    let key = body.context.header.key;
-    match key {
         ApiKey::ShareGroupHeartbeat => run_in_turn(body, share_group_heartbeat::handle),
         ApiKey::ShareGroupDescribe => run_in_turn(body, share_group_describe::handle),
-        ApiKey::ShareFetch => run_fetch(body, share_fetch::handle),
-        ApiKey::ShareAcknowledge => run_in_turn(body, share_acknowledge::handle),
+        ApiKey::ShareFetch => hot!(run_fetch(body, share_fetch::handle)),
+        ApiKey::ShareAcknowledge => hot!(run_in_turn(body, share_acknowledge::handle)),
         ApiKey::DescribeShareGroupOffsets => run_in_turn(body, describe_share_group_offsets::handle),
         ApiKey::AlterShareGroupOffsets => run_in_turn(body, alter_share_group_offsets::handle),
         ApiKey::DeleteShareGroupOffsets => run_in_turn(body, delete_share_group_offsets::handle),
         ApiKey::InitializeShareGroupState => run_in_turn(body, initialize_share_group_state::handle),
         ApiKey::ReadShareGroupState => run_in_turn(body, read_share_group_state::handle),
-        ApiKey::WriteShareGroupState => run_pipelined(body, write_share_group_state::start),
+        ApiKey::WriteShareGroupState => hot!(run_pipelined(body, write_share_group_state::start)),
         ApiKey::DeleteShareGroupState => run_in_turn(body, delete_share_group_state::handle),
         ApiKey::ReadShareGroupStateSummary => run_in_turn(body, read_share_group_state_summary::handle),
         ApiKey::StreamsGroupHeartbeat => run_in_turn(body, streams_group_heartbeat::handle),
@@ -239,7 +244,6 @@ fn decode_share_or_streams_request(body: RequestBody<'_>) -> DecodedRequest {
         ApiKey::StreamsGroupTopologyDescriptionUpdate => {
             run_in_turn(body, streams_group_topology_description_update::handle)
         }
-        key => DecodedRequest::Invalid(format!("{} has no handler", key.name())),
     }
 }
 

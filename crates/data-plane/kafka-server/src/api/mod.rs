@@ -76,7 +76,7 @@ mod update_features;
 mod write_share_group_state;
 mod write_txn_markers;
 
-pub(super) use dispatch::start;
+pub(super) use dispatch::{decode, start};
 pub(super) use shared::{
     Client, Refusal, RequestContext, configs::BROKER as BROKER_RESOURCE, join_pieces,
     operations::NOT_REQUESTED as OPERATIONS_NOT_REQUESTED, topics::is_listed,

@@ -68,11 +68,8 @@ impl RequestBody<'_> {
 }
 
 /// Starts a request once its cost is reserved. An error closes the connection.
-pub(crate) async fn admit(
-    mut context: RequestContext,
-    bytes: &Bytes,
-    decode: fn(RequestBody<'_>) -> DecodedRequest,
-) -> Result<PendingOutcome, String> {
+pub(crate) async fn admit(mut context: RequestContext, bytes: &Bytes) -> Result<PendingOutcome, String> {
+    let decode = context.server.decode;
     let mut memory = Reservation::default();
     let (cost, start) = loop {
         let body = RequestBody { context: &context, bytes, cost_max: LONG_WORK_BYTES };

@@ -138,7 +138,6 @@ mod tests {
     use kafka_wire::ApiKey;
 
     /// Returns the permission for an API, as in `docs/operate/security.md`.
-    #[allow(clippy::too_many_lines, reason = "it is a table")]
     fn description(key: ApiKey) -> &'static str {
         match key {
             ApiKey::SaslHandshake

@@ -45,7 +45,6 @@ mod serve;
 mod services;
 mod state;
 mod table;
-#[cfg(any(test, feature = "testing"))]
 pub mod testing;
 #[cfg(test)]
 mod tests;

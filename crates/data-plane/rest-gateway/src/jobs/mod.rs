@@ -31,8 +31,7 @@ mod take;
 use std::sync::Arc;
 
 use axum::Extension;
-use http_server::JsonBytesMax;
-use utoipa_axum::{router::OpenApiRouter, routes};
+use http_server::{JsonBytesMax, Resource, resource};
 
 pub(super) use metrics::JobMetrics;
 
@@ -42,19 +41,35 @@ use crate::context::Context;
 /// 1,000 long ids.
 const JSON_BYTES_MAX: usize = 512 << 10;
 
-/// Returns the routes of job queues.
-pub(super) fn routes() -> OpenApiRouter<Arc<Context>> {
-    OpenApiRouter::default()
-        .routes(routes!(queues::list))
-        .routes(routes!(queues::describe, queues::put, queues::delete))
-        .routes(routes!(enqueue::post, inspect::list))
-        .routes(routes!(enqueue::put, inspect::describe, change::change, inspect::delete))
-        .routes(routes!(inspect::body))
-        .routes(routes!(take::take))
-        .routes(routes!(settle::ack))
-        .routes(routes!(settle::fail))
-        .routes(routes!(redrive::redrive))
-        .routes(routes!(schedules::list))
-        .routes(routes!(schedules::put, schedules::delete))
-        .layer(Extension(JsonBytesMax(JSON_BYTES_MAX)))
+/// Returns the routes that each job passes.
+pub(super) fn hot_routes() -> Vec<Resource<Arc<Context>>> {
+    with_body_limit(vec![
+        resource!(enqueue::post),
+        resource!(enqueue::put),
+        resource!(take::take),
+        resource!(settle::ack),
+    ])
+}
+
+/// Returns the other routes of job queues. Inline for the same reason as [`crate::router()`].
+#[inline]
+pub(super) fn cold_routes() -> Vec<Resource<Arc<Context>>> {
+    with_body_limit(vec![
+        resource!(queues::list),
+        resource!(queues::describe, queues::put, queues::delete),
+        resource!(inspect::list),
+        resource!(inspect::describe, change::change, inspect::delete),
+        resource!(inspect::body),
+        resource!(settle::fail),
+        resource!(redrive::redrive),
+        resource!(schedules::list),
+        resource!(schedules::put, schedules::delete),
+    ])
+}
+
+fn with_body_limit(mut resources: Vec<Resource<Arc<Context>>>) -> Vec<Resource<Arc<Context>>> {
+    for Resource { handlers, .. } in &mut resources {
+        *handlers = std::mem::take(handlers).route_layer(Extension(JsonBytesMax(JSON_BYTES_MAX)));
+    }
+    resources
 }

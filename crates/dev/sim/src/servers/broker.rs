@@ -13,7 +13,6 @@ use std::{
 use broker::{Broker, Options, Settings};
 use commit_log::disk::sim::{Fault, SimDisk};
 use common::{BrokerId, Mutant, Offset, PartitionId};
-use drill::Drill;
 use fastrand::Rng;
 use runtime::{StartError, atomic_file};
 use settings::services_json::join_paths;
@@ -37,7 +36,7 @@ use crate::{
 /// Returns the settings shared by all brokers, with short group sessions and few partitions for
 /// internal topics.
 pub(crate) fn settings_of_plan(plan: &Plan) -> Vec<String> {
-    let mut settings = Drill::RebalanceStorm.broker_settings();
+    let mut settings = lab::short_group_sessions();
     settings.extend([
         format!("replica.lag.time.max.ms={}", plan.replica_lag_ms),
         format!("max.incremental.fetch.session.cache.slots={}", plan.fetch_sessions),
@@ -149,7 +148,7 @@ impl BrokerServer {
         let disk = ObservedDisk { disk: self.disk.clone(), observer: self.observer.clone() };
         let settings = Settings { log_disk: Arc::new(disk), ..self.settings.clone() };
         Box::pin(async move {
-            let broker = Box::pin(Broker::start(settings, &process.tasks)).await?;
+            let broker = Broker::start(settings, &process.tasks).await?;
             broker.serve(&process.tasks).await
         })
     }

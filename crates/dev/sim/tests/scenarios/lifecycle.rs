@@ -103,7 +103,7 @@ fn a_broker_whose_id_is_in_use_ends_after_two_session_timeouts() {
         };
         let tasks = Tasks::new();
         let started = Stopwatch::start();
-        let second = Box::pin(Broker::start(settings, &tasks)).await.unwrap();
+        let second = Broker::start(settings, &tasks).await.unwrap();
         let error = second.serve(&tasks).await.unwrap_err();
         assert_eq!(error.exit_code(), 3, "{error}");
         started.assert_ms(6_000..=6_300);

@@ -629,7 +629,7 @@ async fn jobs_and_keys_of_a_lost_cluster_are_restored() {
     let delivered = async || run(&shell, &["consume", "orders"]).await.stdout;
     wait_until("the queue continues", DEADLINE, async || delivered().await.contains("after")).await;
     assert_eq!(delivered().await, "now\nafter\n", "each message is delivered once");
-    let waiting = run(&shell, &["job", "jobs", "orders.later"]).await.stdout;
+    let waiting = run(&shell, &["job", "list", "orders.later"]).await.stdout;
     assert_eq!(waiting.matches("tomorrow").count(), 1, "{waiting}");
     let refused = shell.run(&["topic", "config", "__jobs", "-c", "read.only=true"]).await;
     assert_ne!(refused.exit, 0, "the topic is an internal one again");
@@ -651,7 +651,7 @@ async fn add_jobs(shell: &Shell, body: &str) {
         ["produce", "orders.later", "--header", "dmq-delay-ms=86400000", "--header", "dmq-id=tomorrow"];
     assert_eq!(shell.run_with_input(&later, "later\n").await.exit, 0);
     wait_until("only one message waits", DEADLINE, async || {
-        let waiting = run(shell, &["job", "jobs", "orders.later"]).await.stdout;
+        let waiting = run(shell, &["job", "list", "orders.later"]).await.stdout;
         waiting.contains("tomorrow") && !waiting.contains("0-0")
     })
     .await;

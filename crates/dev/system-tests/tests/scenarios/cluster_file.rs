@@ -56,6 +56,8 @@ async fn one_file_describes_several_clusters() {
         "~ topic:orders\n    retention.ms: 60000 -> 70000\n"
     );
     assert_eq!(apply(&metadata, &file, &["--prune"]).await.stdout, "- topic:logs\n");
+    assert_eq!(apply(&metadata, &file, &["--prune", "--execute"]).await.stdout, "- topic:logs\n");
+    assert_eq!(apply(&metadata, &file, &["--prune"]).await.stdout, "no differences\n");
     let exported = run(&metadata, &["cluster", "export"]).await.stdout;
 
     std::fs::write(&file, &exported).unwrap();

@@ -13,7 +13,14 @@ use testkit::{Cluster, DEADLINE, Storage, eventually};
 use crate::{dmq, producing::client, shell::CommandOutput};
 
 pub(super) async fn run(metadata: &str, args: &[&str]) -> CommandOutput {
-    let mut command = Command::new(dmq());
+    output_of(Command::new(dmq()), metadata, args).await
+}
+
+async fn run_lab(metadata: &str, args: &[&str]) -> CommandOutput {
+    output_of(Command::new(testkit::dmq_lab()), metadata, args).await
+}
+
+async fn output_of(mut command: Command, metadata: &str, args: &[&str]) -> CommandOutput {
     command.args(args).env("DMQ_METADATA", metadata);
     let output = tokio::task::spawn_blocking(move || command.output().unwrap()).await.unwrap();
     CommandOutput {
@@ -41,7 +48,7 @@ async fn commands_for_operators() {
     let expected = [
         "broker 103 is OFFLINE",
         "audit: writes with acks=all are refused in 1 partition (2 replicas in sync, 3 required)",
-        "dmq topic alter audit -c min.insync.replicas=2",
+        "dmq topic config audit -c min.insync.replicas=2",
     ];
     eventually("the status reports the missing broker and its effects", DEADLINE, async || {
         let output = run(&metadata, &["cluster", "status"]).await;
@@ -58,9 +65,9 @@ async fn commands_for_operators() {
         assert!(output.exit == exit && output.stdout.starts_with(answer), "{}", output.stdout);
     }
     assert_eq!(run(&metadata, &["node", "can-stop", "999"]).await.exit, 1);
-    let logs = run(&metadata, &["node", "logs", "1", "--event", "raft.leader", "-o", "json"]).await.json();
+    let logs = run(&metadata, &["logs", "1", "--event", "raft.leader", "-o", "json"]).await.json();
     assert_eq!(logs[0]["event"], "raft.leader", "{logs}");
-    assert_eq!(run(&metadata, &["node", "logs", "999"]).await.exit, 1);
+    assert_eq!(run(&metadata, &["logs", "999"]).await.exit, 1);
     let diff = run(&metadata, &["metadata", "diff", "-o", "json"]).await.json();
     let mut changes = diff["changes"].as_array().unwrap().iter();
     assert!(changes.any(|change| change["subject"] == "topic:audit"), "{diff}");
@@ -252,7 +259,7 @@ async fn queues(metadata: &str) {
     let shown = run(metadata, &["job", "queue", "mail", "-o", "json"]).await.json();
     assert_eq!(shown[0]["paused"], true);
     let bench = ["bench", "jobs", "--seconds", "1", "--delayed", "200", "-o", "json"];
-    let measured = run(metadata, &bench).await.json();
+    let measured = run_lab(metadata, &bench).await.json();
     let figures = measured["figures"].as_array().unwrap();
     assert!(figures.len() == 3 && figures.iter().all(|figure| figure["n"] != 0), "{measured}");
     assert_eq!((&figures[2]["n"], &figures[2]["refused"]), (&json!(200), &json!(0)), "never early");
@@ -272,14 +279,14 @@ async fn share_groups(cluster: &Cluster, metadata: &str) {
     let bench =
         ["bench", "share-groups", "--bootstrap", bootstrap.as_str(), "--consumers", "3", "--partitions", "2"];
     let load = ["--records", "500", "--rate", "100", "--seconds", "1", "-o", "json"];
-    let measured = run(metadata, &[&bench[..], &load[..]].concat()).await.json();
+    let measured = run_lab(metadata, &[&bench[..], &load[..]].concat()).await.json();
     let figures = measured["figures"].as_array().unwrap();
     assert!(figures.len() == 2 && figures.iter().all(|figure| figure["refused"] == 0), "{measured}");
     assert_eq!(figures[1]["n"], 100, "each record is acknowledged once");
 
     let bench =
         ["bench", "transactions", "--bootstrap", &bootstrap, "--parts", "sequential", "--seconds", "1"];
-    assert_eq!(run(metadata, &bench).await.exit, 0);
+    assert_eq!(run_lab(metadata, &bench).await.exit, 0);
     let topics = run(metadata, &["topic", "list"]).await.stdout;
     assert!(!topics.contains("bench-"), "benchmarks delete their topics: {topics}");
 }

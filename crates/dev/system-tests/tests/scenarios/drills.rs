@@ -1,6 +1,6 @@
 //! Scenarios 4, 5, 8 and 9, and all other drills. The verdict of each drill is the result of the
-//! test. Drills that need the same settings share a cluster. The long form of each drill is `dmq
-//! drill run NAME --ephemeral --times 200`.
+//! test. Drills that need the same settings share a cluster. The long form of each drill is
+//! `cargo xtask lab drill run NAME --ephemeral --times 200`.
 
 use std::{
     path::Path,
@@ -9,6 +9,8 @@ use std::{
 };
 
 use drill::{Drill, DrillCluster, DrillOptions, report::Verdict};
+use lab::LabOptions;
+use local_cluster::ClusterSpec;
 use testkit::{Database, Storage, postgres::PostgresServer};
 
 use crate::{dmq, on_both_databases};
@@ -25,8 +27,14 @@ fn postgres_urls(nodes: u64) -> Vec<String> {
 
 /// Runs drills one after the other on a temporary cluster of this size, each with its number of
 /// repetitions. Prints the report of the first drill that fails.
-async fn assert_all_pass(drills: &[(Drill, usize)], nodes: u64, brokers: u64, storage: Storage) {
-    let first = drills[0].0;
+async fn assert_all_pass(drills: &[(&str, usize)], nodes: u64, brokers: u64, storage: Storage) {
+    let find = |name: &str| Drill::find(lab::catalogue(LabOptions::default()), name).unwrap();
+    let settings = |drill: &Drill| {
+        let mut spec = ClusterSpec::new(dmq(), "cluster");
+        drill.configure(&mut spec);
+        spec.settings
+    };
+    let first = find(drills[0].0);
     let started = DrillCluster::temporary(|spec| {
         first.configure(spec);
         spec.program = dmq().to_owned();
@@ -36,17 +44,17 @@ async fn assert_all_pass(drills: &[(Drill, usize)], nodes: u64, brokers: u64, st
         }
     });
     let mut cluster = started.await.unwrap();
-    for (drill, times) in drills {
-        let has_storage = first.needs_object_storage() || !drill.needs_object_storage();
-        let has_settings = drill.broker_settings() == first.broker_settings();
-        assert!(has_storage && has_settings, "{drill:?} needs another cluster");
+    for (name, times) in drills {
+        let drill = find(name);
+        let has_settings = settings(&drill).iter().all(|setting| settings(&first).contains(setting));
+        assert!(has_settings, "{name} needs another cluster");
         let pause = Some(Duration::from_millis(WRITE_PAUSE_MS.into()));
         let options = DrillOptions { pause, ..DrillOptions::times(*times) };
         let report = Box::pin(drill.run(options, &mut cluster)).await.unwrap();
         let json = serde_json::to_string(&report).unwrap();
         if report.verdict != Verdict::Pass {
             let files = cluster.keep_files();
-            panic!("{drill:?}: {}\n{json}\nfiles: {}", failed_checks(&json), files.display());
+            panic!("{name}: {}\n{json}\nfiles: {}", failed_checks(&json), files.display());
         }
         assert_complete(&json, *times);
     }
@@ -60,11 +68,12 @@ fn assert_complete(report: &str, times: usize) {
     assert!(report["writes"]["acknowledged"].as_u64().unwrap() > 0, "{report}");
 }
 
-/// Runs `dmq drill` with a cluster of its own. Prints the whole report if the drill fails.
+/// Runs `dmq drill` or `dmq-lab drill` with a cluster of its own. Prints the report if it fails.
 async fn assert_passes(drill: &'static str, times: usize, args: &[&str], storage: Storage) {
     let args: Vec<String> = args.iter().map(|arg| (*arg).to_owned()).collect();
     let run = tokio::task::spawn_blocking(move || {
-        let mut command = Command::new(dmq());
+        let is_in_dmq = drill::catalogue().iter().any(|known| known.name == drill);
+        let mut command = Command::new(if is_in_dmq { dmq().to_owned() } else { testkit::dmq_lab() });
         command.args(["drill", "run", drill, "--ephemeral", "--times", &times.to_string(), "-o", "json"]);
         command.args(["--pause-ms", &WRITE_PAUSE_MS.to_string()]).args(args);
         if storage == Storage::Postgres {
@@ -95,13 +104,13 @@ fn failed_checks(report: &str) -> String {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn controllers_fail_on_sqlite() {
     let drills = [
-        (Drill::KillController, 3),
-        (Drill::StopController, 1),
-        (Drill::PauseController, 1),
-        (Drill::RestartOldController, 2),
-        (Drill::QuorumLoss, 1),
-        (Drill::QuorumRestore, 1),
-        (Drill::RollingRestart, 1),
+        ("kill-controller", 3),
+        ("stop-controller", 1),
+        ("pause-controller", 1),
+        ("restart-old-controller", 2),
+        ("quorum-loss", 1),
+        ("quorum-restore", 1),
+        ("rolling-restart", 1),
     ];
     assert_all_pass(&drills, 3, 3, Storage::Sqlite).await;
 }
@@ -109,7 +118,7 @@ async fn controllers_fail_on_sqlite() {
 // The database matters where a killed node takes its lock again and reads its state.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn controllers_fail_on_postgres() {
-    let drills = [(Drill::KillController, 3), (Drill::RestartOldController, 2), (Drill::QuorumLoss, 1)];
+    let drills = [("kill-controller", 3), ("restart-old-controller", 2), ("quorum-loss", 1)];
     assert_all_pass(&drills, 3, 3, Storage::Postgres).await;
 }
 
@@ -128,12 +137,12 @@ async fn partition_controller(storage: Storage) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn brokers_fail() {
     let drills = [
-        (Drill::KillBroker, 2),
-        (Drill::KillPartitionLeader, 2),
-        (Drill::PausePartitionLeader, 1),
-        (Drill::KillAllBrokers, 1),
+        ("kill-broker", 2),
+        ("kill-partition-leader", 2),
+        ("pause-partition-leader", 1),
+        ("kill-all-brokers", 1),
         // This drill also ends with a kill of all brokers.
-        (Drill::KillRandomBrokers, 4),
+        ("kill-random-brokers", 4),
     ];
     assert_all_pass(&drills, 3, 3, Storage::Sqlite).await;
 }
@@ -141,11 +150,11 @@ async fn brokers_fail() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn networks_of_brokers_fail() {
     let drills = [
-        (Drill::PartitionBroker, 1),
-        (Drill::PartitionBrokerFromPeers, 1),
-        (Drill::MuteBroker, 1),
-        (Drill::DeafenBroker, 1),
-        (Drill::IsolateBroker, 1),
+        ("partition-broker", 1),
+        ("partition-broker-from-peers", 1),
+        ("mute-broker", 1),
+        ("deafen-broker", 1),
+        ("isolate-broker", 1),
     ];
     assert_all_pass(&drills, 3, 3, Storage::Sqlite).await;
 }
@@ -170,7 +179,7 @@ async fn exactly_once() {
 // Each kind of fault occurs once.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn share_group_and_jobs() {
-    assert_all_pass(&[(Drill::ShareGroup, 3), (Drill::Jobs, 3)], 3, 3, Storage::Sqlite).await;
+    assert_all_pass(&[("share-group", 3), ("jobs", 3)], 3, 3, Storage::Sqlite).await;
 }
 
 // The copies of records in object storage, in backups and in another cluster stay complete while
@@ -178,12 +187,12 @@ async fn share_group_and_jobs() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn records_are_copied_while_brokers_disks_and_the_storage_fail() {
     let drills = [
-        (Drill::KillUploader, 1),
-        (Drill::StoreOutage, 1),
-        (Drill::DiskLost, 3),
-        (Drill::BackupUnderLoad, 1),
-        (Drill::RestoreAndCompare, 1),
-        (Drill::CutOverAndBack, 1),
+        ("kill-uploader", 1),
+        ("store-outage", 1),
+        ("disk-lost", 3),
+        ("backup-under-load", 1),
+        ("restore-and-compare", 1),
+        ("cut-over-and-back", 1),
     ];
     assert_all_pass(&drills, 3, 3, Storage::Sqlite).await;
 }
@@ -205,7 +214,7 @@ async fn noisy_neighbor() {
 // without records check them. The database does not affect the number of nodes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn some_of_five_controllers_fail() {
-    let drills = [(Drill::KillMinority, 2), (Drill::KillAllNodes, 2), (Drill::PauseFollower, 1)];
+    let drills = [("kill-minority", 2), ("kill-all-nodes", 2), ("pause-follower", 1)];
     assert_all_pass(&drills, 5, 1, Storage::Sqlite).await;
 }
 

@@ -107,7 +107,8 @@ async fn last_of_many_partitions(shell: &Shell) {
 async fn keys(shell: &Shell) {
     assert_eq!(shell.run(&["topic", "create", "orders", "-p", "4"]).await.exit, 0);
     write_orders(shell.directory());
-    let produced = shell.run(&["produce", "orders", "--file", ORDERS, "--key", "id", "-o", "json"]).await;
+    let produced =
+        shell.run(&["produce", "orders", "--file", ORDERS, "--key-field", "id", "-o", "json"]).await;
     assert_eq!(produced.exit, 0, "{}", produced.stderr);
     assert_eq!(serde_json::from_str::<Value>(&produced.stdout).unwrap()["records"], 60);
     // The default partition of this key is 0.
@@ -128,7 +129,7 @@ async fn keys(shell: &Shell) {
     assert_eq!((absent.exit, absent.stdout.as_str()), (0, ""));
     assert!(absent.stderr.contains("has no record with the key `no such key`"), "{}", absent.stderr);
 
-    let missing = shell.run(&["produce", "orders", "--file", ORDERS, "--key", "sku"]).await;
+    let missing = shell.run(&["produce", "orders", "--file", ORDERS, "--key-field", "sku"]).await;
     assert_eq!((missing.exit, missing.stdout.as_str()), (1, ""));
     assert!(missing.stderr.contains("line 1: the key field `sku` is missing"), "{}", missing.stderr);
     assert_eq!(shell.run(&["produce", "orders", "--file", "no-such-file"]).await.exit, 2);

@@ -34,7 +34,7 @@ const CLUSTER_FILE: &str = "{version: 1, topics: {NEW: {partitions: 2, settings:
 /// and the context `test`.
 const PREPARATION: [&str; 6] = [
     "topic create orders --partitions 4",
-    "produce orders --file orders.json --key id",
+    "produce orders --file orders.json --key-field id",
     "consume orders --group shop",
     "context add test",
     "topic create copies",

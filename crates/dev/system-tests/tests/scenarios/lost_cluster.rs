@@ -164,9 +164,10 @@ async fn back_up(url: &str, variables: &[(String, String)]) -> String {
     assert_eq!(listed.as_array().unwrap().len(), 2);
     assert_eq!((&listed[1]["complete"], &listed[1]["wholeTransactions"]), (&true.into(), &true.into()));
     assert_eq!(shell.run(&["backup", "expire", url, "--keep", "30"]).await.exit, 2);
-    let plan = run(&shell, &["backup", "expire", url, "--keep", "0", "--dry-run", "-o", "json"]).await.json();
+    let plan = run(&shell, &["backup", "expire", url, "--keep", "0", "-o", "json"]).await.json();
     assert_eq!(plan["backups"][0], listed[0]["id"]);
-    let expired = run(&shell, &["backup", "expire", url, "--keep", "0", "-o", "json"]).await.json();
+    let expired =
+        run(&shell, &["backup", "expire", url, "--keep", "0", "--execute", "-o", "json"]).await.json();
     assert_eq!((&expired["objects"], &expired["foreignObjects"]), (&plan["objects"], &0.into()));
     for (command, address) in [("create", "s3:bucket"), ("list", "mistyped")] {
         assert_ne!(shell.run(&["backup", command, address]).await.exit, 0);

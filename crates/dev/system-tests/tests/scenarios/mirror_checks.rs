@@ -67,7 +67,7 @@ async fn compact_briefly(shell: &Shell, topic: &str, record: &str, removed: &str
     command(shell, &format!("topic config {topic} -c cleanup.policy=compact {settings}")).await;
     write(shell, &format!("produce {topic} --json"), record).await;
     wait_until("the record is removed", DEADLINE, async || {
-        write(shell, &format!("produce {topic} -k :"), "other:1").await;
+        write(shell, &format!("produce {topic} -K :"), "other:1").await;
         !command(shell, &format!("consume {topic} --format %k=%s,")).await.contains(removed)
     })
     .await;
@@ -80,7 +80,7 @@ async fn changes_while_the_mirror_is_stopped_are_noticed() {
     let topics = ["deleted", "updated", "guarded"];
     for topic in topics {
         command(&old, &format!("topic create {topic} -p 1")).await;
-        write(&old, &format!("produce {topic} -k :"), "ann:first").await;
+        write(&old, &format!("produce {topic} -K :"), "ann:first").await;
     }
     command(&new, &format!("mirror start old --from {}", addresses(&source))).await;
     for topic in topics {

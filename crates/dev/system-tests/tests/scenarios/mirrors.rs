@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 use common::{Offset, PartitionId};
 use kafka_client::{
     Consumer, ConsumerOptions, GroupMember, GroupOptions, GroupProtocol, NewRecord, OffsetSpec,
-    ProducerOptions, ShareConsumer, ShareConsumerOptions, StartAt, TopicPartition, TransactionOptions,
-    TransactionalProducer,
+    ProducerOptions, StartAt, TopicPartition, TransactionOptions, TransactionalProducer,
 };
+use lab_bench::share_consumer::{ShareConsumer, ShareConsumerOptions};
 use metadata_client::{HttpClient, api};
 use mirror::{Controllers, Mirror, definition::MirroredTopic};
 use nix::{

@@ -137,7 +137,7 @@ pub(crate) async fn check(url: &str, server: Option<&UploadTrap>) {
 
     let shell = Shell::new(&mut cluster);
     if server.is_none() {
-        run(&shell, &["tier", "check", url]).await;
+        run(&shell, &["backup", "check-store", url]).await;
     }
     eventually("the size in the object store is known", DEADLINE, async || {
         let described = run(&shell, &["topic", "describe", TOPIC]).await.stdout;

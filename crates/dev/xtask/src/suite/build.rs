@@ -1,4 +1,4 @@
-//! The optimized build that tests, the simulator and the fuzzer share.
+//! Adds the tests and their programs to the release build, which they share with `cargo install`.
 
 use std::{path::PathBuf, process::Command};
 
@@ -6,9 +6,9 @@ use serde::Deserialize;
 
 use super::{process, summary::Summary};
 
-/// The options of each cargo command that uses the build. With a subset of the workspace, cargo
-/// would enable fewer features, and compile most crates again.
-pub(super) const OPTIONS: &str = "--workspace --locked --profile checked";
+/// The options of each cargo command that uses the build. Without `cli`, cargo would enable fewer
+/// features for a part of the workspace, and compile most libraries again.
+pub(super) const OPTIONS: &str = "--locked --release --package cli";
 
 /// A finished build.
 pub(super) struct Build {
@@ -16,30 +16,74 @@ pub(super) struct Build {
     pub(super) metadata: Vec<u8>,
     /// The directory with the programs.
     pub(super) directory: PathBuf,
+    /// The arguments of cargo that select the compiled targets.
+    pub(super) targets: String,
 }
 
 #[derive(Deserialize)]
 struct Metadata {
     target_directory: PathBuf,
+    packages: Vec<Package>,
+}
+
+#[derive(Deserialize)]
+struct Package {
+    name: String,
+    /// `None` for the crates of the workspace.
+    source: Option<String>,
+    targets: Vec<Target>,
+}
+
+#[derive(Deserialize)]
+struct Target {
+    name: String,
+    kind: Vec<String>,
+    test: bool,
+}
+
+impl Metadata {
+    /// Selects the tests of one crate by their names, because `--tests` would add those of `cli`.
+    fn tests_of(&self, name: &str) -> Result<String, String> {
+        let package = self.packages.iter().find(|package| package.name == name && package.source.is_none());
+        let package = package.ok_or_else(|| format!("the workspace has no crate `{name}`"))?;
+        let mut words = format!("--package {name}");
+        for target in package.targets.iter().filter(|target| target.test) {
+            match target.kind.concat().as_str() {
+                "lib" => words += " --lib",
+                kind => words += &format!(" --{kind} {}", target.name),
+            }
+        }
+        Ok(words)
+    }
 }
 
 impl Build {
-    /// Compiles all programs and tests.
-    pub(super) fn run() -> Result<Self, String> {
-        Self::of("--bins --tests")
+    /// Compiles the tests of one crate or of all, and the programs that they start.
+    pub(super) fn of_tests(package: Option<&str>) -> Result<Self, String> {
+        let Some(package) = package else {
+            return Self::run("build", |_| Ok("--workspace --bins --tests".to_owned()));
+        };
+        if package == "system-tests" {
+            Self::of_programs("lab")?;
+        }
+        Self::run("test --no-run", |metadata| metadata.tests_of(package))
     }
 
-    /// Compiles only the programs. The one test enables the features that all tests need.
-    pub(super) fn of_programs() -> Result<Self, String> {
-        Self::of("--bins --test tidy")
+    /// Compiles `dmq` and the programs of a crate.
+    pub(super) fn of_programs(package: &str) -> Result<Self, String> {
+        Self::run("build", |_| Ok(format!("--package {package} --bins")))
     }
 
-    fn of(targets: &str) -> Result<Self, String> {
-        process::run(&mut cargo("build", targets))?;
+    fn run(
+        subcommand: &str,
+        select: impl FnOnce(&Metadata) -> Result<String, String>,
+    ) -> Result<Self, String> {
         let metadata = process::output(&mut process::cargo("metadata --locked --format-version 1"))?;
         let parsed: Metadata = serde_json::from_slice(&metadata)
             .map_err(|error| format!("the output of `cargo metadata` is invalid: {error}"))?;
-        Ok(Self { metadata, directory: parsed.target_directory.join("checked") })
+        let targets = select(&parsed)?;
+        process::run(&mut cargo(subcommand, &targets))?;
+        Ok(Self { metadata, directory: parsed.target_directory.join("release"), targets })
     }
 
     pub(super) fn command(&self, program: &str) -> Command {
@@ -47,22 +91,23 @@ impl Build {
     }
 }
 
-fn cargo(subcommand: &str, words: &str) -> Command {
+/// Returns a cargo command that uses the build. `words` are separated by spaces.
+pub(super) fn cargo(subcommand: &str, words: &str) -> Command {
     let mut cargo = process::cargo(&format!("{subcommand} {OPTIONS} {words}"));
     process::with_rustc_wrapper(&mut cargo);
     cargo
 }
 
-/// Fails if rustc or clippy has warned about any target. Cargo repeats the warnings of the targets
-/// that it has already compiled, and otherwise prints nothing.
-pub(super) fn check_lints() -> Result<(), String> {
-    let printed = process::run_quietly(&mut cargo("build", "--all-targets --keep-going --quiet"))?;
+/// Fails if rustc or Clippy warns about a target of a cargo command with `--quiet`. Cargo repeats
+/// the warnings of the targets that it has already compiled, and otherwise prints nothing.
+pub(super) fn check_lints(cargo: &mut Command) -> Result<(), String> {
+    let printed = process::run_quietly(cargo)?;
     if printed.is_empty() { Ok(()) } else { Err(printed) }
 }
 
 /// Runs the examples in doc comments, which nextest does not run.
 pub(super) fn test_examples(summary: &Summary) {
-    let mut examples = cargo("test", "--doc --quiet");
+    let mut examples = cargo("test", "--workspace --doc --quiet");
     summary.check("examples in doc comments", || process::run_quietly(&mut examples).map(drop));
 }
 
@@ -70,13 +115,30 @@ pub(super) fn test_examples(summary: &Summary) {
 mod tests {
     use super::*;
 
-    #[test]
-    fn the_compiler_of_the_tests_reports_lints_of_clippy() {
+    /// Compiles a function with a lint of Clippy, and returns the messages.
+    fn compile(arguments: &str) -> String {
         let source = "pub fn f(bytes: &[u8]) -> bool { bytes.len() == 0 }";
-        let compile =
-            format!("echo '{source}' | \"$RUSTC_WORKSPACE_WRAPPER\" rustc --crate-type=lib --emit=mir=- -");
+        let compile = format!("echo '{source}' | \"$RUSTC_WRAPPER\" rustc {arguments} --emit=mir=- -");
         let mut shell = process::command("sh");
-        let printed = process::run_quietly(process::with_rustc_wrapper(&mut shell).args(["-c", &compile]));
-        assert!(printed.as_ref().is_ok_and(|text| text.contains("clippy::len_zero")), "{printed:?}");
+        shell.args(["-c", &compile]).env("CARGO_PRIMARY_PACKAGE", "1");
+        process::run_quietly(process::with_rustc_wrapper(&mut shell)).unwrap()
+    }
+
+    #[test]
+    fn clippy_compiles_tests_but_not_the_libraries_of_the_product() {
+        assert!(compile("--test").contains("clippy::len_zero"));
+        assert!(!compile("--crate-type=lib").contains("clippy::len_zero"));
+    }
+
+    #[test]
+    fn the_tests_of_one_crate_are_selected_by_name() {
+        let metadata = r#"{"target_directory": "target", "packages": [{"name": "sim", "targets": [
+            {"name": "sim", "kind": ["lib"], "test": true},
+            {"name": "replay", "kind": ["test"], "test": true},
+            {"name": "speed", "kind": ["bench"], "test": false}
+        ]}]}"#;
+        let metadata: Metadata = serde_json::from_str(metadata).unwrap();
+        assert_eq!(metadata.tests_of("sim").unwrap(), "--package sim --lib --test replay");
+        assert!(metadata.tests_of("simulator").is_err());
     }
 }

@@ -82,11 +82,12 @@ pub fn run(parts: &[Part]) -> Result<(), String> {
     Summary::run(is_ci(), |summary| {
         // A lab needs only `dmq`, so these parts do not wait for the build of all tests.
         if let Some(labs) = parts.iter().map(|part| part.lab_tests()).collect::<Option<Vec<_>>>() {
-            let dmq = summary.phase("build", Build::of_programs)?.directory.join("dmq");
+            let dmq = summary.phase("build", || Build::of_programs("cli"))?.directory.join("dmq");
             labs.into_iter().for_each(|tests| tests.run(summary, &dmq));
             return Ok(());
         }
-        let (mut nextest, unmet) = prepare(summary, if needs_clients { Tier::Full } else { Tier::Standard })?;
+        let (mut nextest, unmet) =
+            prepare(summary, if needs_clients { Tier::Full } else { Tier::Standard }, None)?;
         nextest.profile = Profile::Long;
         parts.iter().for_each(|part| run_part(*part, summary, &nextest, &unmet));
         Ok(())
@@ -111,7 +112,7 @@ fn run_part(part: Part, summary: &Summary, nextest: &Nextest, unmet: &[Unmet]) {
         Part::Fuzz => program("fuzzing", "fuzz", "--seconds 600"),
         Part::Mutants => program("mutants", "sim", "--mutants --first-seed 1"),
         Part::Sim => program("simulation", "sim", "--first-seed 1 --seeds 3000 --keep-going"),
-        Part::Soak => program("soak", "dmq", "drill run soak --ephemeral --seconds 1800 --brokers 4"),
+        Part::Soak => program("soak", "dmq-lab", "drill run soak --ephemeral --seconds 1800 --brokers 4"),
         Part::Suites => summary.check("suites of Kafka clients", || {
             let mut suites = process::command("scripts/compat/suites/run.sh");
             process::run(suites.env("DMQ", build.directory.join("dmq")).env("PATH", requirements::path()))

@@ -2,7 +2,7 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | `build` | the one optimized build that all tests use |
+//! | `build` | the release build, with the tests |
 //! | `requirements` | the tests of each tier, and what they need from the machine |
 //! | `debian`, `tools` | install Debian packages, and programs that Debian does not have |
 //! | `nextest` | runs tests and reads their results |
@@ -17,7 +17,7 @@ mod debian;
 mod lab;
 pub mod long;
 mod nextest;
-mod process;
+pub(crate) mod process;
 mod requirements;
 mod summary;
 mod tools;
@@ -34,7 +34,7 @@ pub struct Selection {
     /// Run only the tests whose names contain one of these words
     #[arg(value_name = "NAME")]
     names: Vec<String>,
-    /// Run only the tests of this crate
+    /// Compile and run only the tests of this crate
     #[arg(short, long, value_name = "CRATE")]
     package: Option<String>,
     /// Run only the tests that match this filterset of nextest
@@ -69,7 +69,7 @@ fn is_ci() -> bool {
 /// Returns an error if the build or a test fails, or if no test runs.
 pub fn test(tier: Tier, selection: &Selection) -> Result<(), String> {
     Summary::run(is_ci(), |summary| {
-        let (nextest, unmet) = prepare(summary, tier)?;
+        let (nextest, unmet) = prepare(summary, tier, selection.package.as_deref())?;
         let selected = selection.to_filterset();
         let tests = format!("({}) & ({})", tier.filterset(), selected.as_deref().unwrap_or("all()"));
         nextest.run(summary, "tests", &tests, &unmet, |command| command.args(&selection.nextest_args));
@@ -80,9 +80,9 @@ pub fn test(tier: Tier, selection: &Selection) -> Result<(), String> {
     })
 }
 
-/// Compiles all tests, and meanwhile installs what those of `tier` need. Downloads use almost no
-/// CPU time.
-fn prepare(summary: &Summary, tier: Tier) -> Result<(Nextest, Vec<Unmet>), String> {
+/// Compiles the tests of one crate or of all, and meanwhile installs what those of `tier` need.
+/// Downloads use almost no CPU time.
+fn prepare(summary: &Summary, tier: Tier, package: Option<&str>) -> Result<(Nextest, Vec<Unmet>), String> {
     let (build, installed) = thread::scope(|scope| {
         let installation = scope.spawn(|| {
             summary.phase("installation, during the build", || {
@@ -90,7 +90,7 @@ fn prepare(summary: &Summary, tier: Tier) -> Result<(Nextest, Vec<Unmet>), Strin
                 Ok((nextest, requirements::install(tier)))
             })
         });
-        let build = summary.phase("build", Build::run);
+        let build = summary.phase("build", || Build::of_tests(package));
         (build, installation.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
     });
     let (program, unmet) = installed?;
@@ -102,7 +102,7 @@ fn prepare(summary: &Summary, tier: Tier) -> Result<(Nextest, Vec<Unmet>), Strin
 /// # Errors
 /// Returns an error if the build fails.
 pub fn build() -> Result<(), String> {
-    Build::run().map(drop)
+    Build::of_tests(None).map(drop)
 }
 
 /// Installs mdBook, and builds the documentation site.
@@ -116,12 +116,12 @@ pub fn build_site() -> Result<(), String> {
     Ok(())
 }
 
-/// Builds and runs the program `fuzz` or `sim`.
+/// Builds and runs a program of a crate.
 ///
 /// # Errors
 /// Returns an error if the build or the program fails.
-pub fn run_program(name: &str, args: &[String]) -> Result<(), String> {
-    process::run(Build::of_programs()?.command(name).args(args))
+pub fn run_program(package: &str, name: &str, args: &[String]) -> Result<(), String> {
+    process::run(Build::of_programs(package)?.command(name).args(args))
 }
 
 #[cfg(test)]

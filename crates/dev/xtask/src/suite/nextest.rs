@@ -47,11 +47,10 @@ pub(super) struct Nextest {
 
 impl Nextest {
     pub(super) fn new(program: PathBuf, build: Build) -> Result<Self, String> {
-        let options = build::OPTIONS.replace("--profile", "--cargo-profile");
         let mut list = process::command(&program);
         process::with_rustc_wrapper(&mut list);
         list.args(["nextest", "list", "--cargo-quiet", "--list-type=binaries-only", "--message-format=json"]);
-        let binaries = process::output(list.args(options.split(' ')).args(["--bins", "--tests"]))?;
+        let binaries = process::output(list.args(build::OPTIONS.split(' ')).args(build.targets.split(' ')))?;
         for (name, content) in [(CARGO_METADATA, &build.metadata), (BINARIES_METADATA, &binaries)] {
             let path = build.directory.join(name);
             fs::write(&path, content).map_err(|error| format!("cannot write {}: {error}", path.display()))?;

@@ -31,16 +31,20 @@ pub(super) fn command(program: impl AsRef<OsStr>) -> Command {
 }
 
 /// Returns a command for the cargo that started this program. `words` are separated by spaces.
-pub(super) fn cargo(words: &str) -> Command {
+pub(crate) fn cargo(words: &str) -> Command {
     let mut cargo = command(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     cargo.args(words.split_whitespace());
     cargo
 }
 
-/// Prepares a command that uses the build of the tests. Without the wrapper, cargo would make a
-/// second build.
+/// Lets cargo compile tests with lints and without optimization. A wrapper of the user, such as
+/// sccache, still compiles everything else.
 pub(super) fn with_rustc_wrapper(command: &mut Command) -> &mut Command {
-    command.env("RUSTC_WORKSPACE_WRAPPER", root().join(".cargo/rustc-for-tests.sh"))
+    let wrapper = root().join(".cargo/rustc-for-tests.sh");
+    if let Some(of_user) = env::var_os("RUSTC_WRAPPER").filter(|path| *path != wrapper) {
+        command.env("DMQ_RUSTC_WRAPPER", of_user);
+    }
+    command.env("RUSTC_WRAPPER", wrapper)
 }
 
 /// Returns the path of a program in the directories of `PATH`.
@@ -62,7 +66,7 @@ pub(super) fn run(command: &mut Command) -> Result<(), String> {
 }
 
 /// Runs a command and returns its standard output. It writes errors to those of this process.
-pub(super) fn output(command: &mut Command) -> Result<Vec<u8>, String> {
+pub(crate) fn output(command: &mut Command) -> Result<Vec<u8>, String> {
     match command.stderr(Stdio::inherit()).output() {
         Ok(output) => check(command, Ok(output.status)).map(|()| output.stdout),
         Err(error) => check(command, Err(error)).map(|()| Vec::new()),

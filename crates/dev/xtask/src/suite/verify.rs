@@ -42,8 +42,9 @@ pub fn verify() -> Result<(), String> {
     Summary::run(is_ci(), |summary| {
         summary.check("formatting", || process::run(&mut process::cargo("fmt --all --check")));
         let seed = seed_of_sources()?;
-        let (nextest, unmet) = prepare(summary, Tier::Full)?;
-        summary.check("clippy", build::check_lints);
+        let (nextest, unmet) = prepare(summary, Tier::Full, None)?;
+        let mut built = build::cargo("build", "--workspace --bins --tests --quiet");
+        summary.check("clippy", || build::check_lints(&mut built));
         build::test_examples(summary);
         thread::scope(|scope| {
             // These checks use the time in which the clusters of the tests wait.
@@ -84,9 +85,13 @@ fn check_when_idle(summary: &Summary, name: &str, command: impl FnOnce() -> Resu
 }
 
 fn check_docs_and_dependencies(summary: &Summary) {
-    let options = build::OPTIONS;
+    // rustdoc needs the check of the libraries anyway.
+    let others = build::cargo("check", "--workspace --lib --bench * --examples --keep-going --quiet");
+    summary.check("clippy for benchmarks, on idle cores", || {
+        build::check_lints(&mut process::when_idle(&others))
+    });
     check_when_idle(summary, "rustdoc", || {
-        let mut rustdoc = process::cargo(&format!("doc {options} --no-deps --keep-going --quiet"));
+        let mut rustdoc = build::cargo("doc", "--workspace --no-deps --keep-going --quiet");
         rustdoc.env("RUSTDOCFLAGS", "-D warnings");
         Ok(rustdoc)
     });

@@ -1,6 +1,4 @@
-//! Size limits: a file can be read in one go, and a function fits on one screen.
-
-use std::collections::BTreeMap;
+//! Size limits: a file can be read in one go.
 
 use syn::{
     spanned::Spanned,
@@ -16,9 +14,6 @@ const FILE_LINES_MAX: usize = 800;
 /// Maximum lines of `lib.rs`, `mod.rs` and `main.rs`, which contain docs, modules, re-exports and
 /// wiring.
 const ROOT_FILE_LINES_MAX: usize = 150;
-
-/// Maximum lines of a function, from its signature to its closing brace.
-const FUNCTION_LINES_MAX: usize = 70;
 
 /// Maximum lines of an inline test module. A longer one needs its own file.
 const INLINE_TESTS_LINES_MAX: usize = 200;
@@ -44,30 +39,12 @@ pub(super) fn check(file: &SourceFile) -> Vec<Finding> {
     })
 }
 
-/// Whether the text might exceed a limit. Relies on `cargo fmt` formatting: a function or module
-/// ends at the next `}` with the same indentation.
+/// Whether the text might exceed a limit.
 fn may_violate(text: &str, lines_max: usize) -> bool {
-    if !text.starts_with("//!") || text.lines().count() > lines_max {
-        return true;
-    }
-    // Maps each indentation level to the last line on which its open block may end.
-    let mut ends: BTreeMap<usize, usize> = BTreeMap::new();
-    text.lines().enumerate().any(|(number, line)| {
-        let code = line.trim_start();
-        let indentation = line.len() - code.len();
-        if code == "}" {
-            return ends.remove(&indentation).is_some_and(|end| number > end);
-        }
-        let lines_max = match code {
-            _ if code.starts_with("//") => return false,
-            _ if code.contains("fn ") => FUNCTION_LINES_MAX,
-            // Leave room for the attributes above the module, which also count.
-            _ if code.contains("mod ") && code.ends_with('{') => INLINE_TESTS_LINES_MAX - 10,
-            _ => return false,
-        };
-        ends.insert(indentation, number + lines_max - 1);
-        false
-    })
+    let from_first_test = text.find("#[cfg(test)]").map_or("", |start| &text[start..]);
+    !text.starts_with("//!")
+        || text.lines().count() > lines_max
+        || from_first_test.lines().count() > INLINE_TESTS_LINES_MAX
 }
 
 /// Whether the attributes contain `#[cfg(test)]`.
@@ -88,17 +65,6 @@ impl Sizes<'_> {
     fn find(&mut self, line: usize, message: String) {
         self.findings.push(Finding { path: self.file.path.clone(), line, message });
     }
-
-    fn function(&mut self, signature: &syn::Signature, body: &syn::Block) {
-        let first = signature.span().start().line;
-        let lines = body.span().end().line + 1 - first;
-        if lines > FUNCTION_LINES_MAX {
-            self.find(
-                first,
-                format!("`{}` has {lines} lines; the maximum is {FUNCTION_LINES_MAX}", signature.ident),
-            );
-        }
-    }
 }
 
 impl<'ast> Visit<'ast> for Sizes<'_> {
@@ -118,16 +84,6 @@ impl<'ast> Visit<'ast> for Sizes<'_> {
             self.find(module.span().start().line, message);
         }
     }
-
-    fn visit_item_fn(&mut self, function: &'ast syn::ItemFn) {
-        self.function(&function.sig, &function.block);
-        visit::visit_item_fn(self, function);
-    }
-
-    fn visit_impl_item_fn(&mut self, function: &'ast syn::ImplItemFn) {
-        self.function(&function.sig, &function.block);
-        visit::visit_impl_item_fn(self, function);
-    }
 }
 
 #[cfg(test)]
@@ -140,21 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_function_is_found() {
-        let text = format!("//! Doc.\nfn f() {{\n{}}}\n", "    g();\n".repeat(70));
-        assert_eq!(findings("src/a.rs", &text), ["`f` has 72 lines; the maximum is 70"]);
-    }
-
-    #[test]
-    fn long_functions_and_tests_in_a_short_file_are_found() {
-        let method = |lines| {
-            format!(
-                "//! Doc.\nimpl A {{\n    fn f(\n    ) {{\n{}    }}\n}}\n",
-                "        g();\n".repeat(lines)
-            )
-        };
-        assert_eq!(findings("src/a.rs", &method(67)), [""; 0]);
-        assert_eq!(findings("src/a.rs", &method(68)), ["`f` has 71 lines; the maximum is 70"]);
+    fn long_tests_in_a_short_file_are_found() {
         let tests = |lines| {
             format!("//! Doc.\n#[cfg(test)]\nmod tests {{\n{}}}\n", "    const _: () = ();\n".repeat(lines))
         };

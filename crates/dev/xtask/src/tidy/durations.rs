@@ -15,6 +15,8 @@ use crate::workspace::SourceFile;
 const EXEMPT: &[&str] = &[
     "crates/tools/bench",
     "crates/tools/drill",
+    "crates/dev/lab",
+    "crates/dev/lab-bench",
     "crates/dev/sim",
     "crates/dev/system-tests/tests/scenarios/drills.rs",
 ];

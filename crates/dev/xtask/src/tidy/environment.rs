@@ -8,8 +8,19 @@ use super::{
 use crate::workspace::SourceFile;
 
 /// The crates that run outside of servers: they start real processes and measure real time.
-const TOOLS: &[&str] =
-    &["bench", "certificates", "cli", "drill", "fuzz", "local-cluster", "sim", "testkit", "xtask"];
+const TOOLS: &[&str] = &[
+    "bench",
+    "certificates",
+    "cli",
+    "drill",
+    "fuzz",
+    "lab",
+    "lab-bench",
+    "local-cluster",
+    "sim",
+    "testkit",
+    "xtask",
+];
 
 /// The only files that may access the operating system directly; all other code goes through them.
 const ALLOWED: &[&str] = &[

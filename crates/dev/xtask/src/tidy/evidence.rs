@@ -10,8 +10,9 @@ use crate::workspace::Workspace;
 
 const PAGE: &str = "docs/reference/guarantees.md";
 
-/// The file with the enum whose variants are the drills.
+/// The files that define the drills of `dmq` and of the lab.
 const CATALOGUE: &str = "crates/tools/drill/src/catalogue.rs";
+const LAB_CATALOGUE: &str = "crates/dev/lab/src/catalogue.rs";
 
 pub(super) fn check(workspace: &Workspace) -> Vec<Finding> {
     let page = match fs::read_to_string(workspace.root.join(PAGE)) {
@@ -22,7 +23,9 @@ pub(super) fn check(workspace: &Workspace) -> Vec<Finding> {
     for (crate_name, file) in workspace.files() {
         evidence.add_tests(crate_name, &file.path, &file.text);
         if file.path == Path::new(CATALOGUE) {
-            evidence.add_drills(&file.text);
+            evidence.drills = drill_names(&file.text);
+        } else if file.path == Path::new(LAB_CATALOGUE) {
+            evidence.lab_drills = drill_names(&file.text);
         }
     }
     evidence.check(&page)
@@ -32,8 +35,8 @@ pub(super) fn check(workspace: &Workspace) -> Vec<Finding> {
 struct Evidence {
     /// The names of the tests of each crate.
     tests: BTreeMap<String, Vec<String>>,
-    /// The variants of the drills, in lower case.
     drills: Vec<String>,
+    lab_drills: Vec<String>,
 }
 
 impl Evidence {
@@ -51,12 +54,6 @@ impl Evidence {
         }
     }
 
-    fn add_drills(&mut self, catalogue: &str) {
-        let body = catalogue.lines().skip_while(|line| *line != "pub enum Drill {");
-        let body = body.take_while(|line| *line != "}").map(str::trim).filter(|line| !line.starts_with("//"));
-        self.drills.extend(body.filter_map(|line| line.strip_suffix(',')).map(str::to_lowercase));
-    }
-
     fn check(&self, page: &str) -> Vec<Finding> {
         let mut findings = Vec::new();
         for (index, line) in page.lines().enumerate() {
@@ -72,11 +69,9 @@ impl Evidence {
             ["cargo", "xtask", "test", "-p", package, words @ ..] => self.missing_test(Some(package), words),
             ["cargo", "xtask", "test", words @ ..] => self.missing_test(None, words),
             ["cargo", "test", ..] => Some(format!("`{code}` passes without tests; use `cargo xtask test`")),
-            ["dmq", "drill", "run", name, ..] if !self.drills.contains(&name.replace('-', "")) => {
-                Some(format!("the drill `{name}` does not exist"))
-            }
-            ["dmq", "drill", "run", options @ ..] if !options.contains(&"--ephemeral") => {
-                Some(format!("`{code}` needs a running cluster; add `--ephemeral`"))
+            ["dmq", "drill", "run", name, ..] => drill_problem(code, name, self.drills.iter()),
+            ["cargo", "xtask", "lab", "drill", "run", name, ..] => {
+                drill_problem(code, name, self.drills.iter().chain(&self.lab_drills))
             }
             _ => None,
         }
@@ -92,6 +87,22 @@ impl Evidence {
         let missing = words.iter().find(|word| !tests.iter().any(|test| test.contains(**word)))?;
         Some(format!("{package} has no test with `{missing}` in its name"))
     }
+}
+
+fn drill_names(catalogue: &str) -> Vec<String> {
+    catalogue
+        .split("Drill::new(")
+        .skip(1)
+        .filter_map(|row| row.split('"').nth(1))
+        .map(str::to_owned)
+        .collect()
+}
+
+fn drill_problem<'a>(code: &str, name: &str, mut known: impl Iterator<Item = &'a String>) -> Option<String> {
+    if !known.any(|known| known == name) {
+        return Some(format!("the drill `{name}` does not exist"));
+    }
+    (!code.contains(" --ephemeral")).then(|| format!("`{code}` needs a running cluster; add `--ephemeral`"))
 }
 
 /// The modules of a file, each followed by `::`. The name of a test program is not a module.
@@ -112,7 +123,8 @@ mod tests {
         let mut evidence = Evidence::default();
         let source = "#[test]\nfn a_lock_expires() {}\nfn helper() {}\n";
         evidence.add_tests("sim", Path::new("crates/sim/tests/scenarios/locks/mod.rs"), source);
-        evidence.add_drills("pub enum Drill {\n    /// Kill it,\n    KillBroker,\n}\n    Other,\n");
+        evidence.drills = drill_names(r#"Drill::new("kill-broker", "other", steps)"#);
+        evidence.lab_drills = vec!["soak".to_owned()];
         evidence.check(page).into_iter().map(|finding| finding.message).collect()
     }
 
@@ -136,6 +148,8 @@ mod tests {
 
     #[test]
     fn drills_exist_and_start_their_own_cluster() {
+        assert_eq!(findings("`cargo xtask lab drill run soak --ephemeral`"), [""; 0]);
+        assert_eq!(findings("`dmq drill run soak --ephemeral`"), ["the drill `soak` does not exist"]);
         assert_eq!(findings("`dmq drill run kill-broker --ephemeral`"), [""; 0]);
         assert_eq!(findings("`dmq drill run other --ephemeral`"), ["the drill `other` does not exist"]);
         assert_eq!(

@@ -8,6 +8,7 @@ mod commits;
 mod durations;
 mod environment;
 mod evidence;
+mod features;
 mod language;
 mod layers;
 pub(crate) mod links;
@@ -49,6 +50,7 @@ fn in_syntax(file: &SourceFile, check: impl FnOnce(&syn::File) -> Vec<Finding>) 
 /// Applies all rules.
 pub fn check(workspace: &Workspace) -> Vec<Finding> {
     let mut findings = layers::check(workspace);
+    findings.extend(features::check());
     findings.extend(allow_lists::check(&workspace.root));
     findings.extend(links::check(&workspace.root));
     findings.extend(commits::check(&workspace.root));

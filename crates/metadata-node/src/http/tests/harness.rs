@@ -17,7 +17,7 @@ use settings::services_json::SecurityConfig;
 use tower::ServiceExt;
 
 use crate::{
-    http::{Api, authorizer, router},
+    http::{Api, ColdRoutes, authorizer, router},
     kv::KvService,
     leadership::{Controller, ControllerConfig},
     metrics::Metrics,
@@ -148,7 +148,7 @@ impl TestNode {
         let kv = KvService::start(consensus.clone(), &tasks);
         let api = Api::new(consensus.clone(), store, controller, kv, metrics, authorizer, &tasks);
         api.report_pools(PoolCollector::default());
-        let router = router(Arc::clone(&api));
+        let router = router(Arc::clone(&api), ColdRoutes::new());
         let url = founders[&NodeId(id)].clone();
         let (host, port) = url.trim_start_matches("http://").split_once(':').unwrap();
         let listener = runtime::listen::bind(host, port.parse().unwrap()).await.unwrap();
@@ -170,7 +170,7 @@ impl TestNode {
     /// Returns another router for the same node, with these security settings.
     pub(crate) fn secure_router(&self, security: &SecurityConfig) -> Router {
         let authorizer = authorizer(security, &self.consensus).unwrap();
-        router(self.api.with_authorizer(authorizer))
+        router(self.api.with_authorizer(authorizer), ColdRoutes::new())
     }
 
     /// Lets the node participate in its quorum.

@@ -11,7 +11,6 @@
 
 pub mod bearer;
 pub mod keys;
-#[cfg(any(test, feature = "testing"))]
 pub mod testing;
 pub mod token;
 pub mod validator;

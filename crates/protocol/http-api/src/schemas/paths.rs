@@ -35,6 +35,7 @@ const FIRST_SEGMENTS: [&str; 11] = [
 ];
 
 /// Whether errors at this path have the form of the registry.
+#[inline]
 pub fn is_registry_path(path: &str) -> bool {
     path.trim_start_matches('/').split('/').next().is_some_and(|first| FIRST_SEGMENTS.contains(&first))
         || path.strip_prefix(EXTENSIONS).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))

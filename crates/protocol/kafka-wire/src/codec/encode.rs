@@ -140,7 +140,7 @@ impl Encoder {
         field: &'static str,
         write: impl FnOnce(&mut Self) -> Result<(), EncodeError>,
     ) -> Result<(), EncodeError> {
-        debug_assert!(self.flexible && tags.count < 0x7f, "only flexible versions have tags, and only a few");
+        assert!(self.flexible && tags.count < 0x7f, "only flexible versions have tags, and only a few");
         tags.count += 1;
         self.varint(tag);
         // The size must precede the value but is known only afterwards, so write it after the value

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use common::Offset;
+use common::{CollectTree, Offset};
 use record_batch::{Batch, BatchError, ProducerId, TransactionResult};
 
 use super::footer::{IndexEntry, LogObjectFooter, ObjectEpoch, ObjectTransaction};
@@ -37,7 +37,7 @@ impl LogObjectBuilder {
     /// Starts an object where the previous one ends. `open` lists the transactions that were open
     /// at that point.
     pub fn new(first_offset: Offset, open: &[ObjectTransaction]) -> Self {
-        let open = open.iter().map(|open| (open.producer(), open.first_offset)).collect();
+        let open = open.iter().map(|open| (open.producer(), open.first_offset)).collect_tree();
         Self { footer: LogObjectFooter::new(first_offset), open }
     }
 
@@ -51,10 +51,12 @@ impl LogObjectBuilder {
         self.footer.end_offset
     }
 
+    /// Adds consecutive batches. After an error, the object has those before the invalid one.
+    pub fn push_all(&mut self, batches: &[u8]) -> Result<(), ObjectError> {
+        Batch::all(batches).flatten().try_for_each(|batch| self.push(&batch))
+    }
+
     /// Adds the next batch. After an error, the object is unchanged.
-    ///
-    /// # Errors
-    /// Returns [`ObjectError`].
     pub fn push(&mut self, batch: &Batch<'_>) -> Result<(), ObjectError> {
         batch.check_crc()?;
         let summary = BatchSummary::of(batch)?;

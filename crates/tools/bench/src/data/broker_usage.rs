@@ -7,7 +7,7 @@ use std::{
 };
 
 use common::endpoint::is_loopback;
-use drill::attack::peak_memory_bytes;
+use drill::peak_memory_bytes;
 use kafka_client::Cluster;
 use runtime::metrics::ProcessMetrics;
 use serde::Serialize;
@@ -16,7 +16,7 @@ use tokio::time::Instant;
 const BYTES_PER_MIB: f64 = 1024.0 * 1024.0;
 
 /// The resource usage of the brokers at the start of a measurement.
-pub(crate) struct UsageSampler {
+pub struct UsageSampler {
     begun: Instant,
     /// Broker id, process id and usage.
     brokers: Vec<(i32, u32, ProcessMetrics)>,
@@ -40,7 +40,7 @@ pub struct BrokerUsage {
 
 impl UsageSampler {
     /// Samples the brokers that run on this machine.
-    pub(crate) fn start(cluster: &Cluster) -> Self {
+    pub fn start(cluster: &Cluster) -> Self {
         let ports = listening_ports();
         let pids = find_pids(ports.values().copied().collect());
         let brokers =
@@ -53,7 +53,7 @@ impl UsageSampler {
     }
 
     /// Returns the usage since the start.
-    pub(crate) fn finish(&self) -> Vec<BrokerUsage> {
+    pub fn finish(&self) -> Vec<BrokerUsage> {
         let seconds = self.begun.elapsed().as_secs_f64().max(1e-9);
         let brokers = self.brokers.iter().filter_map(|(broker, pid, before)| {
             let now = ProcessMetrics::read(Some(*pid))?;

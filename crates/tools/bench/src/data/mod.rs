@@ -21,7 +21,7 @@ pub use self::{
     report::{DataReport, Latency, SecondReport},
     topic::TopicOptions,
 };
-pub(super) use self::{broker_usage::UsageSampler, topic::create_temporary_topic};
+pub use self::{broker_usage::UsageSampler, topic::create_temporary_topic};
 
 /// The measured cluster. Each producer and consumer has its own connections to it.
 #[derive(Debug, Clone)]

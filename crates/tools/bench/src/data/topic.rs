@@ -14,10 +14,7 @@ const PROTECTION: &str = "deletion.protection";
 
 /// Creates a topic that cannot be restored. Its deletion frees the disk space, and displaces no
 /// other deleted topic.
-pub(crate) async fn create_temporary_topic(
-    cluster: &Cluster,
-    mut topic: NewTopic,
-) -> Result<(), ClusterError> {
+pub async fn create_temporary_topic(cluster: &Cluster, mut topic: NewTopic) -> Result<(), ClusterError> {
     topic.configs.insert(DELETION_RETENTION.to_owned(), "0".to_owned());
     match cluster.create_topic(&topic).await {
         // Apache Kafka does not support the setting.

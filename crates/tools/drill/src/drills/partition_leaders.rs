@@ -9,7 +9,7 @@ use crate::{cluster::broker_name, error::DrillError, run::DrillRun};
 
 /// Returns the broker that leads the most partitions of the workload topic, and the partitions that
 /// it leads.
-pub(super) async fn find_leader(run: &DrillRun<'_>) -> Result<(BrokerId, Vec<PartitionId>), DrillError> {
+pub async fn find_leader(run: &DrillRun<'_>) -> Result<(BrokerId, Vec<PartitionId>), DrillError> {
     let mut led: BTreeMap<BrokerId, Vec<PartitionId>> = BTreeMap::new();
     for partition in run.record_topic().await?.partitions {
         if let Some(leader) = partition.leader {
@@ -23,7 +23,7 @@ pub(super) async fn find_leader(run: &DrillRun<'_>) -> Result<(BrokerId, Vec<Par
 }
 
 /// Kills a broker that leads partitions.
-pub(crate) async fn kill(run: &mut DrillRun<'_>) -> Result<(), DrillError> {
+pub async fn kill(run: &mut DrillRun<'_>) -> Result<(), DrillError> {
     let (victim, partitions) = find_leader(run).await?;
     run.expect_offline(victim);
     let fault = Instant::now();

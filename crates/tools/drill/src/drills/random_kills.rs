@@ -119,6 +119,6 @@ pub(crate) async fn kill(run: &mut DrillRun<'_>, kills: usize, moves: Moves) -> 
 }
 
 /// Sleeps for a random time.
-pub(super) async fn pause(random: &mut fastrand::Rng, ms_max: u64) {
+pub async fn pause(random: &mut fastrand::Rng, ms_max: u64) {
     tokio::time::sleep(Duration::from_millis(random.u64(0..=ms_max))).await;
 }

@@ -27,7 +27,7 @@ pub(crate) async fn restart(run: &mut DrillRun<'_>) -> Result<(), DrillError> {
 
 /// Records the longest periods since `begun` without an acknowledged metadata write and without an
 /// acknowledged record.
-pub(super) fn add_gaps(run: &mut DrillRun<'_>, begun: Instant) {
+pub fn add_gaps(run: &mut DrillRun<'_>, begun: Instant) {
     let gap = run.metadata.history().longest_gap(begun).unwrap_or(Duration::ZERO);
     run.add_timing("longest time without an acknowledged write", gap);
     let gap = run.records.as_ref().and_then(|records| records.history().longest_gap(begun.into()));
@@ -37,7 +37,7 @@ pub(super) fn add_gaps(run: &mut DrillRun<'_>, begun: Instant) {
 }
 
 /// All metadata nodes, with the current leader last.
-pub(super) async fn nodes_with_leader_last(run: &DrillRun<'_>) -> Result<Vec<NodeId>, DrillError> {
+pub async fn nodes_with_leader_last(run: &DrillRun<'_>) -> Result<Vec<NodeId>, DrillError> {
     let leader = run.leader().await?;
     let mut nodes: Vec<_> = run.observer.nodes().collect();
     nodes.sort_by_key(|node| *node == leader.id);
@@ -45,7 +45,7 @@ pub(super) async fn nodes_with_leader_last(run: &DrillRun<'_>) -> Result<Vec<Nod
 }
 
 /// Restarts a metadata node and waits until all nodes agree on a leader.
-pub(super) async fn restart_node(run: &mut DrillRun<'_>, node: NodeId) -> Result<(), DrillError> {
+pub async fn restart_node(run: &mut DrillRun<'_>, node: NodeId) -> Result<(), DrillError> {
     let name = node_name(node);
     let status = run.cluster.terminate(&name).await?;
     check_exit(run, status);
@@ -56,7 +56,7 @@ pub(super) async fn restart_node(run: &mut DrillRun<'_>, node: NodeId) -> Result
 
 /// Restarts a broker and waits until all replicas are in sync again. Until then, the next broker
 /// may be the only other replica with the latest records.
-pub(super) async fn restart_broker(run: &mut DrillRun<'_>, broker: BrokerId) -> Result<(), DrillError> {
+pub async fn restart_broker(run: &mut DrillRun<'_>, broker: BrokerId) -> Result<(), DrillError> {
     run.expect_offline(broker);
     let name = broker_name(broker);
     let status = run.cluster.terminate(&name).await?;
@@ -66,27 +66,8 @@ pub(super) async fn restart_broker(run: &mut DrillRun<'_>, broker: BrokerId) -> 
     run.wait_until_in_sync().await
 }
 
-/// Stops a broker and a metadata node, and starts both again. Waits like [`restart_broker`].
-pub(super) async fn restart_together(
-    run: &mut DrillRun<'_>,
-    broker: BrokerId,
-    node: NodeId,
-) -> Result<(), DrillError> {
-    run.expect_offline(broker);
-    let names = [broker_name(broker), node_name(node)];
-    for name in &names {
-        let status = run.cluster.terminate(name).await?;
-        check_exit(run, status);
-    }
-    for name in &names {
-        run.cluster.start(name).await?;
-    }
-    run.cluster.wait_until_ready().await?;
-    run.wait_for_status(broker, BrokerStatus::Online).await?;
-    run.wait_until_in_sync().await
-}
-
-fn check_exit(run: &mut DrillRun<'_>, status: Option<String>) {
+/// Checks the exit status of a stopped process, if it is known.
+pub fn check_exit(run: &mut DrillRun<'_>, status: Option<String>) {
     if let Some(status) = status {
         run.check("every process ends with exit code 0", status == "exit code 0", || status);
     }

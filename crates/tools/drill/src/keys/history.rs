@@ -20,39 +20,39 @@ const DESCRIBED_PERIOD: Duration = Duration::from_secs(2);
 
 /// Additions to one counter.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct CounterHistory {
+pub struct CounterHistory {
     /// Number of acknowledged additions of 1.
-    pub(crate) acknowledged: i64,
+    pub acknowledged: i64,
     /// Number of additions with an unknown result.
-    pub(crate) unknown: i64,
+    pub unknown: i64,
 }
 
 impl CounterHistory {
     /// Whether `value` is a correct final value.
-    pub(crate) fn allows(self, value: i64) -> bool {
+    pub fn allows(self, value: i64) -> bool {
         (self.acknowledged..=self.acknowledged + self.unknown).contains(&value)
     }
 }
 
 /// Plain reads of a counter that only increases.
 #[derive(Debug, Default)]
-pub(crate) struct PlainReads {
+pub struct PlainReads {
     /// The highest acknowledged value after each addition, in acknowledgement order.
     acknowledged: Vec<(Instant, i64)>,
-    pub(crate) count: u64,
+    pub count: u64,
     /// Descriptions of the reads that were staler than they reported.
-    pub(crate) outdated: Vec<String>,
+    pub outdated: Vec<String>,
 }
 
 impl PlainReads {
     /// Records that an addition was acknowledged, with the value after it.
-    pub(crate) fn acknowledge(&mut self, at: Instant, value: i64) {
+    pub fn acknowledge(&mut self, at: Instant, value: i64) {
         let highest = self.acknowledged.last().map_or(value, |(_, highest)| value.max(*highest));
         self.acknowledged.push((at, highest));
     }
 
     /// Checks a read, given its start time and the staleness that it reported.
-    pub(crate) fn check(&mut self, begun: Instant, age: Duration, value: i64) {
+    pub fn check(&mut self, begun: Instant, age: Duration, value: i64) {
         self.count += 1;
         let Some(limit) = begun.checked_sub(age) else { return };
         let earlier = self.acknowledged.partition_point(|(at, _)| *at < limit);
@@ -67,7 +67,7 @@ impl PlainReads {
 
 /// An operation on a register. Its value is `None` until the first write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Action {
+pub enum Action {
     /// Returned this value.
     Read(Option<u64>),
     /// Wrote this value.
@@ -78,11 +78,11 @@ pub(crate) enum Action {
 
 /// An operation with its start and end.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Operation {
-    pub(crate) action: Action,
-    pub(crate) begun: Instant,
+pub struct Operation {
+    pub action: Action,
+    pub begun: Instant,
     /// `None`: the result is unknown. The operation may take effect at any later time, or never.
-    pub(crate) ended: Option<Instant>,
+    pub ended: Option<Instant>,
 }
 
 impl Action {
@@ -100,18 +100,18 @@ impl Action {
 
 /// All operations, by register.
 #[derive(Debug, Default)]
-pub(crate) struct RegisterHistories(pub(crate) BTreeMap<String, Vec<Operation>>);
+pub struct RegisterHistories(pub BTreeMap<String, Vec<Operation>>);
 
 impl RegisterHistories {
     /// Returns the registers whose history is not linearizable.
-    pub(crate) fn violations(&self) -> Vec<&str> {
+    pub fn violations(&self) -> Vec<&str> {
         let violated = self.0.iter().filter(|(_, operations)| !is_linearizable(operations));
         violated.map(|(name, _)| name.as_str()).collect()
     }
 
     /// Describes the first register whose history is not linearizable, with the operations around
     /// the violation.
-    pub(crate) fn describe_violation(&self) -> Option<String> {
+    pub fn describe_violation(&self) -> Option<String> {
         self.0.iter().find_map(|(name, operations)| {
             let at = find_violation(operations)?;
             let start = operations.iter().map(|operation| operation.begun).min()?;

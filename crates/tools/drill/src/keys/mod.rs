@@ -2,6 +2,5 @@
 //! change registers through random processes of the cluster. The checkers compare their histories
 //! with the store.
 
-pub(crate) mod history;
-pub(crate) mod simulation;
-pub(crate) mod workload;
+pub mod history;
+pub mod workload;

@@ -34,21 +34,21 @@ const OPERATIONS_PER_REGISTER: u64 = 400;
 
 /// The number of clients, and the frequency of their requests.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct KeyLoad {
+pub struct KeyLoad {
     /// The number of clients that increment the counter. The same number read it.
-    pub(crate) counter_clients: usize,
+    pub counter_clients: usize,
     /// The number of clients that use registers. With more than 10, their values are not unique.
-    pub(crate) register_clients: u64,
+    pub register_clients: u64,
     /// Pause between two requests of a client.
-    pub(crate) pause: Duration,
+    pub pause: Duration,
     /// Pause between two attempts.
-    pub(crate) retry_pause: Duration,
-    pub(crate) attempt_timeout: Duration,
+    pub retry_pause: Duration,
+    pub attempt_timeout: Duration,
 }
 
 impl KeyLoad {
     /// The default load of a drill, which measures outages, not throughput.
-    pub(crate) const DRILL: Self = Self {
+    pub const DRILL: Self = Self {
         counter_clients: 4,
         register_clients: 4,
         pause: Duration::from_millis(20),
@@ -58,20 +58,20 @@ impl KeyLoad {
 }
 
 /// A running workload. Dropping it stops the clients.
-pub(crate) struct KeyWorkload {
+pub struct KeyWorkload {
     state: Arc<WorkloadState>,
     clients: JoinSet<()>,
 }
 
 /// The results of a workload.
-pub(crate) struct KeyHistory {
-    pub(crate) counter: CounterHistory,
+pub struct KeyHistory {
+    pub counter: CounterHistory,
     /// The final value of the counter.
-    pub(crate) value: i64,
-    pub(crate) reads: PlainReads,
-    pub(crate) registers: RegisterHistories,
+    pub value: i64,
+    pub reads: PlainReads,
+    pub registers: RegisterHistories,
     /// The longest time between two acknowledged additions.
-    pub(crate) longest_pause: Duration,
+    pub longest_pause: Duration,
 }
 
 /// The state that all clients share.
@@ -98,7 +98,7 @@ struct Results {
 
 impl KeyWorkload {
     /// Starts the clients of these processes.
-    pub(crate) fn start(processes: Vec<String>, load: KeyLoad) -> Self {
+    pub fn start(processes: Vec<String>, load: KeyLoad) -> Self {
         let state = Arc::new(WorkloadState {
             http: HttpClient::default(),
             processes,
@@ -126,7 +126,7 @@ impl KeyWorkload {
     }
 
     /// Returns the numbers of acknowledged additions and of operations on registers.
-    pub(super) fn count_results(&self) -> (i64, usize) {
+    pub fn count_results(&self) -> (i64, usize) {
         let results = self.state.results();
         (results.counter.acknowledged, results.registers.len())
     }
@@ -135,7 +135,7 @@ impl KeyWorkload {
     ///
     /// # Errors
     /// Returns an error if no process returns the value.
-    pub(crate) async fn finish(mut self) -> Result<KeyHistory, DrillError> {
+    pub async fn finish(mut self) -> Result<KeyHistory, DrillError> {
         self.state.stop.store(true, Ordering::Relaxed);
         while self.clients.join_next().await.is_some() {}
         self.state.stop.store(false, Ordering::Relaxed);

@@ -21,8 +21,9 @@ use serde::Serialize;
 /// The setting that serves as a register.
 pub(crate) const REGISTER: &str = "retention.ms";
 
+/// A change that the workload makes to one topic.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Write {
+pub enum Write {
     /// Creates a topic.
     Create,
     /// Sets the [`REGISTER`] of a topic.
@@ -33,7 +34,7 @@ pub(crate) enum Write {
 
 /// The result of a write.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum WriteOutcome {
+pub enum WriteOutcome {
     /// The write was acknowledged. Contains the topic's id.
     Acknowledged(TopicId),
     /// The write was refused and has no effect.
@@ -44,22 +45,22 @@ pub(crate) enum WriteOutcome {
 
 /// A write with its result.
 #[derive(Debug, Clone)]
-pub(crate) struct CompletedWrite {
+pub struct CompletedWrite {
     /// The topic. Each topic has a single writer.
-    pub(crate) topic: String,
-    pub(crate) write: Write,
+    pub topic: String,
+    pub write: Write,
     /// Base URL of the node that received the last attempt.
-    pub(crate) node: String,
+    pub node: String,
     /// Start of the last attempt.
-    pub(crate) begun: Instant,
+    pub begun: Instant,
     /// When the result became known.
-    pub(crate) ended: Instant,
-    pub(crate) outcome: WriteOutcome,
+    pub ended: Instant,
+    pub outcome: WriteOutcome,
 }
 
 /// All writes of a workload. The writes of one writer are in order.
 #[derive(Debug, Default)]
-pub(crate) struct MetadataHistory(pub(crate) Vec<CompletedWrite>);
+pub struct MetadataHistory(pub Vec<CompletedWrite>);
 
 /// Write counts by result.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
@@ -73,7 +74,7 @@ pub struct WriteCounts {
 
 impl WriteCounts {
     /// Adds the counts from another run.
-    pub(crate) fn add(&mut self, other: Self) {
+    pub fn add(&mut self, other: Self) {
         self.acknowledged += other.acknowledged;
         self.refused += other.refused;
         self.unknown += other.unknown;
@@ -129,7 +130,7 @@ struct ExpectedTopic<'a> {
 
 impl MetadataHistory {
     /// Counts the writes by result.
-    pub(crate) fn counts(&self) -> WriteCounts {
+    pub fn counts(&self) -> WriteCounts {
         let mut counts = WriteCounts::default();
         for write in &self.0 {
             match write.outcome {
@@ -166,7 +167,7 @@ impl MetadataHistory {
     }
 
     /// Compares the history with the metadata of each node.
-    pub(crate) fn check(&self, images: &BTreeMap<NodeId, ClusterImage>) -> MetadataViolations {
+    pub fn check(&self, images: &BTreeMap<NodeId, ClusterImage>) -> MetadataViolations {
         let mut violations = MetadataViolations::default();
         for write in &self.0 {
             if let WriteOutcome::Refused(reason) = &write.outcome

@@ -36,7 +36,7 @@ const SETS_PER_TOPIC: u64 = 8;
 const KEPT_TOPIC_INTERVAL: u64 = 4;
 
 /// A running workload. Dropping it stops the writers.
-pub(crate) struct MetadataWorkload {
+pub struct MetadataWorkload {
     state: Arc<WorkloadState>,
     /// Number of acknowledged writes.
     progress: watch::Receiver<usize>,
@@ -63,7 +63,7 @@ struct WorkloadState {
 impl MetadataWorkload {
     /// Starts writing to these nodes. `pause` replaces the default pause between two writes of a
     /// writer.
-    pub(crate) fn start(nodes: Vec<String>, pause: Option<Duration>, attempt_timeout: Duration) -> Self {
+    pub fn start(nodes: Vec<String>, pause: Option<Duration>, attempt_timeout: Duration) -> Self {
         let (acknowledged, progress) = watch::channel(0);
         let state = Arc::new(WorkloadState {
             http: HttpClient::default(),
@@ -117,12 +117,12 @@ impl MetadataWorkload {
             .is_ok_and(|reached| reached.is_ok())
     }
 
-    pub(crate) fn history(&self) -> MutexGuard<'_, MetadataHistory> {
+    pub fn history(&self) -> MutexGuard<'_, MetadataHistory> {
         self.state.history.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Stops each writer after its current write. Returns the complete history.
-    pub(crate) async fn stop(mut self) -> MetadataHistory {
+    pub async fn stop(mut self) -> MetadataHistory {
         self.state.stop.store(true, Ordering::Relaxed);
         while self.writers.join_next().await.is_some() {}
         std::mem::take(&mut *self.history())

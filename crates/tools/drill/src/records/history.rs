@@ -19,14 +19,14 @@ use tokio::time::Instant;
 
 /// Identifies a record by its writer and its position in the writer's sequence.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct RecordId {
-    pub(crate) writer: u32,
-    pub(crate) number: u64,
+pub struct RecordId {
+    pub writer: u32,
+    pub number: u64,
 }
 
 /// The result of sending a record.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum SendOutcome {
+pub enum SendOutcome {
     /// The record was written. Contains its offset if the broker returned one.
     Acknowledged(Option<Offset>),
     /// It was not written.
@@ -37,49 +37,49 @@ pub(crate) enum SendOutcome {
 
 /// A sent record with its result.
 #[derive(Debug, Clone)]
-pub(crate) struct SentRecord {
-    pub(crate) id: RecordId,
-    pub(crate) partition: PartitionId,
+pub struct SentRecord {
+    pub id: RecordId,
+    pub partition: PartitionId,
     /// When it was sent.
-    pub(crate) begun: Instant,
+    pub begun: Instant,
     /// When the result became known.
-    pub(crate) ended: Instant,
-    pub(crate) outcome: SendOutcome,
+    pub ended: Instant,
+    pub outcome: SendOutcome,
 }
 
 /// A record in the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct StoredRecord {
-    pub(crate) offset: Offset,
+pub struct StoredRecord {
+    pub offset: Offset,
     /// `None` if no writer of this workload sent it.
-    pub(crate) id: Option<RecordId>,
+    pub id: Option<RecordId>,
 }
 
 /// A record that a consumer has read.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct ConsumedRecord {
-    pub(crate) stored: StoredRecord,
+pub struct ConsumedRecord {
+    pub stored: StoredRecord,
     /// When it was sent, according to its value.
-    pub(crate) begun: Instant,
+    pub begun: Instant,
     /// When it was read.
-    pub(crate) at: Instant,
+    pub at: Instant,
 }
 
 /// Everything that happened to the records of a topic.
 #[derive(Debug, Default)]
-pub(crate) struct RecordHistory {
+pub struct RecordHistory {
     /// The records of each writer are in the order in which their results became known.
-    pub(crate) sent: Vec<SentRecord>,
+    pub sent: Vec<SentRecord>,
     /// Records that the consumer read during the drill, in reading order.
-    pub(crate) consumed: BTreeMap<PartitionId, Vec<ConsumedRecord>>,
+    pub consumed: BTreeMap<PartitionId, Vec<ConsumedRecord>>,
     /// The final content of the log, in offset order.
-    pub(crate) stored: BTreeMap<PartitionId, Vec<StoredRecord>>,
+    pub stored: BTreeMap<PartitionId, Vec<StoredRecord>>,
 }
 
 /// A time and the corresponding positions in the history. All records that are sent later come
 /// after these positions.
 #[derive(Debug, Clone)]
-pub(crate) struct HistoryMark {
+pub struct HistoryMark {
     at: Instant,
     sent: usize,
     consumed: BTreeMap<PartitionId, usize>,
@@ -142,7 +142,7 @@ impl PartitionVerdict {
 }
 
 impl RecordHistory {
-    pub(crate) fn check(&self) -> BTreeMap<PartitionId, PartitionVerdict> {
+    pub fn check(&self) -> BTreeMap<PartitionId, PartitionVerdict> {
         let mut partitions: BTreeSet<PartitionId> = self.sent.iter().map(|sent| sent.partition).collect();
         partitions.extend(self.stored.keys().chain(self.consumed.keys()));
         partitions.into_iter().map(|partition| (partition, self.check_partition(partition))).collect()
@@ -169,7 +169,7 @@ impl RecordHistory {
     }
 
     /// Marks the current end of the history.
-    pub(crate) fn mark(&self) -> HistoryMark {
+    pub fn mark(&self) -> HistoryMark {
         let consumed = self.consumed.iter().map(|(partition, records)| (*partition, records.len())).collect();
         HistoryMark { at: Instant::now(), sent: self.sent.len(), consumed }
     }

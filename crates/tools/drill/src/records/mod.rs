@@ -10,8 +10,8 @@
 //! | [`reader`] | a consumer that reads during the drill, and one that reads all at the end |
 
 pub(crate) mod failover;
-pub(crate) mod history;
+pub mod history;
 mod history_file;
-pub(crate) mod reader;
+pub mod reader;
 mod rest_writer;
-pub(crate) mod workload;
+pub mod workload;

@@ -22,7 +22,7 @@ const FETCH_MAX_WAIT: Duration = Duration::from_millis(50);
 const STALE_END_PAUSE: Duration = Duration::from_millis(100);
 
 /// The value of a record: its id and when it was sent.
-pub(super) fn encode(id: RecordId, since_start: Duration) -> String {
+pub fn encode(id: RecordId, since_start: Duration) -> String {
     format!("drill {} {} {}", id.writer, id.number, since_start.as_micros())
 }
 
@@ -123,7 +123,7 @@ pub(super) async fn read_all(
 }
 
 /// Reads partitions from their first records to given ends.
-pub(crate) struct TopicReader {
+pub struct TopicReader {
     consumer: Consumer,
     /// The end offsets of the partitions that have not been read completely.
     ends: BTreeMap<PartitionId, Offset>,
@@ -131,7 +131,7 @@ pub(crate) struct TopicReader {
 
 impl TopicReader {
     /// Starts to read. Partitions that end at offset 0 are empty.
-    pub(crate) async fn start(
+    pub async fn start(
         cluster: Cluster,
         topic: &str,
         mut ends: BTreeMap<PartitionId, Offset>,
@@ -148,7 +148,7 @@ impl TopicReader {
 
     /// Returns the next records, which may extend beyond the end offset given for their partition.
     /// Returns `None` when all partitions are read.
-    pub(crate) async fn next(&mut self) -> Result<Option<FetchedRecords>, DrillError> {
+    pub async fn next(&mut self) -> Result<Option<FetchedRecords>, DrillError> {
         if self.ends.is_empty() {
             return Ok(None);
         }

@@ -75,27 +75,27 @@ pub struct RecordWorkload {
 }
 
 /// State that the writers and the reader share.
-pub(super) struct WorkloadState {
-    pub(super) topic: String,
-    pub(super) partitions: Vec<PartitionId>,
+pub struct WorkloadState {
+    pub topic: String,
+    pub partitions: Vec<PartitionId>,
     /// Pause between two rounds of a writer.
-    pub(super) pause: Duration,
+    pub pause: Duration,
     bootstrap: Vec<Address>,
     stop: AtomicBool,
     history: Mutex<RecordHistory>,
     /// The reference time for the timestamps in record values.
-    pub(super) started: Instant,
+    pub started: Instant,
     /// Changes whenever a record is acknowledged or read.
     progress: watch::Sender<u64>,
 }
 
 impl WorkloadState {
-    pub(super) fn history(&self) -> MutexGuard<'_, RecordHistory> {
+    pub fn history(&self) -> MutexGuard<'_, RecordHistory> {
         self.history.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Whether the writers must stop.
-    pub(super) fn is_stopped(&self) -> bool {
+    pub fn is_stopped(&self) -> bool {
         self.stop.load(Ordering::Relaxed)
     }
 
@@ -104,7 +104,7 @@ impl WorkloadState {
     }
 
     /// Creates a client with its own connections.
-    pub(super) fn connect(&self) -> Cluster {
+    pub fn connect(&self) -> Cluster {
         client::connect(&self.bootstrap)
     }
 }
@@ -169,15 +169,15 @@ impl RecordWorkload {
         self.outage.spawn(show.boxed());
     }
 
-    pub(crate) fn topic(&self) -> &str {
+    pub fn topic(&self) -> &str {
         &self.state.topic
     }
 
-    pub(crate) fn partitions(&self) -> Vec<PartitionId> {
+    pub fn partitions(&self) -> Vec<PartitionId> {
         self.state.partitions.clone()
     }
 
-    pub(crate) fn history(&self) -> MutexGuard<'_, RecordHistory> {
+    pub fn history(&self) -> MutexGuard<'_, RecordHistory> {
         self.state.history()
     }
 
@@ -198,7 +198,7 @@ impl RecordWorkload {
     }
 
     /// Waits until `find` returns a value for the history. Returns `None` after `deadline`.
-    pub(crate) async fn wait<T>(
+    pub async fn wait<T>(
         &self,
         deadline: Duration,
         mut find: impl FnMut(&RecordHistory) -> Option<T>,
@@ -242,7 +242,7 @@ impl RecordWorkload {
 
     /// Stops the writers, waits for the result of each record, and reads the whole topic. Returns
     /// the history and the verdicts, or the reason why there are none.
-    pub(crate) async fn stop(
+    pub async fn stop(
         mut self,
         deadline: Duration,
     ) -> (RecordHistory, Result<BTreeMap<PartitionId, PartitionVerdict>, DrillError>) {

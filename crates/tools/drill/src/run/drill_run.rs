@@ -19,15 +19,15 @@ use crate::{
 const WARM_UP_WRITES: usize = 20;
 
 /// One run of a drill.
-pub(crate) struct DrillRun<'a> {
-    pub(crate) cluster: &'a mut DrillCluster,
-    pub(crate) observer: Observer,
-    pub(crate) metadata: MetadataWorkload,
+pub struct DrillRun<'a> {
+    pub cluster: &'a mut DrillCluster,
+    pub observer: Observer,
+    pub metadata: MetadataWorkload,
     /// `None` if the drill writes no records.
-    pub(crate) records: Option<RecordWorkload>,
+    pub records: Option<RecordWorkload>,
     /// `None` if the drill writes records, or the cluster has no key-value store.
     keys: Option<KeyWorkload>,
-    pub(crate) observations: &'a mut Observations,
+    pub observations: &'a mut Observations,
     /// Whether the progress messages include the records of each outage.
     pub(crate) shows_outages: bool,
     /// The drill's own writes, in addition to those of the workload.
@@ -77,7 +77,7 @@ impl<'a> DrillRun<'a> {
     }
 
     /// The leader that all nodes agree on.
-    pub(crate) async fn leader(&self) -> Result<Leadership, DrillError> {
+    pub async fn leader(&self) -> Result<Leadership, DrillError> {
         self.observer.wait_for_leader(DEADLINE).await.map_err(DrillError::failed)
     }
 
@@ -86,22 +86,22 @@ impl<'a> DrillRun<'a> {
         self.observer.without(excluded).wait_for_leader(DEADLINE).await.map_err(DrillError::failed)
     }
 
-    pub(crate) fn add_timing(&mut self, name: &'static str, duration: Duration) {
+    pub fn add_timing(&mut self, name: &'static str, duration: Duration) {
         self.observations.timings.entry(name).or_default().push(duration);
     }
 
     /// Adds to a measured value that is not a duration.
-    pub(crate) fn add_figure(&mut self, name: String, value: u64) {
+    pub fn add_figure(&mut self, name: String, value: u64) {
         *self.observations.figures.entry(name).or_default() += value;
     }
 
     /// Records whether a check passed. `detail` explains a failure.
-    pub(crate) fn check(&mut self, name: &'static str, passed: bool, detail: impl FnOnce() -> String) {
+    pub fn check(&mut self, name: &'static str, passed: bool, detail: impl FnOnce() -> String) {
         self.observations.check(name, passed, detail);
     }
 
     /// Allows a broker to become OFFLINE in this run.
-    pub(crate) fn expect_offline(&mut self, broker: BrokerId) {
+    pub fn expect_offline(&mut self, broker: BrokerId) {
         self.expected_offline.push(broker);
     }
 
@@ -128,11 +128,7 @@ impl<'a> DrillRun<'a> {
     }
 
     /// Waits until the controller reports this status of a broker.
-    pub(crate) async fn wait_for_status(
-        &self,
-        broker: BrokerId,
-        status: BrokerStatus,
-    ) -> Result<(), DrillError> {
+    pub async fn wait_for_status(&self, broker: BrokerId, status: BrokerStatus) -> Result<(), DrillError> {
         let condition = format!("broker {broker} is {status:?}");
         let wait = wait_for(&condition, DEADLINE, async || {
             let leader = self.observer.wait_for_leader(DEADLINE).await.map_err(|error| error.to_string())?;

@@ -15,9 +15,9 @@ use crate::{
 
 /// Everything that was observed in all runs of a drill.
 #[derive(Debug, Default)]
-pub(crate) struct Observations {
+pub struct Observations {
     /// Samples by name.
-    pub(crate) timings: BTreeMap<&'static str, Vec<Duration>>,
+    pub timings: BTreeMap<&'static str, Vec<Duration>>,
     /// Other measured values by name.
     pub(crate) figures: BTreeMap<String, u64>,
     /// Checks by name.
@@ -39,14 +39,14 @@ pub(crate) struct Observations {
 
 impl Observations {
     /// Number of violated guarantees so far.
-    pub(crate) fn count_violations(&self) -> usize {
+    pub fn count_violations(&self) -> usize {
         let checks: usize = self.checks.values().map(|check| check.failed).sum();
         let records = self.records.values().flat_map(PartitionVerdict::violations);
         checks + self.violations.len() + records.map(|(_, found)| found.len()).sum::<usize>()
     }
 
     /// Records whether a check passed. `detail` explains a failure.
-    pub(crate) fn check(&mut self, name: &'static str, passed: bool, detail: impl FnOnce() -> String) {
+    pub fn check(&mut self, name: &'static str, passed: bool, detail: impl FnOnce() -> String) {
         let check = self.checks.entry(name).or_default();
         if passed {
             check.passed += 1;

@@ -20,15 +20,11 @@ use crate::{
         history::{HistoryMark, PartitionVerdict},
         workload::{RecordLoad, RecordWorkload},
     },
-    topic_content::Differences,
     topics::{self, log_ends},
 };
 
 /// Number of partitions in the workload topic, which the record workload writes to and reads from.
 const PARTITIONS: usize = 6;
-
-/// Maximum number of violations reported per guarantee.
-const EXAMPLES: usize = 5;
 
 /// Replicas of each partition, if there are enough brokers.
 const REPLICAS: usize = 3;
@@ -53,7 +49,7 @@ pub(super) async fn start(
 }
 
 /// Creates a topic with as many partitions as the workload topic.
-pub(super) async fn create_topic(observer: &Observer, brokers: usize, name: &str) -> Result<(), DrillError> {
+pub async fn create_topic(observer: &Observer, brokers: usize, name: &str) -> Result<(), DrillError> {
     let replicas = brokers.min(REPLICAS);
     let mut create = CreateTopicRequest {
         topic_name: name.to_owned(),
@@ -114,49 +110,33 @@ impl DrillRun<'_> {
     }
 
     /// The workload topic, as the controller describes it.
-    pub(crate) async fn record_topic(&self) -> Result<TopicInfo, DrillError> {
+    pub async fn record_topic(&self) -> Result<TopicInfo, DrillError> {
         let records = self.record_workload()?;
         Ok(patient_client(&self.observer).call(&api::topic(records.topic())).await?)
     }
 
     /// All partitions of the workload topic.
-    pub(crate) fn record_partitions(&self) -> Vec<PartitionId> {
+    pub fn record_partitions(&self) -> Vec<PartitionId> {
         self.records.as_ref().map(RecordWorkload::partitions).unwrap_or_default()
     }
 
     /// The current end offset of each partition in the workload topic.
-    pub(crate) async fn record_ends(&self) -> Result<BTreeMap<PartitionId, Offset>, DrillError> {
+    pub async fn record_ends(&self) -> Result<BTreeMap<PartitionId, Offset>, DrillError> {
         let client = connect(&kafka_addresses(&self.observer).await?);
         let ends = log_ends(&client, self.record_workload()?.topic(), &self.record_partitions()).await?;
         Ok(ends.into_iter().map(|(partition, end)| (partition.partition, end)).collect())
     }
 
-    /// Checks that a restored or mirrored copy has the same records as the original.
-    pub(crate) fn check_copied_topic(&mut self, differences: &Differences) {
-        let Differences { lost, duplicated, changed } = differences;
-        let guarantees = [
-            ("copied topics have all records", lost),
-            ("copied topics have each record once", duplicated),
-            ("copied topics have no changed records", changed),
-        ];
-        for (guarantee, found) in guarantees {
-            self.check(guarantee, found.is_empty(), || {
-                let examples: Vec<&str> = found.iter().take(EXAMPLES).map(String::as_str).collect();
-                format!("{} records: {}", found.len(), examples.join("; "))
-            });
-        }
-    }
-
     /// Stops the producers and the consumer before the end of the run, and checks all records. The
     /// topic remains.
-    pub(crate) async fn stop_records(&mut self) -> Result<(), DrillError> {
+    pub async fn stop_records(&mut self) -> Result<(), DrillError> {
         let records = self.records.take().ok_or_else(|| DrillError::usage("this drill needs brokers"))?;
         finish(&self.observer, records, self.observations, false).await
     }
 
     /// Measures the time from `fault` until new records are acknowledged and read in each of these
     /// partitions. Call this once the fault is in effect.
-    pub(crate) async fn measure_record_outage(
+    pub async fn measure_record_outage(
         &mut self,
         fault: Instant,
         partitions: &[PartitionId],
@@ -176,13 +156,13 @@ impl DrillRun<'_> {
     }
 
     /// Marks the current position in the record history.
-    pub(crate) fn mark_records(&self) -> Result<HistoryMark, DrillError> {
+    pub fn mark_records(&self) -> Result<HistoryMark, DrillError> {
         Ok(self.record_workload()?.history().mark())
     }
 
     /// Waits until records that were sent after the mark are acknowledged and read in each of these
     /// partitions. Returns the acknowledgement time and the read time.
-    pub(crate) async fn wait_for_records(
+    pub async fn wait_for_records(
         &self,
         since: &HistoryMark,
         partitions: &[PartitionId],
@@ -201,7 +181,7 @@ impl DrillRun<'_> {
     }
 
     /// Starts to move every partition of the workload topic to random ONLINE brokers.
-    pub(crate) async fn move_records(&self, random: &mut fastrand::Rng) -> Result<(), DrillError> {
+    pub async fn move_records(&self, random: &mut fastrand::Rng) -> Result<(), DrillError> {
         let topic = self.record_topic().await?;
         let brokers = patient_client(&self.observer).call(&api::brokers()).await?.into_iter();
         let online = brokers.filter(|broker| broker.status == BrokerStatus::Online);
@@ -223,7 +203,7 @@ impl DrillRun<'_> {
     }
 
     /// Waits until all replicas of the workload topic are in sync.
-    pub(crate) async fn wait_until_in_sync(&self) -> Result<(), DrillError> {
+    pub async fn wait_until_in_sync(&self) -> Result<(), DrillError> {
         if self.records.is_none() {
             return Ok(());
         }

@@ -22,7 +22,7 @@ use super::{
 };
 use crate::{
     commands::{
-        shared::execution::DryRunArgs,
+        shared::execution::{DryRunArgs, print_execution},
         topic::{deleted::wait_for_brokers, warn_about_settings},
     },
     connection::ConnectionArgs,
@@ -47,7 +47,8 @@ pub(crate) struct ApplyArgs {
     file_option: Option<PathBuf>,
     #[command(flatten)]
     execution: DryRunArgs,
-    /// Also delete topics, users and ACLs that are not in the file, and reset unlisted settings
+    /// Also delete topics, users and ACLs that are not in the file, and reset unlisted settings;
+    /// without `--execute`, only show the plan
     #[arg(long)]
     prune: bool,
 }
@@ -72,8 +73,11 @@ impl ApplyArgs {
                  removes them."
             );
         }
-        if self.execution.is_dry_run() {
+        if self.execution.is_dry_run() || (self.prune && self.execution.require_execute().is_dry_run()) {
             say!("Dry run. Nothing was changed.");
+            if self.prune && !plan.changes.is_empty() {
+                print_execution();
+            }
             return Ok(());
         }
         for (finished, change) in plan.changes.iter().enumerate() {

@@ -1,6 +1,9 @@
 //! Arguments of `dmq topic copy`, the offsets that it copies, and its report.
 
-use std::time::Duration;
+use std::{
+    io::{self, Write},
+    time::Duration,
+};
 
 use clap::{Args, ValueEnum as _};
 use common::TopicName;
@@ -9,14 +12,14 @@ use itertools::Itertools as _;
 use kafka_client::{
     Cluster, ErrorCode, IsolationLevel, ProduceError, Producer, ProducerOptions, cluster::TopicMetadata,
 };
+use record_io::{
+    copier::{Copier, CopyPlan},
+    ledger::{CopySummary, Ledger, OffsetRange},
+};
 use runtime::{Tasks, clock};
 use settings::Quantity;
 
-use super::{
-    copier::{Copier, CopyPlan},
-    ledger::{CopySummary, Ledger, OffsetRange},
-    target::Target,
-};
+use super::{source::SourceReader, target::Target};
 use crate::{
     commands::{
         consume::{FilterArgs, Position, Reader, select_partitions},
@@ -27,7 +30,7 @@ use crate::{
     connection::ConnectionArgs,
     exit::Failure,
     kafka::{BootstrapArgs, CompressionArg, find_topic},
-    output::{count, say},
+    output::{Render, Table, count, say},
     suggestions::keep_cluster,
 };
 
@@ -53,7 +56,7 @@ pub(crate) struct CopyArgs {
     #[arg(long, value_name = "ID")]
     partition: Vec<i32>,
     /// Only records with this key
-    #[arg(long, value_name = "KEY")]
+    #[arg(long, short, value_name = "KEY")]
     key: Option<String>,
     #[command(flatten)]
     filter: FilterArgs,
@@ -71,7 +74,7 @@ pub(crate) struct CopyArgs {
     #[arg(long, value_name = "RATE", value_parser = Quantity::PerSecond.parser::<u32>(1..=u32::MAX.into()))]
     rate: Option<u32>,
     /// Compression codec for the batches in the target
-    #[arg(long, value_enum, default_value_t)]
+    #[arg(long, value_enum, default_value_t, short = 'z', aliases = ["codec", "compress"])]
     compression: CompressionArg,
     /// How long to keep retrying each record: 30s, 2m, or a number of seconds
     #[arg(long, value_name = "TIME", default_value = "1m", value_parser = parse_timeout)]
@@ -103,8 +106,6 @@ impl CopyArgs {
         let plan = CopyPlan {
             target: name,
             other_partitions: (partitions != source.partitions.len()).then_some(partitions),
-            schemas: schemas.enabled(filter.is_set() && !self.filter.raw),
-            filter,
             rate: self.rate,
         };
         let settings = target.settings().await;
@@ -117,13 +118,17 @@ impl CopyArgs {
         };
         let tasks = Tasks::new();
         runtime::shutdown::watch_signals(&tasks)?;
-        let mut copier = Copier::new(plan, Producer::new(cluster.clone(), options), &ranges);
+        let mut reader = SourceReader {
+            schemas: schemas.enabled(filter.is_set() && !self.filter.raw),
+            filter,
+            copier: Copier::new(plan, Producer::new(cluster.clone(), options), &ranges),
+        };
         let copied = tokio::select! {
             biased;
             _ = tasks.shutdown().requested() => Err(Failure::failed("the copy was interrupted")),
-            copied = copier.run(&cluster, &self.source, &ranges) => copied,
+            copied = reader.run(&cluster, &self.source, &ranges) => copied,
         };
-        let (ledger, oldest_timestamp_ms) = copier.finish().await;
+        let (ledger, oldest_timestamp_ms) = reader.copier.finish().await;
         let summary = ledger.summary(&self.source, name);
         let printed = connection.output.emit(&summary);
         if !summary.complete {
@@ -201,5 +206,25 @@ impl CopyArgs {
         words.extend(codec.map(|codec| format!("--compression {}", codec.get_name())));
         lines.push(format!("to copy the rest, use `{}`", words.join(" ")));
         Failure { message: lines.join("\n     "), ..failure }
+    }
+}
+
+impl Render<crate::Dmq> for CopySummary {
+    fn render(&self, out: &mut dyn Write) -> io::Result<()> {
+        if self.partitions.is_empty() {
+            return Ok(());
+        }
+        let mut table =
+            Table::new(["SOURCE PARTITION", "RECORDS", "FIRST OFFSET", "NEXT OFFSET", "END OFFSET"]);
+        for it in &self.partitions {
+            table.row([
+                it.partition.to_string(),
+                it.records.to_string(),
+                it.start_offset.to_string(),
+                it.next_offset.to_string(),
+                it.end_offset.to_string(),
+            ]);
+        }
+        table.write(out)
     }
 }

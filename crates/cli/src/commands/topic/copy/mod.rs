@@ -4,12 +4,10 @@
 //! |---|---|
 //! | `command` | arguments, and the offsets to copy |
 //! | `target` | finds, checks or creates the target |
-//! | `copier` | reads and writes the records |
-//! | `ledger` | counts what the target has confirmed; no I/O |
+//! | `source` | fetches the records, which the crate `record-io` writes and counts |
 
 mod command;
-mod copier;
-mod ledger;
+mod source;
 mod target;
 
 pub(crate) use command::CopyArgs;

@@ -65,7 +65,7 @@ pub(super) const JOBS: &[Job] = &[
     ),
     show("start a group", "19.90", &["group create NEW"]),
     change_after(
-        &["topic create NEW", "produce NEW -k :", "produce NEW -k :"],
+        &["topic create NEW", "produce NEW -K :", "produce NEW -K :"],
         "see the current value of each key",
         ("", "[1]"),
         &["consume NEW --latest-per-key --format [%o]", "consume NEW --compact --format [%o]"],
@@ -108,7 +108,7 @@ pub(super) const JOBS: &[Job] = &[
         &["topic create NEW --retention forever"],
         "write records with one key and timestamp",
         ("consume NEW --format %k@%T", "ann@1700000000000"),
-        &["produce NEW --fixed-key ann --time 1700000000000"],
+        &["produce NEW --key ann --time 1700000000000", "produce NEW -k ann --timestamp 1700000000000"],
     ),
     change_after(
         &["topic create NEW"],
@@ -154,7 +154,7 @@ pub(super) const JOBS: &[Job] = &[
     change_after(
         &[ADD_JOB],
         "run a job later",
-        ("job jobs NEW --state scheduled", " scheduled "),
+        ("job list NEW --state scheduled", " scheduled "),
         &["job add NEW second --in 1h"],
     ),
     change_after(

@@ -316,13 +316,12 @@ pub(super) const JOBS: &[Job] = &[
     change(
         "write JSON lines with one of their fields as the key",
         ("consume OLD --key 7", "\"id\":7,"),
-        &["produce OLD --file orders.json --key id", "produce OLD -f orders.json --key id"],
+        &["produce OLD --file orders.json --key-field id", "produce OLD -f orders.json --key-field id"],
     ),
     change(
         "write lines with a key",
         ("consume OLD --format %k=%s", "42=hello"),
         &[
-            "produce OLD -k :",
             "produce OLD --key-separator :",
             "produce OLD -K :",
             "produce OLD -f %k:%v\\n",
@@ -774,7 +773,7 @@ pub(super) const JOBS: &[Job] = &[
     show(
         "see whether an upgrade is complete",
         "feature level",
-        &["cluster upgrade status", "cluster feature-level", "kafka-features.sh describe"],
+        &["cluster upgrade status", "kafka-features.sh describe"],
     ),
     show(
         "move the controller role to another node",

@@ -8,7 +8,6 @@ use std::{
 
 use access::{AclBinding, PatternType, Permission, binding::WILDCARD};
 use common::{ClusterMember, NodeName};
-use drill::attack::{self, Attacker, Port};
 use http_api::paths;
 use kafka_client::Address;
 use kafka_wire::{
@@ -19,6 +18,7 @@ use kafka_wire::{
         offset_commit::{OffsetCommitRequestPartition, OffsetCommitRequestTopic},
     },
 };
+use lab::attack::{Attacker, Port};
 use local_cluster::ClusterSpec;
 use serde_json::{Value, json};
 use settings::services_json::{AuthorizationMode, SecurityMode};
@@ -239,7 +239,7 @@ impl SecureCluster {
     /// Returns the most memory that the broker has used so far, in bytes.
     pub(super) fn peak_broker_bytes(&mut self) -> usize {
         let pid = self.cluster.local().process("broker-101").unwrap().pid().unwrap();
-        attack::peak_memory_bytes(pid).expect("the broker runs")
+        drill::peak_memory_bytes(pid).expect("the broker runs")
     }
 
     /// Returns a client for the worst requests.

@@ -5,14 +5,14 @@ use std::{cell::RefCell, slice::Iter, time::Duration};
 
 use access::{Operation, ResourceType, binding::CLUSTER_NAME};
 use common::PartitionId;
-use drill::attack::{
-    self, Admission, Attacker, MEMORY_LIMIT_BYTES, MEMORY_LIMIT_VARIABLE, OwnResources, Port, WorstRequest,
-};
 use futures_util::{FutureExt as _, future::join_all};
 use http_api::paths;
 use kafka_wire::messages::{
     OffsetCommitRequest,
     offset_commit::{OffsetCommitRequestPartition, OffsetCommitRequestTopic},
+};
+use lab::attack::{
+    self, Admission, Attacker, MEMORY_LIMIT_BYTES, MEMORY_LIMIT_VARIABLE, OwnResources, Port, WorstRequest,
 };
 use serde_json::json;
 use testkit::DEADLINE;

@@ -104,7 +104,7 @@ async fn a_check_finds_old_versions_and_the_records_that_a_schema_cannot_read() 
     site.write_order("3.avsc", &[ID, NOTE]);
     assert_has(&site.run("schema check orders-value 1.avsc").await.stdout, &["has no versions yet"]);
     for is_new in [true, false] {
-        let added = site.run("schema add orders-value 1.avsc --json").await.json();
+        let added = site.run("schema add orders-value 1.avsc -o json").await.json();
         assert_eq!(select(&added, &["version", "id", "isNew"]), json!([1, 1, is_new]));
     }
     assert_has(&site.run("schema check ordrs-value 3.avsc").await.stderr, &["did you mean `orders-value`?"]);
@@ -120,7 +120,7 @@ async fn a_check_finds_old_versions_and_the_records_that_a_schema_cannot_read() 
 
     let warned = site.run("schema check orders-value 3.avsc").await.stdout;
     assert_has(&warned, &["compatible (BACKWARD)\nwarnings for version 1", "Order.note"]);
-    let checked = site.expect(1, "schema check orders-value 3.avsc --records 9 --json", "").await;
+    let checked = site.expect(1, "schema check orders-value 3.avsc --records 9 -o json", "").await;
     let records = checked.stdout.parse::<Value>().unwrap()["records"].take();
     assert_eq!(select(&records, &["checked", "failed", "skipped", "isSample"]), json!([8, 1, 1, true]));
     assert_eq!(rows(&records["versions"], &["version", "checked", "failed"]), json!([[2, 7, 0], [1, 1, 1]]));
@@ -136,7 +136,7 @@ async fn a_check_finds_old_versions_and_the_records_that_a_schema_cannot_read() 
     let diff = site.run("schema diff orders-value 1 3.avsc").await.stdout;
     assert_has(&diff, &["+++ 3.avsc", "incompatible with version 1"]);
     let config =
-        site.run("schema config orders-value --compatibility backward-transitive --json").await.json();
+        site.run("schema config orders-value --compatibility backward-transitive -o json").await.json();
     assert_eq!(select(&config, &["compatibilityLevel", "mode"]), json!(["BACKWARD_TRANSITIVE", "READWRITE"]));
     site.expect(1, "schema check orders-value 3.avsc", "").await;
     assert_has(&site.run("schema config orders-value --mode readonly").await.stdout, &["READONLY"]);
@@ -158,7 +158,7 @@ async fn a_version_is_deleted_permanently_only_if_no_record_uses_it() {
     site.run("consume orders --group slow").await;
     site.produce("orders --schema orders-value:2", "{\"id\": 2}\n{\"id\": 3}\n").await;
     site.produce_bytes("orders", [b"text".to_vec(), vec![0, 0, 0, 0, 99, 2]]).await;
-    let usage = site.run("schema usage orders --json").await.json();
+    let usage = site.run("schema usage orders -o json").await.json();
     assert_eq!(
         rows(&usage, &["kind", "version", "records", "ids", "unreadBy"]),
         json!([
@@ -184,13 +184,14 @@ async fn a_version_is_deleted_permanently_only_if_no_record_uses_it() {
     site.run("topic restore gone").await;
     site.cluster.wait_for_metadata().await;
     site.run("schema delete orders-value:3 --permanent --dry-run").await;
-    let versions = async || rows(&site.run("schema list --all --json").await.json(), &["version", "deleted"]);
+    let versions =
+        async || rows(&site.run("schema list --all -o json").await.json(), &["version", "deleted"]);
     assert_eq!(versions().await, json!([[1, true], [2, false], [3, false]]));
     site.run("schema delete orders-value:3 --permanent").await;
     site.run("schema delete orders-value:1 --permanent --topic orders").await;
     assert_eq!(versions().await, json!([[2, false]]));
     site.run("schema delete orders-value").await;
-    assert_eq!(site.run("schema list --json").await.json(), json!([]));
+    assert_eq!(site.run("schema list -o json").await.json(), json!([]));
 }
 
 /// The name and the text of a file.
@@ -241,7 +242,7 @@ async fn imports_are_registered_and_the_output_of_consume_is_input_for_produce()
     for (index, (import, files, value)) in IMPORTING.into_iter().enumerate() {
         files.iter().for_each(|(name, text)| site.write(name, text));
         let (subject, file) = (format!("t{index}-value"), files[1].0);
-        let added = site.run(&format!("schema add {subject} {file} --json")).await.json();
+        let added = site.run(&format!("schema add {subject} {file} -o json")).await.json();
         assert_eq!(rows(&added["imports"], &["subject", "version"]), json!([[import, 1]]));
         assert_has(&site.run(&format!("schema check {subject} {file}")).await.stdout, &["this is version 1"]);
         assert_has(&site.run(&format!("schema get --id {}", added["id"])).await.stderr, &[&subject, import]);

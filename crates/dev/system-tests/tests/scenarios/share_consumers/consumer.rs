@@ -3,9 +3,9 @@
 use std::{sync::Arc, time::Duration};
 
 use common::Offset;
-use kafka_client::{
-    Acknowledgement, AcknowledgementMode, AcquiredRecords, Cluster, ErrorCode, Record, ShareConsumer,
-    ShareConsumerOptions, ShareError,
+use kafka_client::{Cluster, ErrorCode, Record};
+use lab_bench::share_consumer::{
+    Acknowledgement, AcknowledgementMode, AcquiredRecords, ShareConsumer, ShareConsumerOptions, ShareError,
 };
 use testkit::DEADLINE;
 use tokio::time::timeout;

@@ -1,10 +1,8 @@
 //! The records of a delivery: starts of groups, limits, headers, and changes of topics.
 
 use common::{Offset, PartitionId};
-use kafka_client::{
-    Acknowledgement::Accept, AcquireMode, Cluster, ErrorCode, NewRecord, RecordHeader, ShareConsumerOptions,
-    TopicPartition,
-};
+use kafka_client::{Cluster, ErrorCode, NewRecord, RecordHeader, TopicPartition};
+use lab_bench::share_consumer::{Acknowledgement::Accept, AcquireMode, ShareConsumerOptions};
 use record_batch::BatchBuilder;
 use testkit::{DEADLINE, wait_until};
 

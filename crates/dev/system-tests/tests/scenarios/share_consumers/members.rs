@@ -3,10 +3,8 @@
 use std::{cell::RefCell, time::Duration};
 
 use futures_util::future::join_all;
-use kafka_client::{
-    Acknowledgement::{Accept, Release},
-    Cluster, ErrorCode,
-};
+use kafka_client::{Cluster, ErrorCode};
+use lab_bench::share_consumer::Acknowledgement::{Accept, Release};
 use testkit::DEADLINE;
 use tokio::time::timeout;
 

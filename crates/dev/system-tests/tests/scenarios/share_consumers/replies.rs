@@ -1,9 +1,7 @@
 //! Replies to records: accept, release, reject and renew.
 
-use kafka_client::{
-    Acknowledgement::{Accept, Reject, Release, Renew},
-    Cluster, ErrorCode,
-};
+use kafka_client::{Cluster, ErrorCode};
+use lab_bench::share_consumer::Acknowledgement::{Accept, Reject, Release, Renew};
 
 use super::{
     consumer::{deliveries, values},

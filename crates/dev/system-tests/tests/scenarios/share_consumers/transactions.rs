@@ -2,9 +2,9 @@
 
 use common::PartitionId;
 use kafka_client::{
-    Acknowledgement::{Accept, Release},
     Cluster, ErrorCode, NewRecord, ProducerOptions, TransactionOptions, TransactionalProducer,
 };
+use lab_bench::share_consumer::Acknowledgement::{Accept, Release};
 
 use super::{
     consumer::{TestConsumer, deliveries, values},

@@ -125,8 +125,10 @@ async fn open_connections_end_with_their_credentials() {
     std::fs::write(&password, alice["password"].as_str().unwrap()).unwrap();
     let directory = client.path().display().to_string();
     let login = ["--security-directory", &directory, "--user", "alice", "--password-file", &password];
-    let bench = [&["bench", "logins", "-n", "20", "--clients", "4"][..], &login].concat();
-    let report = cluster.admin(&bench).await;
+    let bench = [&["bench", "logins", "-n", "20", "--clients", "4", "-o", "json"][..], &login].concat();
+    let output = cluster.run(testkit::dmq_lab(), &bench, "").await;
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let report: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!(report["figures"][0]["n"], 20, "{report}");
     assert!(report["setting"].as_str().unwrap().contains("TLS, SCRAM-SHA-256"), "{report}");
 

@@ -1,0 +1,114 @@
+//! `dmq-lab drill list` and `dmq-lab drill run`.
+
+use std::{path::PathBuf, time::Duration};
+
+use clap::{Args, Subcommand};
+use cli_support::{
+    connection::ConnectionArgs,
+    drills::{DrillList, RunArgs, name_parser},
+    exit::Failure,
+};
+use drill::Drill;
+use settings::Quantity;
+
+use crate::{LabOptions, catalogue, program::dmq};
+
+/// Lists or runs drills.
+#[derive(Debug, Subcommand)]
+pub(crate) enum DrillCommand {
+    /// List drills
+    #[command(visible_alias = "ls")]
+    List,
+    /// Run a drill. Exit code 0: passed; 6: a guarantee was violated or the cluster did not recover
+    Run(Box<LabRunArgs>),
+}
+
+/// The drill to run, and the options of individual drills.
+#[derive(Debug, Args)]
+pub(crate) struct LabRunArgs {
+    /// Name of the drill, see `dmq-lab drill list`
+    #[arg(value_parser = name_parser(&catalogue(LabOptions::default())))]
+    drill: String,
+    #[command(flatten)]
+    common: RunArgs,
+    /// rebalance-storm: number of brokers to kill [default: 4]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(0..=10_000))]
+    kills: Option<u32>,
+    /// rebalance-storm: number of members that join, leave, crash or restart [default: 16]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(0..=100_000))]
+    churns: Option<u32>,
+    /// soak, noisy-neighbor: duration in seconds [default: 30]
+    #[arg(long, value_name = "TIME")]
+    #[arg(value_parser = Quantity::Seconds.parser::<u32>(1..=1_000_000))]
+    seconds: Option<u32>,
+    /// soak: seed of the random faults [default: random]
+    #[arg(long, value_name = "N")]
+    seed: Option<u64>,
+    /// noisy-neighbor: report the latency under attack, but do not fail because of it. Use it on a
+    /// slow or busy machine
+    #[arg(long)]
+    ignore_latency: bool,
+    /// upgrade: the `dmq` binary of the earlier release
+    #[arg(long, value_name = "PATH", required_if_eq("drill", "upgrade"))]
+    old: Option<PathBuf>,
+    /// upgrade: first upgrade and roll back in each order of brokers and metadata nodes
+    #[arg(long, requires = "old")]
+    downgrade: bool,
+}
+
+impl DrillCommand {
+    pub(crate) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
+        match self {
+            Self::List => connection.output.emit(&DrillList::new(&catalogue(LabOptions::default()))),
+            Self::Run(args) => args.run(connection).await,
+        }
+    }
+}
+
+impl LabRunArgs {
+    async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
+        let drill = Drill::find(catalogue(self.options()?), &self.drill)?;
+        let program = match &self.old {
+            Some(path) => path.canonicalize().map_err(|error| {
+                Failure::usage(format!("cannot access {}, given with --old: {error}", path.display()))
+            })?,
+            None => dmq()?,
+        };
+        self.common.run(&drill, &program, connection).await
+    }
+
+    fn options(&self) -> Result<LabOptions, Failure> {
+        if self.drill != "rebalance-storm" && (self.kills.is_some() || self.churns.is_some()) {
+            return Err(Failure::usage(
+                "--kills and --churns are only valid for rebalance-storm; use --times",
+            ));
+        }
+        if self.drill != "soak" && self.seed.is_some() {
+            return Err(Failure::usage("--seed is only valid for soak"));
+        }
+        if !matches!(self.drill.as_str(), "soak" | "noisy-neighbor") && self.seconds.is_some() {
+            return Err(Failure::usage("--seconds is only valid for soak and noisy-neighbor"));
+        }
+        if self.drill != "noisy-neighbor" && self.ignore_latency {
+            return Err(Failure::usage("--ignore-latency is only valid for noisy-neighbor"));
+        }
+        if self.drill == "noisy-neighbor" && self.common.times > 1 {
+            return Err(Failure::usage("noisy-neighbor fills the pools of its cluster once; use --seconds"));
+        }
+        if self.drill != "upgrade" && self.old.is_some() {
+            return Err(Failure::usage("--old and --downgrade are only valid for upgrade"));
+        }
+        let count = |count: u32| usize::try_from(count).unwrap_or(usize::MAX);
+        let mut options = LabOptions::default();
+        options.storm.kills = self.kills.map_or(options.storm.kills, count);
+        options.storm.churns = self.churns.map_or(options.storm.churns, count);
+        if let Some(seconds) = self.seconds {
+            options.soak.duration = Duration::from_secs(seconds.into());
+            options.neighbor.duration = options.soak.duration;
+        }
+        options.neighbor.checks_latency = !self.ignore_latency;
+        options.upgrade.downgrade = self.downgrade;
+        options.soak.seed = self.seed.unwrap_or_else(|| fastrand::u64(..));
+        Ok(options)
+    }
+}
