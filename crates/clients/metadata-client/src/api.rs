@@ -2,9 +2,6 @@
 //!
 //! [`MetadataClient::call`](crate::MetadataClient::call) sends the [`Call`] to a suitable node.
 //! [`Call::send`] sends it to a given node.
-//!
-//! The functions are inline, because each contains the parser of its response. Most are called only
-//! by cold crates, which compile them faster.
 
 pub mod kv;
 pub mod queues;
@@ -61,38 +58,32 @@ use serde_json::value::RawValue;
 use crate::call::Call;
 
 /// Returns the controller. [`crate::ControllerDiscovery`] sends this call to all nodes.
-#[inline]
 pub fn controller() -> Call<ControllerInfo> {
     Call::read(paths::CONTROLLER)
 }
 
 /// Returns the identity of a process.
-#[inline]
 pub fn livez() -> Call<Livez> {
     Call::read(paths::LIVEZ)
 }
 
 /// Returns a process's readiness checks. A process that is not ready responds with 503, which this
 /// call reports as an error.
-#[inline]
 pub fn readyz() -> Call<Readiness> {
     Call::read(format!("{}?verbose=true", paths::READYZ))
 }
 
 /// Returns the state of a broker and its replicas.
-#[inline]
 pub fn storage_status() -> Call<http_api::StorageStatus> {
     Call::read(paths::STORAGE_STATUS)
 }
 
 /// Returns the metadata of the whole cluster.
-#[inline]
 pub fn cluster() -> Call<ClusterImage> {
     Call::read(paths::CLUSTER)
 }
 
 /// Requests the changes since a version, or the full image without one.
-#[inline]
 pub fn cluster_update(since: Option<MetadataVersion>) -> Call<ClusterMetadata> {
     let query = ClusterQuery { since, ..ClusterQuery::default() };
     // The parser of an untagged enum first builds a tree that is many times as large as the JSON.
@@ -104,7 +95,6 @@ pub fn cluster_update(since: Option<MetadataVersion>) -> Call<ClusterMetadata> {
 
 /// Requests the changes since a version, including all acknowledged before the call. Requires a
 /// quorum.
-#[inline]
 pub fn latest_cluster_since(since: MetadataVersion) -> Call<ClusterMetadata> {
     let consistency = Consistency::Linearizable;
     Call::read(paths::CLUSTER).query(&ClusterQuery {
@@ -116,7 +106,6 @@ pub fn latest_cluster_since(since: MetadataVersion) -> Call<ClusterMetadata> {
 
 /// Returns the full cluster metadata, including every change acknowledged before the call. Requires
 /// a quorum.
-#[inline]
 pub fn latest_cluster() -> Call<ClusterImage> {
     let query = ClusterQuery { consistency: Consistency::Linearizable, ..ClusterQuery::default() };
     Call::read(paths::CLUSTER).query(&query)
@@ -124,110 +113,92 @@ pub fn latest_cluster() -> Call<ClusterImage> {
 
 /// Returns the full cluster metadata as of the version or time in `query`. The query must not set
 /// `since`.
-#[inline]
 pub fn cluster_image(query: &ClusterQuery) -> Call<ClusterImage> {
     Call::read(paths::CLUSTER).query(query)
 }
 
 /// Returns all topics, sorted by name.
-#[inline]
 pub fn topics() -> Call<Vec<TopicInfo>> {
     Call::read(paths::TOPICS)
 }
 
 /// Returns all topics, with every change that was acknowledged before the call. Requires a quorum.
-#[inline]
 pub fn latest_topics() -> Call<Vec<TopicInfo>> {
     topics().query(&ReadQuery { consistency: Consistency::Linearizable })
 }
 
 /// Returns a topic.
-#[inline]
 pub fn topic(name: &str) -> Call<TopicInfo> {
     Call::read(paths::topic(name))
 }
 
 /// Creates a topic.
-#[inline]
 pub fn create_topic(request: &CreateTopicRequest) -> Call<TopicInfo> {
     Call::write(Method::POST, paths::TOPICS).json(request)
 }
 
 /// Adds partitions to a topic, or changes its settings.
-#[inline]
 pub fn alter_topic(name: &str, request: &AlterTopicRequest) -> Call<TopicInfo> {
     Call::write(Method::PATCH, paths::topic(name)).json(request)
 }
 
 /// Deletes a topic.
-#[inline]
 pub fn delete_topic(name: &str) -> Call<()> {
     Call::write(Method::DELETE, paths::topic(name))
 }
 
 /// Deletes a topic with its records. It takes no room from the deleted topics that can be restored.
-#[inline]
 pub fn delete_and_purge_topic(name: &str) -> Call<()> {
     delete_topic(name).query(&DeleteTopicQuery { purge: true, redirect: false })
 }
 
 /// Returns the deleted topics that can be restored. The oldest deletion comes first.
-#[inline]
 pub fn deleted_topics() -> Call<Vec<DeletedTopic>> {
     Call::read(paths::DELETED_TOPICS)
 }
 
 /// Restores a deleted topic.
-#[inline]
 pub fn restore_topic(id: TopicId, request: &RestoreTopicRequest) -> Call<TopicInfo> {
     Call::write(Method::POST, paths::deleted_topic(id)).json(request)
 }
 
 /// Deletes the records of a deleted topic, after which it cannot be restored.
-#[inline]
 pub fn purge_topic(id: TopicId) -> Call<()> {
     Call::write(Method::DELETE, paths::deleted_topic(id))
 }
 
 /// Raises the leader epochs of a topic.
-#[inline]
 pub fn raise_leader_epochs(request: &RaiseLeaderEpochsRequest) -> Call<()> {
     Call::write(Method::POST, paths::LEADER_EPOCHS).json(request)
 }
 
 /// Returns the complete metadata: one JSON record per broker, group of settings, user and topic.
-#[inline]
 pub fn snapshot() -> Call<Vec<Box<RawValue>>> {
     let query = ReadQuery { consistency: Consistency::Linearizable };
     Call::read(paths::SNAPSHOT).query(&query)
 }
 
 /// Lists the logs on a broker's disk.
-#[inline]
 pub fn stored_logs() -> Call<StoredLogList> {
     Call::read(paths::STORAGE_LOGS)
 }
 
 /// Returns a broker's copy of the metadata, in the same format as [`snapshot`].
-#[inline]
 pub fn stored_snapshot() -> Call<Vec<Box<RawValue>>> {
     Call::read(paths::STORAGE_SNAPSHOT)
 }
 
 /// Makes a broker delay its transaction markers.
-#[inline]
 pub fn hold_markers(request: &HoldMarkersRequest) -> Call<HoldMarkersResponse> {
     Call::leader(Method::POST, paths::MARKER_HOLD).json(request)
 }
 
 /// Pauses log compaction on a broker.
-#[inline]
 pub fn pause_compaction(request: &PauseCompactionRequest) -> Call<PauseCompactionResponse> {
     Call::leader(Method::POST, paths::COMPACTION_PAUSE).json(request)
 }
 
 /// Imports record batches. Only the partition's leader accepts this call.
-#[inline]
 pub fn import_records(
     topic: &str,
     partition: PartitionId,
@@ -240,44 +211,37 @@ pub fn import_records(
 }
 
 /// Returns the leader of a partition.
-#[inline]
 pub fn partition_leader(topic_name: &str, partition: PartitionId) -> Call<PartitionLeader> {
     Call::read(paths::partition_leader(topic_name, partition))
 }
 
 /// Returns all brokers, sorted by id.
-#[inline]
 pub fn brokers() -> Call<Vec<BrokerInfo>> {
     Call::read(paths::BROKERS)
 }
 
 /// Returns a broker.
-#[inline]
 pub fn broker(id: BrokerId) -> Call<BrokerInfo> {
     Call::read(paths::broker(id))
 }
 
 /// Registers a broker process. Can be retried without an idempotency key, because the same
 /// incarnation keeps its registration.
-#[inline]
 pub fn register_broker(request: &RegisterBrokerRequest) -> Call<RegisterBrokerResponse> {
     Call::leader(Method::POST, paths::BROKERS).json(request)
 }
 
 /// Removes a broker that has no replicas.
-#[inline]
 pub fn remove_broker(id: BrokerId) -> Call<()> {
     Call::write(Method::DELETE, paths::broker(id))
 }
 
 /// Returns one broker's stored settings, or the cluster-wide settings if `id` is `None`.
-#[inline]
 pub fn broker_configs(id: Option<BrokerId>) -> Call<BrokerConfigsInfo> {
     Call::read(paths::broker_configs(id))
 }
 
 /// Changes one broker's stored settings, or the cluster-wide settings if `id` is `None`.
-#[inline]
 pub fn alter_broker_configs(
     id: Option<BrokerId>,
     request: &AlterBrokerConfigsRequest,
@@ -286,157 +250,131 @@ pub fn alter_broker_configs(
 }
 
 /// Returns the groups that have their own settings.
-#[inline]
 pub fn all_group_configs() -> Call<Vec<GroupConfigsInfo>> {
     Call::read(paths::GROUP_CONFIGS)
 }
 
 /// Returns the settings that are stored for a group.
-#[inline]
 pub fn group_configs(id: &str) -> Call<GroupConfigsInfo> {
     Call::read(paths::group_configs(id))
 }
 
 /// Changes the settings that are stored for a group.
-#[inline]
 pub fn alter_group_configs(id: &str, request: &AlterGroupConfigsRequest) -> Call<GroupConfigsInfo> {
     Call::write(Method::PATCH, paths::group_configs(id)).json(request)
 }
 
 /// Adds and removes ACLs.
-#[inline]
 pub fn alter_acls(request: &AlterAclsRequest) -> Call<AlterAclsResponse> {
     Call::write(Method::POST, paths::ACLS).json(request)
 }
 
 /// Returns the ACLs that match a filter.
-#[inline]
 pub fn acls(filter: &AclFilter) -> Call<AclList> {
     Call::read(paths::ACLS).query(filter)
 }
 
 /// Returns all users with a password, a token or a role.
-#[inline]
 pub fn users() -> Call<Vec<UserInfo>> {
     Call::read(paths::USERS)
 }
 
 /// Sets the password of a user.
-#[inline]
 pub fn set_password(user: &str, request: &SetPasswordRequest) -> Call<SetPasswordResponse> {
     Call::write(Method::PUT, paths::user_password(user)).json(request)
 }
 
 /// Grants a role to a user.
-#[inline]
 pub fn add_role(user: &str, role: &str) -> Call<RolesChanged> {
     Call::write(Method::PUT, paths::user_role(user, role))
 }
 
 /// Removes a role from a user.
-#[inline]
 pub fn remove_role(user: &str, role: &str) -> Call<RolesChanged> {
     Call::write(Method::DELETE, paths::user_role(user, role))
 }
 
 /// Deletes the password, the tokens and the roles of a user.
-#[inline]
 pub fn delete_user(user: &str) -> Call<CredentialDeleted> {
     Call::write(Method::DELETE, paths::user(user))
 }
 
 /// Creates an API token.
-#[inline]
 pub fn create_token(user: &str, request: &CreateTokenRequest) -> Call<CreateTokenResponse> {
     Call::write(Method::POST, paths::user_tokens(user)).json(request)
 }
 
 /// Deletes an API token.
-#[inline]
 pub fn delete_token(user: &str, token: &str) -> Call<CredentialDeleted> {
     Call::write(Method::DELETE, paths::user_token(user, token))
 }
 
 /// Sets the password of a user for one mechanism.
-#[inline]
 pub fn set_credential(user: &str, request: &SetCredentialRequest) -> Call<SetPasswordResponse> {
     Call::write(Method::PUT, paths::user_credentials(user)).json(request)
 }
 
 /// Deletes the password of a user for one mechanism.
-#[inline]
 pub fn delete_credential(user: &str, mechanism: ScramMechanism) -> Call<CredentialDeleted> {
     Call::write(Method::DELETE, paths::user_credential(user, mechanism))
 }
 
 /// Returns the requests that one process would refuse if permissions were enforced.
-#[inline]
 pub fn would_refuse() -> Call<WouldRefuse> {
     Call::read(paths::WOULD_REFUSE)
 }
 
 /// Lists all quotas.
-#[inline]
 pub fn quotas() -> Call<QuotaList> {
     Call::read(paths::QUOTAS)
 }
 
 /// Changes the quotas of a user, a client id or an address.
-#[inline]
 pub fn alter_quotas(request: &AlterQuotasRequest) -> Call<QuotaList> {
     Call::write(Method::PATCH, paths::QUOTAS).json(request)
 }
 
 /// Sends the heartbeat of a broker.
-#[inline]
 pub fn heartbeat(id: BrokerId, request: &HeartbeatRequest) -> Call<HeartbeatResponse> {
     Call::leader(Method::POST, paths::heartbeat(id)).json(request)
 }
 
 /// Changes ISRs with compare-and-set.
-#[inline]
 pub fn alter_isr(request: &AlterIsrRequest) -> Call<AlterIsrResponse> {
     Call::write(Method::POST, paths::ISR).json(request)
 }
 
 /// Publishes the records of a partition in object storage.
-#[inline]
 pub fn publish_tier(request: &PublishTierRequest) -> Call<()> {
     Call::write(Method::POST, paths::TIERS).json(request)
 }
 
 /// Reports that a broker may have failed. The controller then checks it immediately.
-#[inline]
 pub fn suspect(request: &SuspicionRequest) -> Call<SuspicionResponse> {
     Call::leader(Method::POST, paths::SUSPICIONS).json(request)
 }
 
 /// Runs preferred leader elections, or unclean elections for leaderless partitions.
-#[inline]
 pub fn elect_leaders(request: &ElectLeadersRequest) -> Call<ElectLeadersResponse> {
     Call::write(Method::POST, paths::ELECTIONS).json(request)
 }
 
 /// Moves replicas to other brokers, or cancels such moves.
-#[inline]
 pub fn reassign_partitions(request: &ReassignRequest) -> Call<ReassignResponse> {
     Call::write(Method::POST, paths::REASSIGNMENTS).json(request)
 }
 
 /// Returns the ongoing reassignments.
-#[inline]
 pub fn reassignments() -> Call<Vec<ReassignmentInfo>> {
     Call::read(paths::REASSIGNMENTS)
 }
 
 /// Creates an internal topic on behalf of a broker.
-#[inline]
 pub fn create_internal_topic(request: &CreateInternalTopicRequest) -> Call<TopicInfo> {
     Call::write(Method::POST, paths::INTERNAL_TOPICS).json(request)
 }
 
 /// Returns a page of groups. Only brokers handle this and the other group calls.
-#[inline]
 pub fn groups(query: &GroupsQuery) -> Call<Vec<GroupListEntry>> {
     Call::read(paths::GROUPS).query(query)
 }
@@ -462,26 +400,22 @@ where
 }
 
 /// Returns a consumer group with its members and offsets.
-#[inline]
 pub fn group(id: &str) -> Call<GroupInfo> {
     Call::read(paths::group(id))
 }
 
 /// Lists the states of share groups that one broker stores.
-#[inline]
 pub fn share_states() -> Call<ShareStateList> {
     Call::read(paths::SHARE_STATES)
 }
 
 /// Marks records as finished for a share group. Only the partition's leader accepts this call.
-#[inline]
 pub fn finish_records(id: &str, records: FinishedRecords) -> Call<serde::de::IgnoredAny> {
     Call::leader(Method::POST, paths::group_partitions(id)).json(&GroupPartitionsRequest::Finish(records))
 }
 
 /// Resets the offsets of a group that has no members. With `dry_run`, only previews the result.
 /// Only a dry run can be retried, because brokers do not support idempotency keys.
-#[inline]
 pub fn reset_group(id: &str, request: &ResetGroupRequest) -> Call<ResetGroupResponse> {
     let (method, path) = (Method::POST, paths::group_offsets(id));
     let call = if request.dry_run { Call::write(method, path) } else { Call::leader(method, path) };
@@ -490,134 +424,112 @@ pub fn reset_group(id: &str, request: &ResetGroupRequest) -> Call<ResetGroupResp
 
 /// Deletes a group without members, including its offsets. Cannot be retried, because brokers do
 /// not support idempotency keys.
-#[inline]
 pub fn delete_group(id: &str) -> Call<()> {
     Call::leader(Method::DELETE, paths::group(id))
 }
 
 /// Returns dead letters of a share group.
-#[inline]
 pub fn dead_letters(group: &str, query: &DeadLettersQuery) -> Call<DeadLetters> {
     Call::read(paths::group_dead(group)).query(query)
 }
 
 /// Redrives a share group's dead letters. Safe to retry: each dead letter is redriven only once.
-#[inline]
 pub fn redrive(group: &str, request: &RedriveRequest) -> Call<RedriveResponse> {
     Call::write(Method::POST, paths::group_redrive(group)).json(request)
 }
 
 /// Returns the connected Kafka clients. Only brokers handle this call and the next two.
-#[inline]
 pub fn connections() -> Call<ConnectedClients> {
     Call::read(paths::CONNECTIONS)
 }
 
 /// Returns the clients that write to a topic.
-#[inline]
 pub fn writers(topic: &str) -> Call<TopicWriters> {
     Call::read(paths::writers(topic))
 }
 
 /// Returns the client that wrote a record.
-#[inline]
 pub fn record_trace(topic: &str, partition: PartitionId, offset: Offset) -> Call<RecordTrace> {
     Call::read(paths::record_trace(topic, partition, offset))
 }
 
 /// Appends entries to the audit log. Only the audit topic's leader handles this call.
-#[inline]
 pub fn append_audit(request: &AppendAuditRequest) -> Call<AppendAuditResponse> {
     Call::leader(Method::POST, paths::AUDIT).json(request)
 }
 
 /// Allocates a block of producer ids.
-#[inline]
 pub fn allocate_producer_ids(request: &AllocateProducerIdsRequest) -> Call<AllocateProducerIdsResponse> {
     Call::write(Method::POST, paths::PRODUCER_IDS).json(request)
 }
 
 /// Returns the current feature level.
-#[inline]
 pub fn feature_level() -> Call<FeatureLevel> {
     Call::read(paths::FEATURES)
 }
 
 /// Returns the feature level and the metadata version, with every change that was acknowledged
 /// before the call. Requires a quorum.
-#[inline]
 pub fn latest_feature_level() -> Call<FeatureLevel> {
     feature_level().query(&ReadQuery { consistency: Consistency::Linearizable })
 }
 
 /// Raises the feature level.
-#[inline]
 pub fn set_feature_level(request: &SetFeatureLevelRequest) -> Call<FeatureLevel> {
     Call::write(Method::POST, paths::FEATURES).json(request)
 }
 
 /// Returns the metadata events.
-#[inline]
 pub fn history(query: &HistoryQuery) -> Call<Vec<HistoryEntry>> {
     Call::read(paths::HISTORY).query(query)
 }
 
 /// Returns the differences between the metadata at two points in time.
-#[inline]
 pub fn metadata_diff(query: &DiffQuery) -> Call<MetadataDiff> {
     Call::read(paths::DIFF).query(query)
 }
 
 /// Returns the recent log lines of the process that responds.
-#[inline]
 pub fn logs(query: &LogsQuery) -> Call<Vec<LogLine>> {
     Call::read(paths::LOGS).query(query)
 }
 
 /// Returns the Raft state of the node that responds.
-#[inline]
 pub fn raft_status() -> Call<RaftStatus> {
     Call::read(paths::RAFT_STATUS)
 }
 
 /// Returns entries from the Raft log of the node that responds.
-#[inline]
 pub fn raft_log(query: &RaftLogQuery) -> Call<Vec<RaftLogEntry>> {
     Call::read(paths::RAFT_LOG).query(query)
 }
 
 /// Returns recent election events, as seen by the node that responds.
-#[inline]
 pub fn raft_events(query: &RaftEventsQuery) -> Call<Vec<RaftEvent>> {
     Call::read(paths::RAFT_EVENTS).query(query)
 }
 
 /// Returns the members of the quorum, as known by the node that responds.
-#[inline]
 pub fn members() -> Call<Vec<RaftMember>> {
     Call::read(paths::RAFT_MEMBERS)
 }
 
 /// Adds a node to the quorum. Can be retried, because adding an existing member has no effect.
-#[inline]
 pub fn add_member(request: &AddMemberRequest) -> Call<MembersResponse> {
     Call::write(Method::POST, paths::RAFT_MEMBERS).json(request)
 }
 
 /// Removes a node from the quorum.
-#[inline]
 pub fn remove_member(id: NodeId) -> Call<MembersResponse> {
     Call::write(Method::DELETE, paths::raft_member(id))
 }
 
 /// Makes a member that has lost its database a voter again. Can be retried.
-#[inline]
 pub fn replace_member(id: NodeId) -> Call<MembersResponse> {
     Call::write(Method::POST, paths::raft_member_replace(id))
 }
 
 /// Transfers leadership to another node.
-#[inline]
 pub fn transfer_leader(request: &TransferLeaderRequest) -> Call<TransferLeaderResponse> {
     Call::leader(Method::POST, paths::RAFT_TRANSFER_LEADER).json(request)
 }

@@ -45,7 +45,8 @@ pub struct Call<T> {
     pub target: Target,
     /// The timeout for each attempt. If `None`, the client's default applies.
     pub timeout: Option<Duration>,
-    /// Parses the response body.
+    /// Parses the response body. The parsers of [`api`](crate::api) are compiled in this crate and
+    /// not in each crate that uses them.
     parse: fn(&[u8]) -> serde_json::Result<T>,
 }
 

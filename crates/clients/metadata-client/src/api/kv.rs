@@ -21,86 +21,72 @@ use crate::call::Call;
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns a key.
-#[inline]
 pub fn get(key: &str, query: &KeyQuery) -> Call<KeyInfo> {
     Call::read(paths::kv_key(key)).query(query)
 }
 
 /// Sets the value of a key.
-#[inline]
 pub fn put(key: &str, request: &PutKeyRequest) -> Call<WriteResult> {
     Call::write(Method::PUT, paths::kv_key(key)).json(request)
 }
 
 /// Adds to a number.
-#[inline]
 pub fn add(key: &str, number: i64) -> Call<WriteResult> {
     Call::write(Method::POST, paths::kv_key(key)).json(&AddRequest { add: number })
 }
 
 /// Deletes a key. If `if_revision` is set, the key must have that revision.
-#[inline]
 pub fn delete(key: &str, if_revision: Option<Revision>) -> Call<DeleteResult> {
     Call::write(Method::DELETE, paths::kv_key(key)).query(&DeleteKeyQuery { if_revision })
 }
 
 /// Returns the keys with a prefix.
-#[inline]
 pub fn list(query: &KeysQuery) -> Call<KeyList> {
     Call::read(paths::KV_KEYS).query(query)
 }
 
 /// Performs several operations atomically.
-#[inline]
 pub fn batch(request: &BatchRequest) -> Call<BatchResult> {
     Call::write(Method::POST, paths::KV_BATCH).json(request)
 }
 
 /// Like [`batch`], but charges the keys to `owner`, even beyond its share. Only administrators can
 /// send it.
-#[inline]
 pub fn restore(owner: Owner, request: &BatchRequest) -> Call<BatchResult> {
     batch(request).query(&BatchQuery { owner: Some(owner) })
 }
 
 /// Returns recent changes.
-#[inline]
 pub fn changes(query: &ChangesQuery) -> Call<ChangeList> {
     Call::read(paths::KV_CHANGES).query(query)
 }
 
 /// Starts a session.
-#[inline]
 pub fn start_session(ttl_ms: u64) -> Call<SessionInfo> {
     Call::write(Method::POST, paths::KV_SESSIONS).json(&StartSessionRequest { ttl_ms })
 }
 
 /// Renews a session.
-#[inline]
 pub fn renew_session(session: SessionId) -> Call<SessionInfo> {
     Call::write(Method::POST, paths::kv_session(session))
 }
 
 /// Ends a session and deletes its keys.
-#[inline]
 pub fn end_session(session: SessionId) -> Call<()> {
     Call::write(Method::DELETE, paths::kv_session(session))
 }
 
 /// Returns the size and the revision of the store.
-#[inline]
 pub fn status() -> Call<KvStatus> {
     Call::read(paths::KV_STATUS)
 }
 
 /// Returns all keys at one revision. Only metadata nodes handle this call.
-#[inline]
 pub fn snapshot() -> Call<KeyList> {
     Call::read(paths::KEY_SNAPSHOT).timeout(SNAPSHOT_TIMEOUT)
 }
 
 /// Gives all later changes a higher revision than this one. Only metadata nodes handle this call.
-#[inline]
 pub fn raise_revision(revision: Revision) -> Call<KeyRevision> {
     Call::write(Method::POST, paths::KEY_REVISION).json(&KeyRevision { revision })
 }
