@@ -117,7 +117,7 @@ impl fmt::Display for Failure {
 const TLS_REQUIRED: &str = "this cluster may accept only TLS; add --security-directory DIR \
                             (`dmq up --secure` creates data/security)";
 
-/// Returns [`TLS_REQUIRED`] if this process does not encrypt its connections.
+/// Returns advice about TLS if this process does not encrypt its connections.
 pub fn tls_advice() -> Option<&'static str> {
     transport::installed().is_none().then_some(TLS_REQUIRED)
 }

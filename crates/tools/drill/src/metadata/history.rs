@@ -26,7 +26,7 @@ pub(crate) const REGISTER: &str = "retention.ms";
 pub enum Write {
     /// Creates a topic.
     Create,
-    /// Sets the [`REGISTER`] of a topic.
+    /// Sets the `retention.ms` of a topic.
     Set(u64),
     /// Deletes a topic. No write to this topic follows.
     Delete,

@@ -1,7 +1,7 @@
 //! The metadata workload: writers that create topics, change settings and delete topics during a
 //! drill, and record the result of each write.
 //!
-//! Each writer is its own client with a [short timeout](crate::timeouts), after which it tries the
+//! Each writer is its own client with a short timeout, after which it tries the
 //! next node. By default, it pauses 5 ms between attempts, so outages are measured to within a few
 //! milliseconds. Half of the writers send an idempotency key and retry a write until its result is
 //! known. The others do not retry after an uncertain result, which stays unknown.
