@@ -199,7 +199,12 @@ fn with_data_dir(database: DatabaseUrl, data_dir: Option<&Path>) -> DatabaseUrl 
 }
 
 /// Runs the node until it receives SIGTERM or SIGINT, or until its Raft core stops unexpectedly.
-pub async fn run(options: Options) -> Result<(), StartError> {
+pub fn run(options: Options) -> impl Future<Output = Result<(), StartError>> {
+    // rustc compiles the body of a free `pub async fn` in its own crate, here with all cold routes.
+    run_process(options)
+}
+
+async fn run_process(options: Options) -> Result<(), StartError> {
     let config = NodeConfig::load(&options)?;
     let tasks = Tasks::new();
     runtime::shutdown::watch_signals(&tasks)

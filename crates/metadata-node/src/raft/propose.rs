@@ -80,8 +80,13 @@ impl Consensus {
 
 /// Returns a command's type as recorded in the Raft log, such as `createTopic`.
 fn command_type(command: &Command) -> String {
-    let json = serde_json::to_value(command).unwrap_or_default();
-    json.get("type").and_then(|it| it.as_str()).unwrap_or_default().to_owned()
+    #[derive(serde::Deserialize)]
+    struct Tag {
+        r#type: String,
+    }
+    // `to_value` would compile a second serializer for all commands.
+    let tag = serde_json::to_string(command).and_then(|json| serde_json::from_str::<Tag>(&json));
+    tag.map(|tag| tag.r#type).unwrap_or_default()
 }
 
 /// Converts a proposal into a log entry.

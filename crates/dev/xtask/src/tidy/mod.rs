@@ -11,6 +11,7 @@ mod evidence;
 mod features;
 mod language;
 mod layers;
+mod levels;
 pub(crate) mod links;
 mod principals;
 mod purity;
@@ -51,6 +52,7 @@ fn in_syntax(file: &SourceFile, check: impl FnOnce(&syn::File) -> Vec<Finding>) 
 pub fn check(workspace: &Workspace) -> Vec<Finding> {
     let mut findings = layers::check(workspace);
     findings.extend(features::check());
+    findings.extend(levels::check(&workspace.root));
     findings.extend(allow_lists::check(&workspace.root));
     findings.extend(links::check(&workspace.root));
     findings.extend(commits::check(&workspace.root));
