@@ -126,6 +126,7 @@ fn shells_get_completions_and_man_gets_pages() {
     assert_eq!(exit, 0, "{error}");
     let page = std::fs::read_to_string(pages.join("dmq-topic-create.1")).unwrap();
     assert!(page.contains("replication"), "{page}");
+    assert!(pages.join("dmq-health.1").exists(), "a command that `--help` omits has no page");
 }
 
 #[test]

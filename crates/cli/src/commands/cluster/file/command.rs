@@ -38,6 +38,7 @@ pub(crate) async fn export(connection: &ConnectionArgs) -> Result<(), Failure> {
 
 /// The desired state, and how to apply it.
 #[derive(Debug, Args)]
+#[command(mut_arg("execute", |flag| flag.hide(false).help("Execute the plan; needed only with --prune")))]
 pub(crate) struct ApplyArgs {
     /// File in the format of `dmq cluster export`; `-` reads standard input
     #[arg(required_unless_present = "file_option")]
