@@ -45,14 +45,17 @@ impl ManCommand {
     /// Writes one page for each command.
     pub(crate) fn run(&self) -> Result<(), Failure> {
         let directory = self.directory.display();
-        // `dmq --help` omits some commands only to fit on a screen.
-        let all_commands = CommandLine::command().mut_subcommands(|command| command.hide(false));
         fs::create_dir_all(&self.directory)
-            .and_then(|()| clap_mangen::generate_to(all_commands, &self.directory))
+            .and_then(|()| clap_mangen::generate_to(unhide(CommandLine::command()), &self.directory))
             .map_err(|error| {
                 Failure::failed(format!("cannot write the manual pages to {directory}: {error}"))
             })?;
         say!("wrote the manual pages to {directory}");
         Ok(())
     }
+}
+
+/// `--help` omits some commands only to stay short.
+fn unhide(command: clap::Command) -> clap::Command {
+    command.hide(false).mut_subcommands(unhide)
 }

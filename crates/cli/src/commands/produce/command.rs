@@ -57,7 +57,7 @@ pub(crate) struct ProduceCommand {
     /// Key for all records
     #[arg(long, short, value_name = "KEY", conflicts_with_all = ["json", "key_field", "key_separator"])]
     key: Option<String>,
-    /// Separator between key and value [default: the whole line is the value]
+    /// Separator between key and value; `\t` is a tab [default: the whole line is the value]
     #[arg(long, short = 'K', value_name = "TEXT", conflicts_with = "json")]
     key_separator: Option<String>,
     /// Parse each line as a JSON object and use this field as the key; the whole line is the value.
@@ -137,7 +137,7 @@ impl ProduceCommand {
             partitions,
             input: InputOptions {
                 is_json: self.json,
-                key_separator: self.key_separator.clone(),
+                key_separator: self.key_separator.as_ref().map(|text| text.replace("\\t", "\t")),
                 key_field: self.key_field.clone(),
                 encodes_keys: self.schemas.key_schema.is_some(),
                 encodes_values: self.schemas.schema.is_some(),

@@ -61,8 +61,9 @@ pub(crate) struct ElectArgs {
     /// Partitions (`orders:0`) or topics (`orders`) [default: all]
     #[arg(value_name = "TOPIC[:PARTITION]")]
     partitions: Vec<PartitionName>,
-    /// Elect any online replica where no leader exists. This can lose acknowledged records
-    #[arg(long)]
+    /// Elect any online replica in the named partitions without a leader. This can lose
+    /// acknowledged records
+    #[arg(long, requires = "partitions")]
     unclean: bool,
 }
 

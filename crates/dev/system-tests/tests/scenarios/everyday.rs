@@ -112,8 +112,8 @@ async fn keys(shell: &Shell) {
     assert_eq!(produced.exit, 0, "{}", produced.stderr);
     assert_eq!(serde_json::from_str::<Value>(&produced.stdout).unwrap()["records"], 60);
     // The default partition of this key is 0.
-    let other = ["produce", "orders", "--partition", "1", "--key-separator", ":"];
-    assert_eq!(shell.run_with_input(&other, "42:moved\n").await.exit, 0);
+    let other = ["produce", "orders", "--partition", "1", "--key-separator", "\\t"];
+    assert_eq!(shell.run_with_input(&other, "42\tmoved\n").await.exit, 0);
 
     let find = async |args: &[&str]| {
         shell.run(&[&["consume", "orders", "--format", "%k|%s\\n", "--key"], args].concat()).await

@@ -126,7 +126,16 @@ fn shells_get_completions_and_man_gets_pages() {
     assert_eq!(exit, 0, "{error}");
     let page = std::fs::read_to_string(pages.join("dmq-topic-create.1")).unwrap();
     assert!(page.contains("replication"), "{page}");
-    assert!(pages.join("dmq-health.1").exists(), "a command that `--help` omits has no page");
+    for hidden in ["dmq-health.1", "dmq-raft-reset-term.1"] {
+        assert!(pages.join(hidden).exists(), "{hidden} is missing");
+    }
+}
+
+#[test]
+fn an_unclean_election_needs_the_names_of_its_partitions() {
+    let directory = tempfile::tempdir().unwrap();
+    let (exit, _, error) = dmq(directory.path(), &["topic", "elect", "--unclean"]);
+    assert!(exit == 2 && error.contains("TOPIC[:PARTITION]"), "{error}");
 }
 
 #[test]
