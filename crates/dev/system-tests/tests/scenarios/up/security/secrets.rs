@@ -218,18 +218,22 @@ async fn plant_database_password(cluster: &SecureCluster, findings: &mut Finding
     let dmq = testkit::dmq().display().to_string();
     let url = format!("postgres://dmq:{password}@127.0.0.1:1/dmq?sslpassword={password}&password={password}");
     let without_password = "postgres://dmq@127.0.0.1:1/dmq";
-    for database in [
-        &url,
-        &url.replace("postgres", "mysql"),
-        &format!("{url}${{"),
-        &format!("{without_password}?sslmode=require;password={password}"),
-        &format!("{without_password}&password={password}"),
-        without_password,
-    ] {
-        let node = [&variable, &dmq, "metadata-node", "--id", "1", "--port", "0"];
+    let databases = [
+        url.clone(),
+        url.replace("postgres", "mysql"),
+        format!("{url}${{"),
+        format!("{without_password}?sslmode=require;password={password}"),
+        format!("{without_password}&password={password}"),
+        without_password.to_owned(),
+    ];
+    let node = [&variable, &dmq, "metadata-node", "--id", "1", "--port", "0"];
+    // Each node waits for its database before it gives up, so they run at the same time.
+    let nodes = databases.iter().map(async |database| {
         let args =
             [&node[..], &["--services", "data/services.running.json", "--database", database]].concat();
-        let output = cluster.run("env", &args, "").await;
+        cluster.run("env", &args, "").await
+    });
+    for output in join_all(nodes).await {
         assert!(!output.status.success());
         findings.add("error about a database", stderr(&output));
     }
