@@ -24,7 +24,7 @@ enum Command {
         /// Run only the tests that start no other program
         #[arg(long)]
         quick: bool,
-        /// Also run Kafka clients in five languages, a browser and an S3 server
+        /// Also run the exhaustive tests, Kafka clients, a browser and an S3 server
         #[arg(long, conflicts_with = "quick")]
         full: bool,
         #[command(flatten)]

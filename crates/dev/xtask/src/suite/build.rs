@@ -1,14 +1,29 @@
 //! Adds the tests and their programs to the release build, which they share with `cargo install`.
 
-use std::{path::PathBuf, process::Command};
+use std::{fs, path::PathBuf, process::Command};
 
 use serde::Deserialize;
 
-use super::{process, summary::Summary};
+use super::process;
+use crate::workspace::Workspace;
 
 /// The options of each cargo command that uses the build. Without `cli`, cargo would enable fewer
 /// features for a part of the workspace, and compile most libraries again.
 pub(super) const OPTIONS: &str = "--locked --release --package cli";
+
+/// The settings of cargo for [`Scope::incremental`], relative to the root of the workspace.
+const INCREMENTAL_CONFIG: &str = "target/incremental.toml";
+
+/// The tests to compile, and how. The default is all of them, with the program that users run.
+#[derive(Debug, Default, clap::Args)]
+pub(super) struct Scope {
+    /// Compile and run only the tests of this crate
+    #[arg(short, long, value_name = "CRATE")]
+    pub(super) package: Option<String>,
+    /// Compile our crates incrementally and without optimization, to try small changes quickly
+    #[arg(short, long)]
+    pub(super) incremental: bool,
+}
 
 /// A finished build.
 pub(super) struct Build {
@@ -31,6 +46,7 @@ struct Package {
     name: String,
     /// `None` for the crates of the workspace.
     source: Option<String>,
+    manifest_path: PathBuf,
     targets: Vec<Target>,
 }
 
@@ -55,33 +71,52 @@ impl Metadata {
         }
         Ok(words)
     }
+
+    /// Cargo includes these settings in its hashes, so the optimized crates stay next to the
+    /// incremental ones, and both use the same libraries.
+    fn incremental_config(&self) -> String {
+        let is_patch = |package: &Package| package.manifest_path.iter().any(|part| part == "patches");
+        let own = self.packages.iter().filter(|package| package.source.is_none() && !is_patch(package));
+        let settings = "{ opt-level = 0, incremental = true, codegen-units = 256 }";
+        let lines = own.map(|package| format!("{} = {settings}\n", package.name));
+        format!("[profile.release.package]\n{}", lines.collect::<String>())
+    }
 }
 
 impl Build {
-    /// Compiles the tests of one crate or of all, and the programs that they start.
-    pub(super) fn of_tests(package: Option<&str>) -> Result<Self, String> {
-        let Some(package) = package else {
-            return Self::run("build", |_| Ok("--workspace --bins --tests".to_owned()));
+    /// Compiles tests, and the programs that they start.
+    pub(super) fn of_tests(scope: &Scope) -> Result<Self, String> {
+        let Some(package) = &scope.package else {
+            return Self::run("build", scope, |_| Ok("--workspace --bins --tests".to_owned()));
         };
         if package == "system-tests" {
-            Self::of_programs("lab")?;
+            Self::run("build", scope, |_| Ok("--package lab --bins".to_owned()))?;
         }
-        Self::run("test --no-run", |metadata| metadata.tests_of(package))
+        Self::run("test --no-run", scope, |metadata| metadata.tests_of(package))
     }
 
     /// Compiles `dmq` and the programs of a crate.
     pub(super) fn of_programs(package: &str) -> Result<Self, String> {
-        Self::run("build", |_| Ok(format!("--package {package} --bins")))
+        Self::run("build", &Scope::default(), |_| Ok(format!("--package {package} --bins")))
     }
 
     fn run(
         subcommand: &str,
+        scope: &Scope,
         select: impl FnOnce(&Metadata) -> Result<String, String>,
     ) -> Result<Self, String> {
         let metadata = process::output(&mut process::cargo("metadata --locked --format-version 1"))?;
         let parsed: Metadata = serde_json::from_slice(&metadata)
             .map_err(|error| format!("the output of `cargo metadata` is invalid: {error}"))?;
-        let targets = select(&parsed)?;
+        let mut targets = select(&parsed)?;
+        if scope.incremental {
+            fs::create_dir_all(process::root().join("target"))
+                .and_then(|()| {
+                    fs::write(process::root().join(INCREMENTAL_CONFIG), parsed.incremental_config())
+                })
+                .map_err(|error| format!("cannot write {INCREMENTAL_CONFIG}: {error}"))?;
+            targets += &format!(" --config {INCREMENTAL_CONFIG}");
+        }
         process::run(&mut cargo(subcommand, &targets))?;
         Ok(Self { metadata, directory: parsed.target_directory.join("release"), targets })
     }
@@ -105,10 +140,23 @@ pub(super) fn check_lints(cargo: &mut Command) -> Result<(), String> {
     if printed.is_empty() { Ok(()) } else { Err(printed) }
 }
 
-/// Runs the examples in doc comments, which nextest does not run.
-pub(super) fn test_examples(summary: &Summary) {
-    let mut examples = cargo("test", "--workspace --doc --quiet");
-    summary.check("examples in doc comments", || process::run_quietly(&mut examples).map(drop));
+/// Runs the examples in doc comments, which nextest does not run. rustdoc takes seconds to find out
+/// that a crate has none, so those crates are left out.
+pub(super) fn test_examples() -> Result<(), String> {
+    let workspace = Workspace::load()?;
+    let crates =
+        workspace.crates.iter().filter(|(_, info)| info.files.iter().any(|it| has_example(&it.text)));
+    let packages: String = crates.map(|(name, _)| format!(" --package {name}")).collect();
+    process::run_quietly(&mut cargo("test", &format!("--doc --quiet{packages}"))).map(drop)
+}
+
+/// Whether the docs in a source file include a page, or have a block of code that may be Rust.
+fn has_example(source: &str) -> bool {
+    let lines = || source.lines().map(str::trim_start);
+    let docs = lines().filter_map(|line| line.strip_prefix("///").or_else(|| line.strip_prefix("//!")));
+    let mut languages = docs.filter_map(|line| line.trim_start().strip_prefix("```")).step_by(2);
+    languages.any(|language| !["text", "json", "sh"].contains(&language))
+        || lines().any(|line| line.starts_with("#![doc =") || line.starts_with("#[doc = include_str!"))
 }
 
 #[cfg(test)]
@@ -131,8 +179,16 @@ mod tests {
     }
 
     #[test]
+    fn a_block_of_text_is_not_an_example() {
+        let block = |language: &str| format!("/// ```{language}\n/// a\n/// ```\n");
+        assert!(!has_example(&block("text").repeat(2)));
+        assert!(has_example(&(block("text") + &block(""))));
+        assert!(has_example(&block("compile_fail")));
+    }
+
+    #[test]
     fn the_tests_of_one_crate_are_selected_by_name() {
-        let metadata = r#"{"target_directory": "target", "packages": [{"name": "sim", "targets": [
+        let metadata = r#"{"target_directory": "target", "packages": [{"name": "sim", "manifest_path": "", "targets": [
             {"name": "sim", "kind": ["lib"], "test": true},
             {"name": "replay", "kind": ["test"], "test": true},
             {"name": "speed", "kind": ["bench"], "test": false}

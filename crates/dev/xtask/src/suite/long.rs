@@ -3,7 +3,7 @@
 use clap::ValueEnum;
 
 use super::{
-    build::Build,
+    build::{Build, Scope},
     debian, is_ci,
     lab::{self, LabTests},
     nextest::{Nextest, Profile},
@@ -87,7 +87,7 @@ pub fn run(parts: &[Part]) -> Result<(), String> {
             return Ok(());
         }
         let (mut nextest, unmet) =
-            prepare(summary, if needs_clients { Tier::Full } else { Tier::Standard }, None)?;
+            prepare(summary, if needs_clients { Tier::Full } else { Tier::Standard }, &Scope::default())?;
         nextest.profile = Profile::Long;
         parts.iter().for_each(|part| run_part(*part, summary, &nextest, &unmet));
         Ok(())

@@ -25,7 +25,12 @@ mod verify;
 
 use std::{env, thread};
 
-use self::{build::Build, nextest::Nextest, requirements::Unmet, summary::Summary};
+use self::{
+    build::{Build, Scope},
+    nextest::Nextest,
+    requirements::Unmet,
+    summary::Summary,
+};
 pub use self::{requirements::Tier, verify::verify};
 
 /// The tests of a tier that a user asks for. The default is all of them.
@@ -34,9 +39,8 @@ pub struct Selection {
     /// Run only the tests whose names contain one of these words
     #[arg(value_name = "NAME")]
     names: Vec<String>,
-    /// Compile and run only the tests of this crate
-    #[arg(short, long, value_name = "CRATE")]
-    package: Option<String>,
+    #[command(flatten)]
+    scope: Scope,
     /// Run only the tests that match this filterset of nextest
     #[arg(short = 'E', long, value_name = "EXPRESSION")]
     filterset: Option<String>,
@@ -51,7 +55,7 @@ impl Selection {
         let names: Vec<String> = self.names.iter().map(|name| format!("test(~{name})")).collect();
         let parts = [
             (!names.is_empty()).then(|| names.join(" | ")),
-            self.package.as_ref().map(|package| format!("package(={package})")),
+            self.scope.package.as_ref().map(|package| format!("package(={package})")),
             self.filterset.clone(),
         ];
         parts.into_iter().flatten().map(|part| format!("({part})")).reduce(|all, part| all + " & " + &part)
@@ -69,12 +73,13 @@ fn is_ci() -> bool {
 /// Returns an error if the build or a test fails, or if no test runs.
 pub fn test(tier: Tier, selection: &Selection) -> Result<(), String> {
     Summary::run(is_ci(), |summary| {
-        let (nextest, unmet) = prepare(summary, tier, selection.package.as_deref())?;
+        let (nextest, unmet) = prepare(summary, tier, &selection.scope)?;
         let selected = selection.to_filterset();
-        let tests = format!("({}) & ({})", tier.filterset(), selected.as_deref().unwrap_or("all()"));
+        let candidates = if selection.names.is_empty() { tier.filterset() } else { tier.runnable() };
+        let tests = format!("({candidates}) & ({})", selected.as_deref().unwrap_or("all()"));
         nextest.run(summary, "tests", &tests, &unmet, |command| command.args(&selection.nextest_args));
-        if selected.is_none() && tier > Tier::Quick {
-            build::test_examples(summary);
+        if selected.is_none() && tier > Tier::Quick && !selection.scope.incremental {
+            summary.check("examples in doc comments", build::test_examples);
         }
         Ok(())
     })
@@ -82,15 +87,15 @@ pub fn test(tier: Tier, selection: &Selection) -> Result<(), String> {
 
 /// Compiles the tests of one crate or of all, and meanwhile installs what those of `tier` need.
 /// Downloads use almost no CPU time.
-fn prepare(summary: &Summary, tier: Tier, package: Option<&str>) -> Result<(Nextest, Vec<Unmet>), String> {
-    let (build, installed) = thread::scope(|scope| {
-        let installation = scope.spawn(|| {
+fn prepare(summary: &Summary, tier: Tier, scope: &Scope) -> Result<(Nextest, Vec<Unmet>), String> {
+    let (build, installed) = thread::scope(|threads| {
+        let installation = threads.spawn(|| {
             summary.phase("installation, during the build", || {
                 let nextest = tools::NEXTEST.install()?;
                 Ok((nextest, requirements::install(tier)))
             })
         });
-        let build = summary.phase("build", || Build::of_tests(package));
+        let build = summary.phase("build", || Build::of_tests(scope));
         (build, installation.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
     });
     let (program, unmet) = installed?;
@@ -102,7 +107,7 @@ fn prepare(summary: &Summary, tier: Tier, package: Option<&str>) -> Result<(Next
 /// # Errors
 /// Returns an error if the build fails.
 pub fn build() -> Result<(), String> {
-    Build::of_tests(None).map(drop)
+    Build::of_tests(&Scope::default()).map(drop)
 }
 
 /// Installs mdBook, and builds the documentation site.
@@ -133,7 +138,7 @@ mod tests {
         assert_eq!(Selection::default().to_filterset(), None);
         let selection = Selection {
             names: vec!["jobs".to_owned(), "kv".to_owned()],
-            package: Some("broker".to_owned()),
+            scope: Scope { package: Some("broker".to_owned()), incremental: false },
             filterset: Some("kind(lib) | kind(test)".to_owned()),
             nextest_args: Vec::new(),
         };

@@ -14,13 +14,21 @@ pub enum Tier {
     Quick,
     /// Also clusters of real processes, Postgres and the drills.
     Standard,
-    /// Also Kafka clients in other languages, a browser and an S3 server.
+    /// Also Kafka clients in other languages, a browser, an S3 server, and the exhaustive tests.
     Full,
 }
 
 impl Tier {
     /// Returns the tests of this tier as a filterset of nextest.
     pub(super) fn filterset(self) -> String {
+        match self {
+            Self::Full => self.runnable(),
+            Self::Quick | Self::Standard => format!("{} & not ({EXHAUSTIVE})", self.runnable()),
+        }
+    }
+
+    /// Returns the tests whose requirements this tier installs. A user can select them by name.
+    pub(super) fn runnable(self) -> String {
         let later = REQUIREMENTS.iter().filter(|requirement| requirement.tier > self);
         let excluded: Vec<&str> = later.map(|requirement| requirement.tests).collect();
         let system_tests = if self == Self::Quick { "package(=system-tests)" } else { "none()" };
@@ -57,6 +65,12 @@ use Probe::{Dpkg, Function, Program};
 
 /// The guides that download Kafka Connect and Flink. They belong to the long tier only.
 pub(super) const LONG_GUIDES: &str = "test(/^pages::programs::.*_with_java$/)";
+
+/// Tests that repeat a check for each API, command or SQL statement, and take up to a minute. The
+/// standard tier has their short forms: the drill `noisy-neighbor`, the unit tests of the
+/// suggestions, and the same tests of the store on SQLite.
+const EXHAUSTIVE: &str = "test(/^(permissions::worst_requests|first_guesses|store::tests::crash::postgres)::/) | \
+     test(=store::tests::conformance::postgres_passes_openrafts_storage_tests)";
 
 pub(super) const S3_TESTS: &str = "test(/_on_s3$/)";
 
@@ -278,6 +292,8 @@ fn run_script(line: &str) -> Result<(), String> {
         // Maven ends before Java's optimizing compiler has any effect.
         script.env("MAVEN_OPTS", "-XX:TieredStopAtLevel=1");
     }
+    // Python compiles the few modules that the tests import.
+    script.env("PIP_COMPILE", "false");
     process::run_quietly(script.args(["-c", line]).env("PATH", path())).map(drop)
 }
 
@@ -329,7 +345,9 @@ mod tests {
         let quick = Tier::Quick.filterset();
         let standard = Tier::Standard.filterset();
         assert!(REQUIREMENTS.iter().all(|requirement| quick.contains(requirement.tests)), "{quick}");
-        assert!(standard.contains("_on_s3") && !standard.contains("postgres"), "{standard}");
+        assert!(standard.contains("_on_s3") && !standard.contains("test(postgres)"), "{standard}");
+        assert!(quick.contains(EXHAUSTIVE) && standard.contains(EXHAUSTIVE), "{standard}");
+        assert!(!Tier::Standard.runnable().contains(EXHAUSTIVE));
         assert_eq!(Tier::Full.filterset(), format!("not (none() | {LONG_GUIDES})"));
     }
 }

@@ -7,7 +7,7 @@ use std::{
 };
 
 use super::{
-    build::{self, Build},
+    build::{self, Build, Scope},
     is_ci, long, prepare, process,
     requirements::Tier,
     summary::Summary,
@@ -42,17 +42,23 @@ pub fn verify() -> Result<(), String> {
     Summary::run(is_ci(), |summary| {
         summary.check("formatting", || process::run(&mut process::cargo("fmt --all --check")));
         let seed = seed_of_sources()?;
-        let (nextest, unmet) = prepare(summary, Tier::Full, None)?;
+        let (nextest, unmet) = prepare(summary, Tier::Full, &Scope::default())?;
         let mut built = build::cargo("build", "--workspace --bins --tests --quiet");
         summary.check("clippy", || build::check_lints(&mut built));
-        build::test_examples(summary);
+        summary.check("examples in doc comments", build::test_examples);
         thread::scope(|scope| {
             // These checks use the time in which the clusters of the tests wait.
             scope.spawn(|| check_docs_and_dependencies(summary));
             let standard = Tier::Standard.filterset();
             nextest.run(summary, "tests of `cargo xtask test`", &standard, &unmet, |command| command);
             let others = format!("({}) & not ({standard})", Tier::Full.filterset());
-            nextest.run(summary, "Kafka clients, browser and S3", &others, &unmet, |command| command);
+            nextest.run(
+                summary,
+                "exhaustive tests, Kafka clients, browser and S3",
+                &others,
+                &unmet,
+                |command| command,
+            );
             long::test_on_s3(summary, &nextest, S3_SHORT, &unmet);
             let mut fuzz = nextest.build.command("fuzz");
             fuzz.args(["--seed", &seed, "--seconds", FUZZ_SECONDS]);

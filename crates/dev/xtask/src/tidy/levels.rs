@@ -22,10 +22,13 @@ pub(super) fn check(root: &Path) -> Vec<Finding> {
 fn violations(manifest: &str, tree: &str) -> Vec<String> {
     let crates_at = |level: &str| -> BTreeSet<&str> {
         let overrides = manifest.lines().filter_map(|line| line.split_once(".opt-level = "));
-        overrides.filter(|(_, value)| *value == level).map(|(name, _)| name).collect()
+        overrides.filter(|(_, value)| value.starts_with(level)).map(|(name, _)| name).collect()
     };
     let (warm, edges) = (crates_at("\"s\""), edges(tree));
     let mut messages = Vec::new();
+    if warm.is_empty() {
+        messages.push("no level was found; write each as `NAME.opt-level = LEVEL`".to_owned());
+    }
     for cold in crates_at("0") {
         let mut dependents = BTreeSet::new();
         let mut remaining = vec![cold];
