@@ -69,7 +69,7 @@ pub(super) const LONG_GUIDES: &str = "test(/^pages::programs::.*_with_java$/)";
 /// Tests that repeat a check for each API, command or SQL statement, and take up to a minute. The
 /// standard tier has their short forms: the drill `noisy-neighbor`, the unit tests of the
 /// suggestions, and the same tests of the store on SQLite.
-const EXHAUSTIVE: &str = "test(/^(permissions::worst_requests|first_guesses|store::tests::crash::postgres)::/) | \
+const EXHAUSTIVE: &str = "test(/^(permissions::worst_requests|first_guesses::first|store::tests::crash::postgres)/) | \
      test(=store::tests::conformance::postgres_passes_openrafts_storage_tests)";
 
 pub(super) const S3_TESTS: &str = "test(/_on_s3$/)";
