@@ -58,7 +58,7 @@ pub(crate) struct UpCommand {
     #[arg(long, conflicts_with = "secure")]
     pub(super) no_secure: bool,
     /// Use this Postgres server; each metadata node gets its own database, created if missing
-    #[arg(long, value_name = "URL", env = "DMQ_POSTGRES", hide_env_values = true)]
+    #[arg(long, value_name = "URL", env = detach::POSTGRES_VAR, hide_env_values = true)]
     pub(super) postgres: Option<String>,
     /// Base directory for relative paths in the configuration [default: the working directory]
     #[arg(long, value_name = "DIR")]
@@ -84,6 +84,10 @@ pub(crate) struct UpCommand {
 impl UpCommand {
     /// Runs the cluster until Ctrl-C, or until no process is left.
     pub(crate) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
+        if let Some(url) = &self.postgres {
+            detach::hide_postgres_url(url)
+                .map_err(|error| Failure::failed(format!("cannot hide the URL from `ps`: {error}")))?;
+        }
         if self.detach && !detach::is_detached() {
             return detach::launch().await;
         }

@@ -10,10 +10,12 @@
 //! | the launcher exits early, as after Ctrl-C | the cluster stops |
 
 use std::{
-    env, io,
+    env,
+    ffi::OsString,
+    io,
     os::{
         fd::{AsFd as _, OwnedFd},
-        unix::net::UnixStream,
+        unix::{net::UnixStream, process::CommandExt as _},
     },
     path::Path,
 };
@@ -39,6 +41,9 @@ use crate::{
 
 /// Set in the environment of the detached process.
 const DETACHED_VAR: &str = "DMQ_UP_DETACHED";
+
+/// Replaces `--postgres`, whose password all users could read in the list of processes.
+pub(super) const POSTGRES_VAR: &str = "DMQ_POSTGRES";
 
 /// The name of the detached process in the logs.
 pub(super) const PROCESS_NAME: &str = "up";
@@ -71,6 +76,28 @@ pub(super) async fn launch() -> Result<(), Failure> {
             Failure::failed(format!("the cluster stopped before it was ready ({})", describe_exit(status)))
         }
     })
+}
+
+/// If `--postgres` is an argument, replaces this process with one that has `url` in its
+/// environment. A detached process inherits that.
+pub(super) fn hide_postgres_url(url: &str) -> io::Result<()> {
+    let args = without_postgres(env::args_os().skip(1));
+    if args.len() == env::args_os().skip(1).len() {
+        return Ok(());
+    }
+    Err(std::process::Command::new(env::current_exe()?).args(args).env(POSTGRES_VAR, url).exec())
+}
+
+fn without_postgres(mut args: impl Iterator<Item = OsString>) -> Vec<OsString> {
+    let mut kept = Vec::new();
+    while let Some(arg) = args.next() {
+        if arg == "--postgres" {
+            args.next();
+        } else if !arg.as_encoded_bytes().starts_with(b"--postgres=") {
+            kept.push(arg);
+        }
+    }
+    kept
 }
 
 fn into_async(socket: UnixStream) -> io::Result<tokio::net::UnixStream> {
@@ -131,4 +158,16 @@ impl Reporter for LogReporter {
 fn write_line(level: &str, text: &str) {
     let time = DateTime::from_timestamp_millis(runtime::clock::unix_ms().cast_signed()).unwrap_or_default();
     say!("{}  {level} supervisor: {}", time.to_rfc3339_opts(SecondsFormat::Millis, true), text.trim_start());
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_database_url_is_removed_from_the_arguments() {
+        for line in ["up --postgres postgres://me:pw@db -d", "up -d --postgres=postgres://me:pw@db"] {
+            assert_eq!(without_postgres(line.split(' ').map(OsString::from)), ["up", "-d"]);
+        }
+    }
 }
