@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use auth::audit::deliver;
-use cluster_link::{controller_link::ControllerLink, image::SharedImage};
 use common::{BrokerId, ClusterMember, topic_name::AUDIT_TOPIC};
 use coordinator_runtime::{AuditLog, AuditWriter};
 use http_api::audit::{AppendAuditRequest, AuditEntry};
+use metadata_cache::{controller_handle::ControllerHandle, image::SharedImage};
 use metadata_client::{HttpClient, MetadataClient, MetadataClientOptions, api};
 use runtime::{TaskKind, Tasks};
 
@@ -44,7 +44,7 @@ pub(crate) fn start(
     tasks: &Tasks,
     http: &HttpClient,
     image: &SharedImage,
-    link: &ControllerLink,
+    link: &ControllerHandle,
     data_plane: &DataPlane,
 ) -> AuditLog {
     let broker_id = settings.broker_id;

@@ -7,12 +7,12 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use cluster_link::{broker_config::LiveConfig, image::SharedImage};
 use common::{Broker, BrokerId, BrokerStatus, Fnv1a, Topic};
 use http_api::reassignments::{ReassignRequest, ReassignmentRequest};
 use kafka_client::{
     Address, Cluster, ClusterOptions, DiskUsage, TopicPartition, disk_usage::partition_sizes,
 };
+use metadata_cache::{broker_config::LiveConfig, image::SharedImage};
 use metadata_client::{MetadataClient, api};
 use metadata_core::{
     State,

@@ -6,17 +6,6 @@
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
-use cluster_link::{
-    controller_link::{ControllerLink, ControllerLinkTask},
-    directory_stamps::DirectoryStamps,
-    image::{MetadataImage, SharedImage},
-    image_file::{self, StoredImage},
-    key_file,
-    metrics::LinkMetrics,
-    quorum_file,
-    startup_sync::StartupSync,
-    state_machine::LinkEnd,
-};
 use common::{
     BackOff, BrokerId, BrokerPublicKey, DirectoryId, DirectoryStamp, Endpoint, IncarnationId, QuorumId,
 };
@@ -24,8 +13,16 @@ use futures_util::future::BoxFuture;
 use http_api::{Livez, ProcessRole};
 use http_server::{HttpLimits, HttpServer};
 use kafka_server::Services;
+use metadata_cache::{
+    controller_handle::ControllerHandle,
+    directory_stamps::DirectoryStamps,
+    image::{MetadataImage, SharedImage},
+    image_file::{self, StoredImage},
+    refusal_file,
+    startup_sync::StartupSync,
+};
 use metadata_client::{ControllerDiscovery, HttpClient, HttpOptions};
-use metadata_core::command::FEATURE_LEVEL_MAX;
+use metadata_core::{PositionClaim, command::FEATURE_LEVEL_MAX};
 use replica_manager::{
     data_dir::{DataDir, DataDirError},
     data_dirs::DataDirs,
@@ -41,10 +38,13 @@ use uuid::Uuid;
 
 use crate::{
     audit,
+    controller_link::{ControllerLink, ControllerLinkTask, LinkEnd, LinkMetrics, push_route},
     data_plane::DataPlane,
+    key_file,
     metrics::StateCollector,
     mirrors,
     options::Options,
+    quorum_file,
     settings::{InvalidSettings, Settings},
 };
 
@@ -139,18 +139,20 @@ impl Broker {
         let (port, http) = (advertised_port(&settings, &listener), http_client(&settings));
         let incarnation_id = IncarnationId(Uuid::new_v4());
         let image = start_image(&settings, tasks, &available, quorum_id, &http);
-        let (link_metrics, gateway_metrics) = (LinkMetrics::default(), GatewayMetrics::default());
+        let gateway_metrics = GatewayMetrics::default();
         let (config, key) = (settings.link(), key_file::load(data_dir.path()));
         let livez = livez(settings.broker_id, incarnation_id, key.public_key());
-        let link = ControllerLink::new(config, seed(incarnation_id), key, link_metrics.clone());
+        let link = ControllerLink::new(config, seed(incarnation_id), ControllerHandle::new(key));
+        let handle = link.handle();
         if let Some(quorum_id) = quorum_id {
-            link.bind_to_quorum(quorum_id, &http);
+            handle.bind_to_quorum(quorum_id, &http);
         }
         let mut data_plane =
-            DataPlane::start(&settings, &data_dirs, incarnation_id, tasks, &http, &image, &link).await?;
+            DataPlane::start(&settings, &data_dirs, incarnation_id, tasks, &http, &image, handle).await?;
         let kafka_ports = data_plane.kafka_ports();
-        let (collector, rest) = (state_collector(&link, &image, &data_plane), http_server(&settings, &image));
-        let metrics = all_metrics(&link_metrics, &gateway_metrics, &data_plane, &rest, collector);
+        let (collector, rest) =
+            (state_collector(handle, &image, &data_plane), http_server(&settings, &image));
+        let metrics = all_metrics(link.metrics(), &gateway_metrics, &data_plane, &rest, collector);
         let directory = data_dir.identity().directory_id;
         let context = rest_context(
             &settings,
@@ -161,7 +163,8 @@ impl Broker {
             metrics,
             gateway_metrics,
         );
-        let routes = rest_gateway::router(context, http_server::livez(tasks, livez));
+        let routes =
+            rest_gateway::router(context, push_route(link.clone()), http_server::livez(tasks, livez));
         rest.serve(tasks, listener, routes, settings.known_hosts.clone());
         data_plane.serve(tasks);
         data_plane.services.producer_ids.start_prefetch(tasks, &image, incarnation_id);
@@ -175,7 +178,7 @@ impl Broker {
             stamps,
             data_dirs: available,
             image,
-            metrics: link_metrics,
+            is_quorum_id_stored: false.into(),
         };
         let ended = start_link(task, tasks);
         let url = Endpoint::new(&settings.advertised_host, port).url();
@@ -202,8 +205,8 @@ impl Broker {
         &self.kafka_ports
     }
 
-    pub fn link(&self) -> &ControllerLink {
-        &self.link
+    pub fn link(&self) -> &ControllerHandle {
+        self.link.handle()
     }
 
     /// Waits for a shutdown request, leaves the cluster, and stops all tasks. The broker keeps
@@ -283,7 +286,8 @@ fn start_image(
 ) -> SharedImage {
     let stored = quorum_id.and_then(|id| StoredImage::load(data_dirs, id));
     let position = stored.map(|stored| stored.position()).unwrap_or_default();
-    http.require_position(position);
+    let was_refused = refusal_file::is_refused(data_dirs, position.version);
+    http.require_position(PositionClaim { position, was_refused });
     let image = Arc::new(MetadataImage::after(settings.cluster_id.clone(), position));
     image_file::start(tasks, &image, data_dirs);
     image
@@ -318,7 +322,7 @@ fn all_metrics(
 }
 
 /// Creates the collector for the metrics of `metrics.rs`.
-fn state_collector(link: &ControllerLink, image: &SharedImage, data_plane: &DataPlane) -> StateCollector {
+fn state_collector(link: &ControllerHandle, image: &SharedImage, data_plane: &DataPlane) -> StateCollector {
     let broker_id = data_plane.services.partitions.services().config().broker_id();
     let clock = data_plane.services.partitions.services().wall_clock().clone();
     let log_dirs = data_plane.services.partitions.services().log_dirs().clone();

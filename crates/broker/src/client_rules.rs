@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use auth::{AccessRules, Authorizer, QuotaLimiter};
-use cluster_link::image::SharedImage;
+use metadata_cache::image::SharedImage;
 use replica_manager::partition::Partitions;
 use runtime::{StartError, TaskKind, Tasks};
 use settings::services_json::{AuthorizationMode, SecurityConfig};

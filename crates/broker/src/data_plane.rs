@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use cluster_link::{
-    broker_config::LiveConfig, controller_link::ControllerLink, image::SharedImage, peer_time::PeerClocks,
-};
 use common::IncarnationId;
 use coordinator_runtime::{GroupCollector, TransactionCollector};
 use kafka_server::{BoundListener, Server, Services};
+use metadata_cache::{
+    broker_config::LiveConfig, controller_handle::ControllerHandle, image::SharedImage, peer_time::PeerClocks,
+};
 use metadata_client::{HttpClient, MetadataClient, MetadataClientOptions};
 use prometheus_client::registry::Registry;
 use queue_service::QueueService;
@@ -63,7 +63,7 @@ impl DataPlane {
         tasks: &Tasks,
         http: &HttpClient,
         image: &SharedImage,
-        link: &ControllerLink,
+        link: &ControllerHandle,
     ) -> Result<Self, StartError> {
         let listeners = bind(settings).await?;
         let nodes = settings.metadata_nodes.clone();
@@ -191,7 +191,7 @@ fn start_tier(
     tasks: &Tasks,
     image: &SharedImage,
     partitions: &Partitions,
-    link: &ControllerLink,
+    link: &ControllerHandle,
     metadata: &MetadataClient,
 ) -> Result<(), StartError> {
     let Some((url, cache_bytes)) = settings.tier_storage() else { return Ok(()) };

@@ -1,12 +1,14 @@
-//! A single broker: component wiring, startup and shutdown.
+//! A single broker: it follows the controller, and starts and stops the data plane.
 //!
 //! A request passes through these crates from left to right:
 //!
 //! ```text
 //! kafka-server, rest-gateway -> coordinator-runtime -> replica-manager -> commit-log
-//!                        all of them read the metadata of cluster-link
+//!                        all of them read the metadata of metadata-cache
 //! ```
 //!
+//! - `controller_link`: discovery, heartbeats, metadata pulls and CONTROLLER_CHANGED.
+//! - [`key_file`] identifies the broker. [`quorum_file`] binds its data to one quorum.
 //! - [`broker`]: start, wiring and controlled shutdown; `data_plane`: the parts that handle
 //!   records; `audit`: the audit log.
 //! - [`options`] and [`settings`]: the command line, and the settings derived from it.
@@ -19,17 +21,19 @@ mod audit;
 mod balancer;
 pub mod broker;
 mod client_rules;
+mod controller_link;
 mod data_plane;
 mod embedded;
+pub mod key_file;
 pub mod listeners;
 pub mod metrics;
 mod mirrors;
 pub mod options;
+pub mod quorum_file;
 mod services;
 pub mod settings;
 
 pub use broker::{Broker, run};
-pub use cluster_link::quorum_file;
 pub use embedded::EmbeddedBroker;
 pub use options::Options;
 pub use settings::Settings;

@@ -5,8 +5,8 @@
 
 use std::fmt;
 
-use cluster_link::{controller_link::ControllerLink, image::SharedImage, wall_clock::WallClock};
 use common::{BrokerId, Endpoint};
+use metadata_cache::{controller_handle::ControllerHandle, image::SharedImage, wall_clock::WallClock};
 use prometheus_client::{
     collector::Collector,
     encoding::{DescriptorEncoder, EncodeMetric},
@@ -22,7 +22,7 @@ use runtime::{
 #[derive(Debug)]
 pub struct StateCollector {
     broker_id: BrokerId,
-    link: ControllerLink,
+    link: ControllerHandle,
     image: SharedImage,
     directories: DirectoryMonitor,
     log_dirs: LogDirs,
@@ -32,7 +32,7 @@ pub struct StateCollector {
 impl StateCollector {
     pub fn new(
         broker_id: BrokerId,
-        link: ControllerLink,
+        link: ControllerHandle,
         image: SharedImage,
         directories: DirectoryMonitor,
         log_dirs: LogDirs,

@@ -2,16 +2,16 @@
 
 use std::sync::Arc;
 
-use cluster_link::{
-    controller_link::ControllerLink, image::SharedImage, inherited_denials::InheritedDenials,
-    producer_ids::ProducerIds,
-};
 use coordinator_runtime::{
     CoordinatorMemory, CoordinatorTopic, Groups, JobQueues, MarkerSender, SchemaStore, ShareGroupStates,
     ShareStateClient, TransactionVerifier, Transactions,
 };
 use kafka_client::ConnectionOptions;
 use kafka_server::Services;
+use metadata_cache::{
+    controller_handle::ControllerHandle, image::SharedImage, inherited_denials::InheritedDenials,
+    producer_ids::ProducerIds,
+};
 use metadata_client::{HttpClient, MetadataClient};
 use queue_service::{JobOwnerRules, QueueService};
 use record_service::{Peers, RecordService};
@@ -28,7 +28,7 @@ pub(crate) fn start_services(
     tasks: &Tasks,
     image: &SharedImage,
     partitions: Partitions,
-    link: &ControllerLink,
+    link: &ControllerHandle,
     metadata: MetadataClient,
 ) -> Result<Services, StartError> {
     let broker_id = settings.broker_id;
@@ -117,7 +117,7 @@ pub(crate) fn start_schemas(
     tasks: &Tasks,
     image: &SharedImage,
     partitions: &Partitions,
-    link: &ControllerLink,
+    link: &ControllerHandle,
     metadata: &MetadataClient,
 ) -> Arc<SchemaService> {
     let (options, link, metadata) = (settings.schemas_topic(), link.clone(), metadata.clone());
@@ -143,7 +143,7 @@ pub(crate) fn start_schema_cache(
 fn inherited_denials(
     settings: &Settings,
     image: &SharedImage,
-    link: &ControllerLink,
+    link: &ControllerHandle,
     metadata: &MetadataClient,
 ) -> InheritedDenials {
     InheritedDenials {

@@ -6,10 +6,6 @@ use std::{
     time::Duration,
 };
 
-use cluster_link::{
-    broker_config::{BrokerConfig, InvalidBrokerConfig},
-    state_machine::LinkConfig,
-};
 use commit_log::disk::{Disk, RealDisk};
 use common::{
     BrokerCapacity, BrokerId, ClusterId, ClusterMember, DirectoryId, DirectoryStamp, Endpoint, IncarnationId,
@@ -19,6 +15,7 @@ use coordinator_runtime::TopicOptions;
 use http_api::RegisterBrokerRequest;
 use http_server::KnownHosts;
 use kafka_server::{KafkaLimits, KafkaSettings};
+use metadata_cache::broker_config::{BrokerConfig, InvalidBrokerConfig};
 use replica_manager::{
     directories::DirectoryOptions, partition::PartitionSettings, replication::ReplicationOptions,
 };
@@ -34,6 +31,7 @@ use settings::{
 use thiserror::Error;
 
 use crate::{
+    controller_link::LinkConfig,
     listeners::{InvalidListeners, is_any_address, kafka_listeners},
     options::Options,
 };
@@ -245,7 +243,7 @@ impl Settings {
     }
 
     /// The settings of the link to the controller.
-    pub fn link(&self) -> LinkConfig {
+    pub(crate) fn link(&self) -> LinkConfig {
         LinkConfig {
             broker_id: self.broker_id,
             heartbeat_interval: self.heartbeat_interval,

@@ -2,7 +2,7 @@
 
 use broker::Settings;
 use common::{BrokerEpoch, BrokerId, BrokerStatus, MetadataVersion, NodeId, Term};
-use http_api::{ErrorCode, UpdateType, paths, storage::ReplicaRole};
+use http_api::{ErrorCode, MetadataPush, UpdateType, paths, storage::ReplicaRole};
 use metadata_core::Command;
 use runtime::StartError;
 use tempfile::TempDir;
@@ -147,6 +147,19 @@ async fn a_push_makes_the_broker_switch_to_the_new_controller() {
     assert_eq!((controller.id, controller.term), (NodeId(2), Term(2)));
     assert_eq!(status.heartbeat.rediscoveries, 0);
     assert_eq!(quorum.state().registrations, 1, "the registration remains valid");
+}
+
+#[tokio::test]
+async fn a_push_that_the_controllers_do_not_confirm_reports_no_success() {
+    let (quorum, _dir, broker) = ready_broker_without_heartbeats().await;
+    let real = quorum.push(UpdateType::ControllerChanged);
+    let forged_term =
+        MetadataPush { controller_id: NodeId(7), controller_term: Term(1 << 40), ..real.clone() };
+    let forged_version = MetadataPush { version: MetadataVersion(1 << 40), ..real };
+    for forged in [forged_term, forged_version] {
+        let ack = send_push(&broker, &forged).await;
+        assert!(!ack.success && !ack.applied, "{forged:?}: {ack:?}");
+    }
 }
 
 #[tokio::test]

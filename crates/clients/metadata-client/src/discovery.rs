@@ -119,6 +119,8 @@ impl ControllerDiscovery {
             );
             return Err(DiscoveryError { failures: vec![failure], refused_login: None });
         }
+        // A stable text lets callers log a lasting failure only once.
+        failures.sort_unstable();
         best.ok_or(DiscoveryError { failures, refused_login })
     }
 

@@ -21,7 +21,7 @@ use hyper_util::{
     client::legacy::{self, Client},
     rt::{TokioExecutor, TokioTimer},
 };
-use metadata_core::MetadataPosition;
+use metadata_core::{MetadataPosition, PositionClaim};
 use runtime::{
     clock,
     lock::abort_if_poisoned,
@@ -206,7 +206,7 @@ pub struct HttpClient {
     inner: ConnectionPool,
     options: HttpOptions,
     quorum_id: Arc<OnceLock<String>>,
-    metadata_position: Arc<RwLock<Option<String>>>,
+    metadata_position: Arc<RwLock<Option<PositionClaim>>>,
     refused_position: Arc<RwLock<Option<MetadataPosition>>>,
     routes: Arc<Routes>,
     sender: Sender,
@@ -264,10 +264,20 @@ impl HttpClient {
         self.quorum_id.get_or_init(|| quorum_id.to_string());
     }
 
-    /// Sends `position` with all further requests of this client and its clones, so that a quorum
-    /// that has lost this change rejects them.
-    pub fn require_position(&self, position: MetadataPosition) {
-        *abort_if_poisoned(self.metadata_position.write()) = Some(position.to_string());
+    /// Sends `claim` with all further requests of this client and its clones, so that a quorum
+    /// that has lost this change rejects them. A refusal is remembered until the version changes.
+    pub fn require_position(&self, mut claim: PositionClaim) {
+        let mut required = abort_if_poisoned(self.metadata_position.write());
+        claim.was_refused |=
+            required.is_some_and(|it| it.was_refused && it.position.version == claim.position.version);
+        *required = Some(claim);
+    }
+
+    fn record_refusal(&self, refused: MetadataPosition) {
+        *abort_if_poisoned(self.refused_position.write()) = Some(refused);
+        if let Some(claim) = abort_if_poisoned(self.metadata_position.write()).as_mut() {
+            claim.was_refused |= claim.position.version == refused.version;
+        }
     }
 
     /// Returns the position that a quorum has rejected since the last call, if any.
@@ -288,9 +298,9 @@ impl HttpClient {
     pub fn send(&self, request: HttpRequest) -> BoxFuture<'_, Result<HttpResponse, HttpError>> {
         Box::pin(async move {
             let response = self.send_and_read(request).await?;
-            if let Some(refused) = response.headers.get(headers::METADATA_POSITION) {
-                *abort_if_poisoned(self.refused_position.write()) =
-                    refused.to_str().ok().and_then(|text| text.parse().ok());
+            if let Some(refused) = response.header(headers::METADATA_POSITION).and_then(|it| it.parse().ok())
+            {
+                self.record_refusal(refused);
             }
             Ok(response)
         })
@@ -407,7 +417,7 @@ impl HttpClient {
         let mut prepared = Request::new(in_memory(body.clone().unwrap_or_default()));
         *prepared.method_mut() = method;
         *prepared.uri_mut() = parse_url(&url)?;
-        let position = abort_if_poisoned(self.metadata_position.read()).clone();
+        let position = abort_if_poisoned(self.metadata_position.read()).map(|claim| claim.to_string());
         let defaults = [
             (HeaderName::from_static(headers::CLUSTER_ID), self.options.cluster_id.as_ref().map(|id| &id.0)),
             (HeaderName::from_static(headers::QUORUM_ID), self.quorum_id.get()),

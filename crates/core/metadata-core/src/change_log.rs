@@ -8,7 +8,7 @@ use std::{
 use access::AclBinding;
 use common::{Listener, MetadataVersion, Partition, Topic};
 
-use crate::{Change, Event, MetadataPosition};
+use crate::{Change, Event};
 
 /// A bounded buffer of recent events. It is not replicated: each node has its own.
 #[derive(Debug)]
@@ -90,15 +90,6 @@ impl ChangeLog {
     pub fn time_of(&self, version: MetadataVersion) -> Option<u64> {
         let index = self.entries.binary_search_by_key(&version, |entry| entry.version).ok()?;
         Some(self.entries.get(index)?.time_ms)
-    }
-
-    /// Whether the change at `position` is certainly not among the applied ones. Changes at or
-    /// below the [floor](Self::floor) cannot be compared.
-    pub fn lacks(&self, position: MetadataPosition) -> bool {
-        match self.time_of(position.version) {
-            Some(own) => position.time_ms.is_some_and(|time_ms| time_ms != own),
-            None => position.version > self.floor,
-        }
     }
 
     /// The lowest version that [`since`](Self::since) accepts.
@@ -228,15 +219,6 @@ mod tests {
         }
         assert!(!log.is_empty());
         assert_eq!(log.floor().0, 1_000 - log.len() as u64);
-    }
-
-    #[test]
-    fn a_version_that_was_assigned_again_is_another_change() {
-        let mut log = ChangeLog::new(MetadataVersion(10), 100, usize::MAX);
-        log.push(&[Change { time_ms: 500, ..change(12, 0) }, change(15, 0)]);
-        let positions = ["9@1", "10", "12", "12@500", "12@499", "13", "16"];
-        let lacking: Vec<_> = positions.into_iter().filter(|it| log.lacks(it.parse().unwrap())).collect();
-        assert_eq!(lacking, ["12@499", "13", "16"]);
     }
 
     #[test]

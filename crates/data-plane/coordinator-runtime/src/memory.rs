@@ -5,9 +5,9 @@ use std::sync::{
     atomic::{AtomicI64, Ordering},
 };
 
-use cluster_link::broker_config::LiveConfig;
 use common::pool::{Owner, Pool};
 use coordinator::Now;
+use metadata_cache::broker_config::LiveConfig;
 use runtime::budget::fit_to_memory_limit;
 use settings::broker_config::GROUP_COORDINATOR_MEMORY_MAX_BYTES;
 

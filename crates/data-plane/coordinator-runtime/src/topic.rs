@@ -8,11 +8,6 @@ use std::{
     time::Duration,
 };
 
-use cluster_link::{
-    broker_config::{BrokerConfig, LiveConfig},
-    controller_link::ControllerLink,
-    image::SharedImage,
-};
 use common::{
     BrokerId, CollectTree, PartitionId, Topic,
     limits::PARTITIONS_PER_TOPIC_MAX,
@@ -22,6 +17,11 @@ use common::{
     },
 };
 use http_api::TopicInfo;
+use metadata_cache::{
+    broker_config::{BrokerConfig, LiveConfig},
+    controller_handle::ControllerHandle,
+    image::SharedImage,
+};
 use metadata_client::{CallError, MetadataClient, api};
 use settings::broker_config;
 use thiserror::Error;
@@ -171,7 +171,7 @@ impl CoordinatorTopic {
         broker_id: BrokerId,
         options: TopicOptions,
         image: SharedImage,
-        link: ControllerLink,
+        link: ControllerHandle,
         metadata: MetadataClient,
     ) -> Self {
         let creator = TopicCreator { broker_id, link, metadata };

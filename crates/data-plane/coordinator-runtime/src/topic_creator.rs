@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use cluster_link::controller_link::ControllerLink;
 use common::{BrokerId, TopicName};
 use http_api::{ErrorCode, TopicInfo, internal_topics::CreateInternalTopicRequest};
+use metadata_cache::controller_handle::ControllerHandle;
 use metadata_client::{CallError, MetadataClient, api};
 
 use crate::topic::CoordinatorTopicError;
@@ -13,7 +13,7 @@ use crate::topic::CoordinatorTopicError;
 #[derive(Debug, Clone)]
 pub(crate) struct TopicCreator {
     pub(crate) broker_id: BrokerId,
-    pub(crate) link: ControllerLink,
+    pub(crate) link: ControllerHandle,
     pub(crate) metadata: MetadataClient,
 }
 

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use cluster_link::changes::Changes;
 use coordinator::{TopicInfo, Topics};
+use metadata_cache::changes::Changes;
 use metadata_core::State;
 
 /// Returns the topics of the cluster, and the deleted ones that can be restored. `changes` must

@@ -3,12 +3,12 @@
 //! Clients use the code to decide whether to retry, find another leader or fail. Each kind of error
 //! therefore has its own `match`. Only the one for REST API errors has a wildcard arm.
 
-use cluster_link::producer_ids::ProducerIdError;
 use commit_log::{ProducerError, RejectedBatch};
 use coordinator::{GroupError, transactions::TransactionError};
 use coordinator_runtime::CoordinatorError;
 use http_api::{ErrorCode as Code, Problem};
 use kafka_wire::ErrorCode;
+use metadata_cache::producer_ids::ProducerIdError;
 use metadata_client::CallError;
 use metadata_core::Rejection;
 use replica_manager::partition::PartitionError;

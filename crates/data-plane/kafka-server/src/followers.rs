@@ -17,12 +17,12 @@ use std::{
     time::Duration,
 };
 
-use cluster_link::{controller_link::ControllerLink, image::SharedImage};
 use common::{
     Audience, BrokerEpoch, BrokerId, BrokerProof, BrokerPublicKey, CertificateHolder, CertificateName,
     ClusterMember, PartitionId, TopicId, VerifiedProofs,
 };
 use kafka_wire::{ErrorCode, messages::FetchRequest};
+use metadata_cache::{controller_handle::ControllerHandle, image::SharedImage};
 use metadata_core::State;
 use replica_manager::{
     partition::{Partition, Services},
@@ -55,7 +55,7 @@ pub(crate) enum MarkerOrigin {
 #[derive(Debug)]
 pub(super) struct FollowerCheck {
     image: SharedImage,
-    link: ControllerLink,
+    link: ControllerHandle,
     verified: VerifiedProofs,
     /// Each follower has one stream, which ends when its entry is replaced.
     streams: Mutex<BTreeMap<BrokerId, oneshot::Sender<()>>>,
@@ -63,7 +63,7 @@ pub(super) struct FollowerCheck {
 
 impl FollowerCheck {
     /// Creates the check for requests sent to this broker, whose id is `broker_id`.
-    pub(super) fn new(broker_id: BrokerId, image: SharedImage, link: ControllerLink) -> Self {
+    pub(super) fn new(broker_id: BrokerId, image: SharedImage, link: ControllerHandle) -> Self {
         Self {
             image,
             link,

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cluster_link::broker_config::BrokerConfig;
+use metadata_cache::broker_config::BrokerConfig;
 use runtime::{
     budget::{fit_to_memory_limit, memory_limit},
     connections::connections_within,

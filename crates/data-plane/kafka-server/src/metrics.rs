@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cluster_link::image::SharedImage;
+use metadata_cache::image::SharedImage;
 use prometheus_client::{
     metrics::{counter::Counter, family::Family, histogram::Histogram},
     registry::{Registry, Unit},

@@ -6,11 +6,12 @@ use std::sync::{
 };
 
 use auth::{Authorizer, ClientSession, QuotaLimiter};
-use cluster_link::{
-    broker_config::LiveConfig, controller_link::ControllerLink, image::SharedImage, producer_ids::ProducerIds,
-};
 use common::{BrokerId, BrokerProof, ClusterId, ListenerName, SecurityProtocol};
 use coordinator_runtime::{Groups, TransactionVerifier, Transactions};
+use metadata_cache::{
+    broker_config::LiveConfig, controller_handle::ControllerHandle, image::SharedImage,
+    producer_ids::ProducerIds,
+};
 use metadata_client::{Call, CallError, ControllerDiscovery, HttpClient, MetadataClient};
 use prometheus_client::registry::Registry;
 use record_service::ClientActivity;
@@ -59,7 +60,7 @@ pub struct KafkaSettings {
 /// The services of a broker that the API handlers call. The REST API uses the same ones.
 #[derive(Debug, Clone)]
 pub struct Services {
-    pub link: ControllerLink,
+    pub link: ControllerHandle,
     pub metadata: MetadataClient,
     pub partitions: Partitions,
     pub producer_ids: ProducerIds,

@@ -9,8 +9,8 @@ use std::{
     },
 };
 
-use cluster_link::image::SharedImage;
 use common::{TopicId, TopicName};
+use metadata_cache::image::SharedImage;
 use prometheus_client::{
     encoding::{EncodeMetric, MetricEncoder},
     metrics::{
@@ -120,9 +120,9 @@ impl EncodeMetric for TopicCounter {
 
 #[cfg(test)]
 mod tests {
-    use cluster_link::image::MetadataImage;
     use common::{ClusterId, Topic};
     use http_api::{ClusterMetadata, Delta, DeltaSet};
+    use metadata_cache::image::MetadataImage;
     use metadata_core::Event;
     use prometheus_client::{encoding::text::encode, registry::Registry};
 
@@ -137,7 +137,13 @@ mod tests {
         });
         let deltas: Vec<_> = deltas.collect();
         image
-            .apply(ClusterMetadata::Deltas(DeltaSet { from_version, version, changed_at: None, deltas }))
+            .apply(ClusterMetadata::Deltas(DeltaSet {
+                from_version,
+                version,
+                changed_at: None,
+                timeline: None,
+                deltas,
+            }))
             .unwrap();
     }
 

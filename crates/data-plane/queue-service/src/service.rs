@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use auth::QuotaLimiter;
-use cluster_link::{image::SharedImage, inherited_denials::InheritedDenials};
 use common::BrokerId;
 use coordinator_runtime::JobQueues;
+use metadata_cache::{image::SharedImage, inherited_denials::InheritedDenials};
 use record_service::RecordService;
 use replica_manager::partition::Partitions;
 use runtime::Tasks;

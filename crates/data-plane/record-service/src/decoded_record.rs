@@ -1,12 +1,12 @@
 //! Decodes the records in REST requests to bytes.
 
-use cluster_link::wall_clock::WallClock;
 use common::{PartitionId, Topic};
 use http_api::{
     ErrorCode, Problem,
     records::{JsonBytes, NewRecord},
 };
 use kafka_client::{RecordHeader, producer::partition_of_key};
+use metadata_cache::wall_clock::WallClock;
 
 use crate::RecordService;
 

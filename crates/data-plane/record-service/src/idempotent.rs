@@ -14,7 +14,6 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use bytes::Bytes;
-use cluster_link::wall_clock::WallClock;
 use common::{BrokerId, CollectTree, Fnv1a, Offset, PartitionId, Topic, pool::Owner};
 use futures_util::future::join_all;
 use http_api::{
@@ -26,6 +25,7 @@ use kafka_wire::messages::{
     ProduceRequest, ProduceResponse,
     produce::{PartitionProduceData, TopicProduceData},
 };
+use metadata_cache::wall_clock::WallClock;
 use record_batch::{BatchBuilder, Compression, ProducerId, ProducerStamp};
 use replica_manager::partition::RequestKind;
 use runtime::connections::current_client;

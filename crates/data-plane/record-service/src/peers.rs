@@ -2,11 +2,11 @@
 
 use std::{sync::Arc, time::Duration};
 
-use cluster_link::image::SharedImage;
 use common::BrokerId;
 use futures_util::future::{BoxFuture, join_all};
 use http::{HeaderMap, HeaderName, Method};
 use http_api::{ErrorCode, Problem, headers};
+use metadata_cache::image::SharedImage;
 use metadata_client::{HttpClient, HttpError, HttpRequest, HttpResponse, OpenResponse};
 use runtime::{clock, connections::current_client};
 use serde::de::DeserializeOwned;

@@ -10,7 +10,6 @@ use std::{
 };
 
 use auth::quotas::BROKER_CLIENT_IDS;
-use cluster_link::{image::SharedImage, wall_clock::WallClock};
 use common::{
     BrokerId, MetadataVersion, PartitionId, Topic,
     pool::{Charge, Owner, Pool},
@@ -20,6 +19,7 @@ use kafka_client::{
     Address, BrokerConnections, Cluster, ClusterOptions, ConnectionOptions, Leader, Producer,
     cluster::LeaderHint,
 };
+use metadata_cache::{image::SharedImage, wall_clock::WallClock};
 use metadata_client::HttpClient;
 use replica_manager::partition::Partitions;
 use runtime::{

@@ -21,8 +21,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use cluster_link::directory_stamps::DirectoryStamps;
 use common::{BrokerId, ClusterId, CollectTree, DirectoryId, DirectoryStamp};
+use metadata_cache::directory_stamps::DirectoryStamps;
 use runtime::atomic_file;
 use uuid::Uuid;
 

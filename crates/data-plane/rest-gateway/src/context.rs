@@ -3,9 +3,9 @@
 use std::{sync::Arc, time::Duration};
 
 use auth::{Authorizer, QuotaLimiter};
-use cluster_link::{controller_link::ControllerLink, image::SharedImage, startup_sync::StartupSync};
 use common::{BrokerId, ClusterId, DirectoryId, IncarnationId};
 use coordinator_runtime::{AuditLog, Groups, Transactions};
+use metadata_cache::{controller_handle::ControllerHandle, image::SharedImage, startup_sync::StartupSync};
 use queue_service::QueueService;
 use record_service::{ClientActivity, RecordService};
 use replica_manager::{directories::DirectoryMonitor, partition::Partitions};
@@ -34,7 +34,7 @@ pub struct Context {
     pub cluster_id: ClusterId,
     /// The controller considers this broker dead if it sends no heartbeat for this long.
     pub session_timeout: Duration,
-    pub link: ControllerLink,
+    pub link: ControllerHandle,
     pub image: SharedImage,
     pub startup_sync: StartupSync,
     pub directories: DirectoryMonitor,

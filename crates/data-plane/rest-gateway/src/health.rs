@@ -13,7 +13,6 @@ use axum::{
     http::{StatusCode, header},
     response::{IntoResponse, Response},
 };
-use cluster_link::{startup_sync::SyncProgress, state_machine::LinkStatus, wall_clock::ClockState};
 use common::{
     BrokerStatus, PartitionId, text,
     topic_name::{
@@ -23,6 +22,7 @@ use common::{
 };
 use coordinator_runtime::{Groups, JobQueues, MemoryUsage, ShareGroupStates, Transactions};
 use http_api::{Check, Readiness};
+use metadata_cache::{controller_handle::LinkStatus, startup_sync::SyncProgress, wall_clock::ClockState};
 use replica_manager::{
     directories::{DirectoryStatus, LogDir},
     disk_health::{check_disks, total_space},

@@ -22,9 +22,9 @@ use axum::{
     response::Response,
 };
 use bytes::Bytes;
-use cluster_link::controller_link::ControllerLink;
 use http_api::{ErrorCode, Problem, headers, kv::WAIT_MS_MAX, paths};
 use http_server::{BodyReader, ProblemResponse};
+use metadata_cache::controller_handle::ControllerHandle;
 use metadata_client::{HttpClient, HttpError, HttpRequest, OpenResponse, RetryPolicy};
 use record_service::breaker::CircuitBreakers;
 use runtime::connections::current_client;
@@ -58,7 +58,7 @@ const FORWARDED_HEADERS: [HeaderName; 2] =
 #[derive(Debug)]
 pub struct KvGateway {
     http: HttpClient,
-    link: ControllerLink,
+    link: ControllerHandle,
     nodes: Vec<String>,
     /// The node for the next read, as an index into `nodes`.
     next: AtomicUsize,
@@ -76,7 +76,7 @@ struct WaitTime {
 impl KvGateway {
     /// Creates a gateway, which opens no connections yet. `nodes` are the base URLs of all metadata
     /// nodes.
-    pub fn new(nodes: &[String], http: &HttpClient, link: &ControllerLink) -> Self {
+    pub fn new(nodes: &[String], http: &HttpClient, link: &ControllerHandle) -> Self {
         Self {
             http: http.clone(),
             link: link.clone(),
@@ -262,8 +262,7 @@ fn text_header(text: &str) -> Result<HeaderValue, Problem> {
 #[cfg(test)]
 mod tests {
     use axum::Router;
-    use cluster_link::{metrics::LinkMetrics, state_machine::LinkConfig};
-    use common::{BrokerId, BrokerKey};
+    use common::BrokerKey;
     use http_server::{HttpLimits, KnownHosts};
     use metadata_client::HttpOptions;
     use runtime::Tasks;
@@ -281,15 +280,7 @@ mod tests {
 
     /// Creates a gateway that does not know the controller.
     fn gateway(nodes: &[String]) -> KvGateway {
-        let config = LinkConfig {
-            broker_id: BrokerId(101),
-            heartbeat_interval: Duration::from_secs(1),
-            session_timeout: Duration::from_secs(10),
-            request_timeout: Duration::from_secs(1),
-            metadata_refresh: Duration::from_secs(60),
-            shutdown_timeout: Duration::from_secs(10),
-        };
-        let link = ControllerLink::new(config, 1, BrokerKey::new([1; 32]), LinkMetrics::default());
+        let link = ControllerHandle::new(BrokerKey::new([1; 32]));
         KvGateway::new(nodes, &HttpClient::new(HttpOptions::default()), &link)
     }
 

@@ -2,7 +2,7 @@
 //!
 //! | request | file |
 //! |---|---|
-//! | `POST /api/v1/storage/metadata` | `push` |
+//! | `POST /api/v1/storage/metadata` | `controller_changed` in the crate `broker` |
 //! | `GET /api/v1/storage/status`, `GET /api/v1/storage/settings` | `status` |
 //! | `GET /api/v1/storage/logs`, `GET /api/v1/storage/snapshot` | `recovery` |
 //! | `GET /api/v1/storage/holds` | `holds` |
@@ -36,7 +36,6 @@ mod kv;
 mod logs;
 mod marker_hold;
 mod metrics;
-mod push;
 mod quotas;
 mod records;
 mod recovery;

@@ -9,9 +9,9 @@ use axum::{
     http::header,
     response::{IntoResponse as _, Response},
 };
-use cluster_link::{image_file::StoredImage, refusal_file};
 use http_api::{ErrorCode, Problem, paths, storage::StoredLogList};
 use http_server::ProblemResponse;
+use metadata_cache::{image_file::StoredImage, refusal_file};
 use replica_manager::directories::{StoredLogs, stored_logs};
 use runtime::blocking;
 
@@ -54,6 +54,7 @@ pub(super) async fn logs(
         quorum_id: context.link.quorum_id(),
         metadata_version: position.version,
         metadata_changed_at: position.time_ms,
+        metadata_timeline: position.timeline,
         known_version: link.known_version,
         controller_term: link.term,
         controller_id: link.controller.as_ref().map(|controller| controller.id),

@@ -12,14 +12,14 @@ use axum::{
 };
 use http_api::{ErrorCode, Problem, ProcessRole, headers, paths, unknown_path_hint};
 use http_server::{
-    JsonBytesMax, LongReads, ProblemResponse, RouteTable, authorize, has_large_body, is_long_read,
+    JsonBytesMax, LongReads, ProblemResponse, Resource, RouteTable, authorize, has_large_body, is_long_read,
     limit_reads, method_not_allowed, only_if, path_not_found, reserve_json_bodies, resource,
 };
 use utoipa::OpenApi;
 
 use super::{
     audit, compaction_pause, connections, context::Context, groups, health, holds, jobs, kv, logs,
-    marker_hold, push, quotas, records, recovery, schemas, status, would_refuse,
+    marker_hold, quotas, records, recovery, schemas, status, would_refuse,
 };
 
 /// Default maximum size of a JSON body in bytes. Notifications from the controller are a few
@@ -48,13 +48,14 @@ const KV_ROUTES: [&str; 8] = [
 ))]
 struct Description;
 
-/// Creates the router with all routes. `livez` contains the route from `http_server`.
+/// Creates the router with all routes. `push` receives the notifications of the controller, and
+/// `livez` contains the route from `http_server`.
 ///
 /// Inline, so that the cold caller compiles the handlers that are listed here.
 #[inline]
-pub fn router(context: Arc<Context>, livez: Router) -> Router {
+pub fn router(context: Arc<Context>, push: Resource<Arc<Context>>, livez: Router) -> Router {
     let routes = RouteTable::new(Description::openapi).with(jobs::cold_routes()).with(vec![
-        resource!(push::push),
+        push,
         resource!(audit::append),
         resource!(status::status),
         resource!(status::startup_settings),

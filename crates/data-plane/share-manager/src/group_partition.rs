@@ -10,10 +10,10 @@ use std::{
     time::Duration,
 };
 
-use cluster_link::{broker_config::LiveConfig, image::SharedImage};
 use common::{BackOff, LeaderEpoch, Offset, pool::Charge};
 use coordinator_runtime::ShareStateClient;
 use kafka_wire::ErrorCode;
+use metadata_cache::{broker_config::LiveConfig, image::SharedImage};
 use replica::Isolation;
 use replica_manager::partition::{OffsetLookup, OffsetSpec, Partition, PartitionEvent, Partitions};
 use runtime::{RunningClock, lock::abort_if_poisoned};

@@ -5,8 +5,8 @@ use std::sync::{
     atomic::{AtomicU64, Ordering},
 };
 
-use cluster_link::{broker_config::LiveConfig, image::SharedImage};
 use coordinator_runtime::{Groups, ShareGroupStates, ShareStateClient};
+use metadata_cache::{broker_config::LiveConfig, image::SharedImage};
 use replica_manager::partition::{Partition, Partitions};
 use runtime::{
     TaskKind, Tasks,

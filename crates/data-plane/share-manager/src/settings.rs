@@ -1,6 +1,6 @@
 //! The settings of a share group: its own values, or those of this broker.
 
-use cluster_link::{broker_config::LiveConfig, image::SharedImage};
+use metadata_cache::{broker_config::LiveConfig, image::SharedImage};
 use replica::Isolation;
 use settings::{Configs, OffsetReset, SettingKey, broker_config, group_config};
 use share::ShareConfig;

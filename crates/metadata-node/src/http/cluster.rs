@@ -85,9 +85,15 @@ pub(super) async fn get(
         };
         // Use the last delta's version, because the state may have advanced in the meantime.
         let version = deltas.last().map_or(from_version, |delta| delta.version);
-        let changed_at = api.consensus.read_changes(|changes| changes.time_of(version));
+        let position = api.consensus.read_changes(|lineage, recent| lineage.position_of(version, recent));
         let is_large = deltas.len() > DELTAS_INLINE_MAX;
-        let answer = Json(DeltaSet { from_version, version, changed_at, deltas });
+        let answer = Json(DeltaSet {
+            from_version,
+            version,
+            changed_at: position.time_ms,
+            timeline: position.timeline,
+            deltas,
+        });
         let respond = move || ([(header::ETAG, etag(version))], answer).into_response();
         return Ok(if is_large { runtime::blocking::run(respond).await } else { respond() });
     }

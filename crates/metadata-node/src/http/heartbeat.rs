@@ -23,8 +23,8 @@ const UNFENCE_WAIT: Duration = Duration::from_secs(1);
 /// Send the heartbeat of a broker
 ///
 /// An empty body counts as a heartbeat for the current broker epoch. A broker that registered with
-/// a key must sign its heartbeats. Heartbeats without a valid signature receive a response, but do
-/// not extend the session.
+/// a key must sign its heartbeats. Heartbeats without a valid signature are ignored, and their
+/// response has `success: false`.
 #[utoipa::path(
     post, operation_id = "heartbeat", path = paths::HEARTBEAT, tag = "brokers",
     params(WriteQuery, ("brokerId" = BrokerId, Path)),
@@ -97,7 +97,7 @@ pub(super) async fn post(
         BrokerStatus::Online | BrokerStatus::Offline | BrokerStatus::Draining => {}
     }
     Ok(Json(HeartbeatResponse {
-        success: true,
+        success: is_from_broker,
         metadata_version,
         controller_id: api.node_id,
         controller_term: term,

@@ -8,7 +8,7 @@ use common::{ClusterId, CollectTree, MetadataVersion, NodeId, QuorumId};
 use http_api::{
     AccessImage, BrokerInfo, ControllerInfo, RaftMember, broker_configs::AllBrokerConfigs, topics::TopicRef,
 };
-use metadata_core::{DeletedTopic, State};
+use metadata_core::{DeletedTopic, MetadataPosition, State};
 use serde::{Serialize, Serializer, ser::SerializeSeq};
 use settings::Configs;
 
@@ -33,6 +33,8 @@ struct ImageRef<'a> {
     version: MetadataVersion,
     #[serde(skip_serializing_if = "Option::is_none")]
     changed_at: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    timeline: Option<u64>,
     full: bool,
     controller_leader_id: Option<NodeId>,
     controller_info: Option<ControllerInfo>,
@@ -83,13 +85,13 @@ pub(super) async fn current(api: &Arc<Api>, is_broker: bool) -> ApiResult<(Bytes
         return Ok((image.json.clone(), key.version));
     }
     let members = key.members.clone();
-    let changed_at = api.consensus.read_changes(|changes| changes.time_of(key.version));
+    let position = api.consensus.read_changes(|lineage, recent| lineage.position_of(key.version, recent));
     // The next image is usually about as large as the last one.
     let size_hint = newest.as_ref().map_or(0, |image| image.json.len());
     let json = serialize(state, move |state| {
         let access = AccessImage::from(state.access());
         let access = if with_secrets { access } else { access.without_secrets() };
-        image_json(state, changed_at, access, controller, members, size_hint)
+        image_json(state, position, access, controller, members, size_hint)
     })
     .await;
     let version = key.version;
@@ -100,7 +102,14 @@ pub(super) async fn current(api: &Arc<Api>, is_broker: bool) -> ApiResult<(Bytes
 /// Returns the image of a past state. It omits the controller and the quorum members.
 pub(super) async fn past(state: State) -> Bytes {
     let write = |state: &State| {
-        image_json(state, None, AccessImage::from(state.access()).without_secrets(), None, Vec::new(), 0)
+        image_json(
+            state,
+            MetadataPosition::default(),
+            AccessImage::from(state.access()).without_secrets(),
+            None,
+            Vec::new(),
+            0,
+        )
     };
     serialize(state, write).await
 }
@@ -128,7 +137,7 @@ fn to_json(value: &impl Serialize, size_hint: usize) -> Bytes {
 
 fn image_json(
     state: &State,
-    changed_at: Option<u64>,
+    position: MetadataPosition,
     access: AccessImage,
     controller: Option<ControllerInfo>,
     members: Vec<RaftMember>,
@@ -138,7 +147,8 @@ fn image_json(
         cluster_id: state.cluster_id(),
         quorum_id: state.quorum_id(),
         version: state.version(),
-        changed_at,
+        changed_at: position.time_ms,
+        timeline: position.timeline,
         full: true,
         controller_leader_id: controller.as_ref().map(|info| info.controller_id),
         controller_info: controller,

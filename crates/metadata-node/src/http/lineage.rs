@@ -8,11 +8,12 @@ use std::sync::Arc;
 
 use axum::{
     extract::{Request, State},
+    http::Method,
     middleware::Next,
     response::{IntoResponse as _, Response},
 };
 use http_api::{ErrorCode, headers};
-use metadata_core::MetadataPosition;
+use metadata_core::PositionClaim;
 
 use super::{
     api::Api,
@@ -28,10 +29,25 @@ pub(super) async fn check(State(api): State<Arc<Api>>, request: Request, next: N
     {
         return Ok(([(headers::QUORUM_ID, quorum_id.into_owned())], refusal).into_response());
     }
-    if let Some(position) = position
-        && let Some(refusal) = check_position(&api, &position).await?
-    {
-        return Ok(([(headers::METADATA_POSITION, position.into_owned())], refusal).into_response());
+    let Some(position) = position else { return Ok(next.run(request).await) };
+    let claim: PositionClaim = position.parse().map_err(|_| {
+        let detail = "the header X-Metadata-Position must have the form VERSION[@TIME][/TIMELINE][;refused]";
+        ProblemResponse::from_code(ErrorCode::InvalidRequest, detail)
+    })?;
+    let is_behind = || api.consensus.read(metadata_core::State::version) < claim.position.version;
+    if is_behind() {
+        if !api.consensus.leader().is_self {
+            // A follower can lag. It changes nothing, and the broker ignores its older metadata.
+            // But it may reach the broker's version while it serves a pull.
+            let is_read = request.method() == Method::GET;
+            let response = next.run(request).await;
+            let refusal = if is_read && !is_behind() { check_position(&api, claim) } else { None };
+            return Ok(refusal.unwrap_or(response));
+        }
+        api.consensus.linearizable().await?;
+    }
+    if let Some(refusal) = check_position(&api, claim) {
+        return Ok(refusal);
     }
     Ok(next.run(request).await)
 }
@@ -58,25 +74,15 @@ fn check_quorum(api: &Api, meant_for: &str) -> ApiResult<()> {
 }
 
 /// Returns a refusal if the quorum has lost this change.
-async fn check_position(api: &Api, position: &str) -> ApiResult<Option<ProblemResponse>> {
-    let position: MetadataPosition = position.parse().map_err(|_| {
-        let detail = "the header X-Metadata-Position must have the form VERSION or VERSION@TIME";
-        ProblemResponse::from_code(ErrorCode::InvalidRequest, detail)
-    })?;
-    if position.version > api.consensus.read(metadata_core::State::version) {
-        // A follower can lag. It changes nothing, and the broker ignores its older metadata.
-        if !api.consensus.leader().is_self {
-            return Ok(None);
-        }
-        api.consensus.linearizable().await?;
-    }
-    if !api.consensus.read_changes(|changes| changes.lacks(position)) {
-        return Ok(None);
+fn check_position(api: &Api, claim: PositionClaim) -> Option<Response> {
+    if !api.consensus.read_changes(|lineage, recent| lineage.lacks(claim, recent)) {
+        return None;
     }
     let detail = format!(
         "the broker has applied metadata version {}, but this quorum has lost that change, so its databases \
          are older copies; start the metadata nodes with their newest databases, or use `dmq metadata recover`",
-        position.version
+        claim.position.version
     );
-    Ok(Some(ProblemResponse::from_code(ErrorCode::NotReady, detail)))
+    let refusal = ProblemResponse::from_code(ErrorCode::NotReady, detail);
+    Some(([(headers::METADATA_POSITION, claim.position.to_string())], refusal).into_response())
 }

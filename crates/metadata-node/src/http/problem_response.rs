@@ -142,11 +142,12 @@ impl ProblemResponse {
 
 impl IntoResponse for ProblemResponse {
     fn into_response(self) -> Response {
-        let Parts { problem, headers, location } = *self.0;
+        let Parts { mut problem, headers, location } = *self.0;
         let status = match &location {
             Some(_) => StatusCode::TEMPORARY_REDIRECT,
             None => StatusCode::from_u16(problem.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR),
         };
+        problem.status = status.as_u16();
         if status == StatusCode::INTERNAL_SERVER_ERROR {
             tracing::error!(event = "http.internal_error", problem = %problem, "request failed");
         }

@@ -15,7 +15,7 @@ use http_api::{
     raft::{MemberContact, RaftEvent, RaftTerm},
 };
 use metadata_core::{
-    ChangeLog, Event, State,
+    ChangeLog, Event, Lineage, State,
     kv::{KeyHistory, KeyValueStore},
 };
 use openraft::async_runtime::watch::WatchReceiver as _;
@@ -141,8 +141,8 @@ impl Consensus {
         self.inner.applied.read_changes(|changes| changes.since(version))
     }
 
-    /// Reads the recent changes under a short read lock.
-    pub(crate) fn read_changes<R>(&self, f: impl FnOnce(&ChangeLog) -> R) -> R {
+    /// Reads the timelines and the recent changes under a short read lock.
+    pub(crate) fn read_changes<R>(&self, f: impl FnOnce(&Lineage, &ChangeLog) -> R) -> R {
         self.inner.applied.read_changes(f)
     }
 

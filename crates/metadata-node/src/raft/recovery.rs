@@ -13,7 +13,7 @@ use std::{
 };
 
 use common::{ClusterId, CollectTree, NodeId, Revision};
-use metadata_core::{ChangeLog, State, kv::KeyValueStore};
+use metadata_core::{ChangeLog, Lineage, State, kv::KeyValueStore};
 
 use super::{
     machine::{AppliedState, install_state, replay},
@@ -39,6 +39,7 @@ pub struct StoredMetadata {
     pub state: State,
     /// The recent changes of the metadata.
     pub changes: ChangeLog,
+    pub lineage: Lineage,
     pub keys: KeyValueStore,
     /// The highest term.
     pub term: u64,
@@ -79,11 +80,12 @@ pub(crate) async fn read(
     };
     // The writer ends when the store is closed or dropped.
     let (written, applied) = tokio::join!(writer.run(), read);
-    let (AppliedState { state, kv, used_ids, .. }, changes) = applied?;
+    let (AppliedState { state, lineage, kv, used_ids, .. }, changes) = applied?;
     written?;
     Ok(StoredMetadata {
         state,
         changes,
+        lineage,
         keys: kv,
         term: opened.highest_term(),
         last_node: used_ids.iter().map(|id| id.node()).max(),
@@ -138,6 +140,7 @@ async fn write(
     let membership = Membership::new(voters, BTreeMap::from([(opened.raft_id, member)]))
         .map_err(|error| std::io::Error::other(error.to_string()))?;
     let applied = AppliedState {
+        lineage: Lineage::unknown_until(state.version()),
         state,
         kv: keys,
         last_applied: Some(last),

@@ -23,11 +23,11 @@ pub const ROOT: &str = "root";
 const CRATES: [&str; 16] = [
     "auth",
     "broker",
-    "cluster_link",
     "console",
     "coordinator_runtime",
     "http_server",
     "kafka_server",
+    "metadata_cache",
     "metadata_node",
     "mirror",
     "queue_service",

@@ -28,6 +28,9 @@ pub struct ClusterImage {
     /// Time of the change with this version, in Unix milliseconds. Absent if it has expired.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub changed_at: Option<u64>,
+    /// Identifies the controller term of that change, even if a restored quorum repeats the term.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub timeline: Option<u64>,
     /// Always `true`: this is a full image. The response to `?since=` is a full image if the
     /// changes have expired.
     pub full: bool,
@@ -119,6 +122,9 @@ pub struct DeltaSet {
     /// Time of the change with this version, in Unix milliseconds. Absent if it has expired.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub changed_at: Option<u64>,
+    /// Identifies the controller term of that change, even if a restored quorum repeats the term.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub timeline: Option<u64>,
     /// The changes in order. Empty if nothing has changed.
     pub deltas: Vec<Delta>,
 }

@@ -13,8 +13,8 @@ pub const CLUSTER_ID: &str = "x-cluster-id";
 /// The quorum to which a broker's data belongs. A metadata node that does not have this id rejects
 /// the request with `NOT_READY`.
 pub const QUORUM_ID: &str = "x-quorum-id";
-/// The newest change that a broker has applied: a [`metadata_core::MetadataPosition`] as text. A
-/// quorum that has lost this change rejects the request with `NOT_READY`, and returns the header.
+/// The newest change that a broker has applied: a [`metadata_core::PositionClaim`] as text. A
+/// quorum that has lost this change rejects the request with `NOT_READY`, and returns the position.
 pub const METADATA_POSITION: &str = "x-metadata-position";
 /// Id of the broker that forwarded a request to the partition leader. A request is forwarded only
 /// once.

@@ -44,7 +44,7 @@ pub struct HeldPartition {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct HeartbeatResponse {
-    /// Always `true`. A rejected heartbeat returns a problem.
+    /// `false` if the heartbeat was ignored, because it lacks the signature of the broker.
     pub success: bool,
     /// The newest metadata version. Brokers with an older version pull the changes.
     pub metadata_version: MetadataVersion,

@@ -42,11 +42,11 @@ pub struct MetadataPush {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PushAck {
-    /// Always `true`: the broker accepted the notification.
+    /// `false` if the controllers did not confirm the new term or version in time.
     pub success: bool,
     /// Id of the broker.
     pub broker_id: BrokerId,
-    /// Whether the broker will contact the controller in response to this notification.
+    /// Whether the term or version was new and is confirmed. `false` if the broker ignored it.
     pub applied: bool,
 }
 
@@ -166,6 +166,8 @@ pub struct StoredLogList {
     pub metadata_version: MetadataVersion,
     /// Time of the change with this version, in Unix milliseconds. `null` if it is unknown.
     pub metadata_changed_at: Option<u64>,
+    /// Timeline of that change. `null` if it is unknown.
+    pub metadata_timeline: Option<u64>,
     /// Highest metadata version that a controller has reported since the broker started.
     pub known_version: MetadataVersion,
     /// Highest controller term seen since the broker started.

@@ -8,10 +8,10 @@ use std::{
 };
 
 use broker::{Broker, Settings};
-use cluster_link::state_machine::LinkStatus;
 use commit_log::disk::RealDisk;
 use common::{BrokerId, ClusterId};
 use http_api::{Readiness, StorageStatus, paths};
+use metadata_cache::controller_handle::LinkStatus;
 use metadata_client::{HttpClient, HttpOptions, HttpRequest, HttpResponse};
 use runtime::{ShutdownReason, StartError, Tasks};
 use settings::services_json::ListenerEntry;
@@ -69,7 +69,7 @@ impl BrokerFixture {
             delete_delay: Duration::from_millis(100),
             min_free_bytes: 0,
             brokers: 1,
-            config: cluster_link::broker_config::BrokerConfig::default(),
+            config: metadata_cache::broker_config::BrokerConfig::default(),
             file_shares: runtime::open_files::FileShares::of(10_000),
             security: settings::services_json::SecurityConfig::default(),
             is_dev_cluster: false,

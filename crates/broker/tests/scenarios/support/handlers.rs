@@ -224,7 +224,13 @@ async fn cluster(State((_, quorum)): NodeState, Query(query): Query<ClusterQuery
         && let Some(events) = state.deltas.since(from_version)
     {
         let deltas = events.into_iter().map(|(version, event)| Delta { version, event }).collect();
-        return Json(ClusterMetadata::Deltas(DeltaSet { from_version, version, changed_at: None, deltas }));
+        return Json(ClusterMetadata::Deltas(DeltaSet {
+            from_version,
+            version,
+            changed_at: None,
+            timeline: None,
+            deltas,
+        }));
     }
     state.full_responses += 1;
     let metadata = &state.metadata;
@@ -232,6 +238,7 @@ async fn cluster(State((_, quorum)): NodeState, Query(query): Query<ClusterQuery
         cluster_id: metadata.cluster_id().clone(),
         quorum_id: None,
         changed_at: None,
+        timeline: None,
         version,
         full: true,
         controller_leader_id: None,

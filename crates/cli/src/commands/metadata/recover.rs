@@ -18,7 +18,9 @@ use futures_util::future::join_all;
 use http_api::storage::StoredLogList;
 use itertools::Itertools as _;
 use metadata_client::{HttpClient, api};
-use metadata_core::{BrokerLogs, MetadataPosition, Record, RecoveredMetadata, State, kv::KeyValueStore};
+use metadata_core::{
+    BrokerLogs, MetadataPosition, PositionClaim, Record, RecoveredMetadata, State, kv::KeyValueStore,
+};
 use settings::broker_config::LOG_CLEANUP_PAUSED;
 
 use crate::{
@@ -216,8 +218,11 @@ impl RecoverArgs {
             survivors.term = survivors.term.max(stored.term);
             survivors.last_node = survivors.last_node.max(stored.last_node).max(Some(*id));
             survivors.ask_others(&http, &stored.state).await;
-            let is_outdated =
-                survivors.broker_copies.iter().any(|(position, _)| stored.changes.lacks(*position));
+            let is_outdated = survivors.positions.iter().any(|(broker, position)| {
+                let claim =
+                    PositionClaim { position: *position, was_refused: survivors.refused.contains(broker) };
+                stored.lineage.lacks(claim, &stored.changes)
+            });
             survivors.add_keys(
                 KeysOrigin { node: *id, version: stored.state.version(), is_outdated },
                 stored.keys,
@@ -400,7 +405,11 @@ impl Survivors {
             self.brokers.insert(broker_id, BrokerLogs { broker_id, host, port, directory_id, logs });
         }
         if metadata_version > MetadataVersion(0) {
-            let position = MetadataPosition { version: metadata_version, time_ms: found.metadata_changed_at };
+            let position = MetadataPosition {
+                version: metadata_version,
+                time_ms: found.metadata_changed_at,
+                timeline: found.metadata_timeline,
+            };
             self.positions.insert(broker_id, position);
             self.refused.extend(found.refused.then_some(broker_id));
             self.broker_copies.push((position, url));

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use cluster_link::image::SharedImage;
 use common::topic_name::AUDIT_TOPIC;
+use metadata_cache::image::SharedImage;
 
 use crate::{
     topic::CoordinatorTopicError,

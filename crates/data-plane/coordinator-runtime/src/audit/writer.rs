@@ -2,12 +2,12 @@
 
 use std::{convert::Infallible, pin::pin, sync::Arc, time::Duration};
 
-use cluster_link::{controller_link::ControllerLink, image::SharedImage};
 use common::{
     BackOff, BrokerId, ClusterMember, LeaderEpoch, MetadataVersion, Offset, PartitionId,
     topic_name::AUDIT_TOPIC,
 };
 use http_api::{HistoryEntry, audit::AuditEntry};
+use metadata_cache::{controller_handle::ControllerHandle, image::SharedImage};
 use metadata_client::MetadataClient;
 use record_batch::{BatchBuilder, BuildError};
 use replica_manager::partition::{Partition, PartitionError, Partitions};
@@ -82,7 +82,7 @@ impl AuditWriter {
         configured_brokers: usize,
         nodes: Vec<String>,
         image: SharedImage,
-        link: ControllerLink,
+        link: ControllerHandle,
         metadata: MetadataClient,
         partitions: Partitions,
     ) -> (AuditLog, Self) {

@@ -8,7 +8,7 @@ use coordinator::{GroupConfig, GroupId, StreamsConfig, StreamsGroupConfig};
 use runtime::clock;
 use settings::{Configs, SettingKey, broker_config, group_config};
 
-use cluster_link::{broker_config::LiveConfig, image::SharedImage};
+use metadata_cache::{broker_config::LiveConfig, image::SharedImage};
 
 use crate::{memory, topic::record_bytes_max};
 

@@ -2,7 +2,6 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use cluster_link::{broker_config::LiveConfig, changes::Changes, image::SharedImage};
 use commit_log::{RejectedBatch, TransactionGuard, TransactionMarker, TransactionVersion};
 use common::{PartitionId, pool::Requester};
 use coordinator::{
@@ -13,6 +12,7 @@ use coordinator::{
     },
 };
 use futures_util::future::join_all;
+use metadata_cache::{broker_config::LiveConfig, changes::Changes, image::SharedImage};
 use record_batch::{ProducerId, ProducerStamp};
 use replica_manager::partition::{PartitionError, Partitions};
 use runtime::{

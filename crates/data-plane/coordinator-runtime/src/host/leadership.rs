@@ -3,11 +3,11 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use cluster_link::{
+use common::{CollectTree, LeaderEpoch, MetadataVersion, PartitionId};
+use metadata_cache::{
     changes::{ChangeFeed, Changes},
     image::SharedImage,
 };
-use common::{CollectTree, LeaderEpoch, MetadataVersion, PartitionId};
 use metadata_core::State;
 use replica_manager::partition::{Partition, Partitions};
 use runtime::{StopSignal, TaskKind, lock::abort_if_poisoned};

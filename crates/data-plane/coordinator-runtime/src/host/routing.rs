@@ -223,14 +223,11 @@ impl<M: StateMachine> Host<M> {
 mod tests {
     use std::{collections::BTreeMap, time::Duration};
 
-    use cluster_link::{
-        controller_link::ControllerLink, image::MetadataImage, metrics::LinkMetrics,
-        state_machine::LinkConfig,
-    };
     use commit_log::disk::sim::SimDisk;
     use common::{BrokerKey, ClusterId, pool::Requester, topic_name::CONSUMER_OFFSETS_TOPIC};
     use coordinator::{CoordinatorConfig, api::ListGroups};
     use futures_util::FutureExt as _;
+    use metadata_cache::{controller_handle::ControllerHandle, image::MetadataImage};
     use metadata_client::{HttpClient, MetadataClient, MetadataClientOptions};
     use replica_manager::partition::testing::{ME, partition};
     use runtime::Tasks;
@@ -245,16 +242,7 @@ mod tests {
     };
 
     fn topic() -> CoordinatorTopic {
-        let second = Duration::from_secs(1);
-        let config = LinkConfig {
-            broker_id: ME,
-            heartbeat_interval: second,
-            session_timeout: second,
-            request_timeout: second,
-            metadata_refresh: second,
-            shutdown_timeout: second,
-        };
-        let link = ControllerLink::new(config, 1, BrokerKey::new([1; 32]), LinkMetrics::default());
+        let link = ControllerHandle::new(BrokerKey::new([1; 32]));
         let nodes = ["http://localhost:9091".to_owned()];
         let metadata = MetadataClient::new(HttpClient::default(), nodes, MetadataClientOptions::default());
         let options = TopicOptions {

@@ -4,9 +4,9 @@ use std::{collections::BTreeMap, future::Future, sync::Arc};
 
 use access::WorkOwner;
 use bytes::Bytes;
-use cluster_link::{broker_config::LiveConfig, image::SharedImage};
 use common::{PartitionId, pool::Pool};
 use coordinator::jobs::{BeginUpload, Call, JobBody, OwnerRules, StoredBody};
+use metadata_cache::{broker_config::LiveConfig, image::SharedImage};
 use replica_manager::partition::Partitions;
 use runtime::{Tasks, blocking, budget::PoolCollector, connections::current_client};
 use uuid::Uuid;

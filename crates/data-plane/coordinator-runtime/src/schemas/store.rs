@@ -6,11 +6,11 @@ use std::{
     sync::{Arc, Mutex},
 };
 
-use cluster_link::image::SharedImage;
 use common::{PartitionId, topic_name::SCHEMA_REGISTRY_TOPIC};
 use coordinator::schemas::{Decided, Registry, RegistryUsage};
 use futures_util::future::BoxFuture;
 use http_api::schemas::RegistryError;
+use metadata_cache::image::SharedImage;
 use replica_manager::partition::Partitions;
 use runtime::{Tasks, connections::current_client, lock::abort_if_poisoned};
 

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use cluster_link::image::SharedImage;
 use common::{
     BrokerId, LeaderEpoch, Offset,
     pool::{Class, Owner, Requester},
@@ -17,6 +16,7 @@ use kafka_wire::{
         read_share_group_state_summary as summary, write_share_group_state as write,
     },
 };
+use metadata_cache::image::SharedImage;
 use share::{
     DeliveryState, InitializeState, ReadState, ShareState, StateBatch, StateError, StateKey, StateSummary,
     WriteState, count_finished,

@@ -2,13 +2,13 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use cluster_link::{broker_config::LiveConfig, changes::Changes, image::SharedImage};
 use common::{
     CollectTree, Offset, PartitionId,
     pool::{Pool, Requester},
 };
 use coordinator::Topics;
 use futures_util::future::join_all;
+use metadata_cache::{broker_config::LiveConfig, changes::Changes, image::SharedImage};
 use replica_manager::partition::Partitions;
 use runtime::{Tasks, budget::PoolCollector, connections::current_client};
 use share::{InitializeState, ReadState, ShareState, StateError, StateKey, StateSummary, WriteState};

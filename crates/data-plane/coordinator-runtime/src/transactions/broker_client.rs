@@ -1,9 +1,9 @@
 //! Requests of transactions to other brokers.
 
-use cluster_link::image::SharedImage;
 use common::BrokerId;
 use kafka_client::{BrokerConnections, ConnectionOptions};
 use kafka_wire::Request;
+use metadata_cache::image::SharedImage;
 
 #[derive(Clone)]
 pub(super) struct BrokerClient {

@@ -4,9 +4,6 @@
 use std::{collections::BTreeMap, future::pending, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use cluster_link::{
-    changes::ChangeFeed, controller_link::ControllerLink, image::SharedImage, producer_ids::ProducerIds,
-};
 use common::{BrokerId, PartitionId, TopicId};
 use coordinator::{
     ProducerId,
@@ -20,6 +17,9 @@ use kafka_wire::{
         WriteTxnMarkersRequest, WriteTxnMarkersResponse,
         write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic},
     },
+};
+use metadata_cache::{
+    changes::ChangeFeed, controller_handle::ControllerHandle, image::SharedImage, producer_ids::ProducerIds,
 };
 use metadata_core::State;
 use runtime::{TaskKind, Tasks};
@@ -42,7 +42,7 @@ pub struct MarkerSender {
     transactions: Transactions,
     image: SharedImage,
     producer_ids: ProducerIds,
-    link: ControllerLink,
+    link: ControllerHandle,
     /// For each broker, the proof that authenticates this broker's requests to it.
     proofs: BTreeMap<BrokerId, Bytes>,
     client: BrokerClient,
@@ -75,7 +75,7 @@ impl MarkerSender {
         transactions: Transactions,
         image: SharedImage,
         producer_ids: ProducerIds,
-        link: ControllerLink,
+        link: ControllerHandle,
         options: ConnectionOptions,
     ) {
         let changes = image.subscribe();

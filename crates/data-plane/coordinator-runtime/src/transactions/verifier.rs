@@ -7,7 +7,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cluster_link::image::SharedImage;
 use common::{BrokerId, PartitionId, TopicId};
 use coordinator::transactions::ProducerIdentity;
 use futures_util::{FutureExt as _, StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
@@ -19,6 +18,7 @@ use kafka_wire::{
         add_partitions_to_txn::{AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction},
     },
 };
+use metadata_cache::image::SharedImage;
 use runtime::{TaskKind, Tasks};
 use tokio::sync::{mpsc, oneshot};
 

@@ -13,7 +13,6 @@
 use std::sync::Arc;
 
 use auth::authorizer::COMMON_NAME;
-use cluster_link::broker_config::ConfigSource;
 use common::{Broker, ListenerName};
 use kafka_wire::{
     ErrorCode,
@@ -25,6 +24,7 @@ use kafka_wire::{
         },
     },
 };
+use metadata_cache::broker_config::ConfigSource;
 use settings::{
     Setting,
     broker_config::{self, UpdateMode},

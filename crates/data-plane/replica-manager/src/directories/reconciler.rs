@@ -9,17 +9,17 @@ use std::{
     time::Duration,
 };
 
-use cluster_link::{
-    changes::{ChangeFeed, Changes},
-    controller_link::ControllerLink,
-    image::SharedImage,
-};
 use commit_log::LogFiles;
 use common::{
     BackOff, BrokerId, CollectTree, DirectoryId, DirectoryStamp, IncarnationId, PartitionId, Topic, TopicId,
     TopicName,
 };
 use http_api::isr::AlterIsrRequest;
+use metadata_cache::{
+    changes::{ChangeFeed, Changes},
+    controller_handle::ControllerHandle,
+    image::SharedImage,
+};
 use metadata_client::{CallError, MetadataClient, api};
 use metadata_core::{DeletedTopic, State, command::IsrChange};
 use replica::PartitionMetadata;
@@ -119,7 +119,7 @@ pub struct DirectoryReconciler {
     partitions: Partitions,
     /// The data directories that this broker has used.
     known: KnownDirs,
-    link: ControllerLink,
+    link: ControllerHandle,
     /// The directory stamp of `known` that the controllers have stored.
     registered_stamp: Option<DirectoryStamp>,
     /// Replicas on data directories that are missing or have failed. They are not replaced while
@@ -160,7 +160,7 @@ impl DirectoryReconciler {
         options: DirectoryOptions,
         (dirs, known): (ReplicaDirs, KnownDirs),
         image: SharedImage,
-        link: ControllerLink,
+        link: ControllerHandle,
         metadata: MetadataClient,
         monitor: DirectoryMonitor,
         partitions: Partitions,

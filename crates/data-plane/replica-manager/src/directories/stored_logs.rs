@@ -78,12 +78,12 @@ mod tests {
     use std::{fs, sync::Arc};
 
     use bytes::Bytes;
-    use cluster_link::{
+    use commit_log::{Log, LogOptions, OpenFiles, disk::RealDisk};
+    use common::{BrokerId, ClusterId, LeaderEpoch};
+    use metadata_cache::{
         broker_config::{BrokerConfig, LiveConfig},
         image::MetadataImage,
     };
-    use commit_log::{Log, LogOptions, OpenFiles, disk::RealDisk};
-    use common::{BrokerId, ClusterId, LeaderEpoch};
     use record_batch::BatchBuilder;
     use uuid::Uuid;
 

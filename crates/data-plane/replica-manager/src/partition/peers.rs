@@ -3,7 +3,6 @@
 
 use std::sync::Arc;
 
-use cluster_link::image::SharedImage;
 use common::{BrokerId, LeaderEpoch, Offset};
 use http_api::ClusterMetadata;
 use kafka_client::{Address, BrokerConnections, Connection, ConnectionOptions};
@@ -11,6 +10,7 @@ use kafka_wire::messages::{
     ListOffsetsRequest,
     list_offsets::{ListOffsetsPartition, ListOffsetsTopic},
 };
+use metadata_cache::image::SharedImage;
 use metadata_client::{MetadataClient, api};
 use tokio::time::Instant;
 

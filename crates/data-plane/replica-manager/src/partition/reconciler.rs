@@ -7,12 +7,12 @@ use std::{
     sync::Arc,
 };
 
-use cluster_link::{
+use common::{BrokerStatus, CollectTree, Partition as Metadata, PartitionId, Topic};
+use futures_util::{StreamExt, future::join_all, stream::FuturesUnordered};
+use metadata_cache::{
     changes::{ChangeFeed, Changes},
     image::SharedImage,
 };
-use common::{BrokerStatus, CollectTree, Partition as Metadata, PartitionId, Topic};
-use futures_util::{StreamExt, future::join_all, stream::FuturesUnordered};
 use replica::PartitionMetadata;
 use runtime::{
     StopSignal, TaskHandle, TaskKind, Tasks,

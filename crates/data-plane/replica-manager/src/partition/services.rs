@@ -9,12 +9,12 @@ use std::{
     time::Duration,
 };
 
-use cluster_link::{
+use commit_log::{OpenFiles, disk::Disk};
+use common::{BrokerId, MetadataVersion, PartitionId, TopicId};
+use metadata_cache::{
     broker_config::LiveConfig,
     wall_clock::{WallClock, WallTime},
 };
-use commit_log::{OpenFiles, disk::Disk};
-use common::{BrokerId, MetadataVersion, PartitionId, TopicId};
 use replica::PartitionMetadata;
 use runtime::{
     blocking,

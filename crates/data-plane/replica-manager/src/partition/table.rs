@@ -7,9 +7,9 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuard},
 };
 
-use cluster_link::{broker_config::LiveConfig, image::SharedImage};
 use commit_log::{LogFiles, disk::Disk};
 use common::{CollectTree, PartitionId, Topic, TopicId, TopicName};
+use metadata_cache::{broker_config::LiveConfig, image::SharedImage};
 use runtime::{budget::memory_headroom, lock::abort_if_poisoned};
 use settings::TopicConfig;
 use tokio::sync::Notify;

@@ -2,16 +2,16 @@
 
 use std::{path::Path, sync::Arc};
 
-use cluster_link::{
-    broker_config::{BrokerConfig, LiveConfig},
-    image::MetadataImage,
-};
 use commit_log::{
     OpenFiles,
     disk::{Disk, sim::SimDisk},
 };
 use common::{BrokerEpoch, BrokerId, ClusterId, MetadataVersion, Offset, PartitionId, TopicId, TopicName};
 use http_api::{ClusterMetadata, Delta, DeltaSet};
+use metadata_cache::{
+    broker_config::{BrokerConfig, LiveConfig},
+    image::MetadataImage,
+};
 use metadata_core::{Event, command::FEATURE_LEVEL_MAX};
 use replica::PartitionMetadata;
 use settings::{Configs, topic_config::TopicConfig};
@@ -59,7 +59,8 @@ pub fn partition(
     let event = Arc::new(Event::FeatureLevelChanged { level: FEATURE_LEVEL_MAX });
     let version = MetadataVersion(1);
     let deltas = vec![Delta { version, event }];
-    let deltas = DeltaSet { from_version: MetadataVersion(0), version, changed_at: None, deltas };
+    let deltas =
+        DeltaSet { from_version: MetadataVersion(0), version, changed_at: None, timeline: None, deltas };
     image.apply(ClusterMetadata::Deltas(deltas)).expect("an event");
     let started = BrokerConfig::parse(started.iter().copied()).expect("settings of brokers");
     let config = LiveConfig::new(ME, started, image);

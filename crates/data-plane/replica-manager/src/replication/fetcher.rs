@@ -7,15 +7,15 @@
 use std::{io, pin::pin, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use cluster_link::{
-    controller_link::{ControllerLink, SuspicionReporter},
-    image::SharedImage,
-};
 use common::{BackOff, BrokerEpoch, BrokerId};
 use kafka_client::{Address, ConnectionOptions};
 use kafka_wire::{
     decode_response, encode_request,
     messages::{FetchRequest, fetch::ReplicaState},
+};
+use metadata_cache::{
+    controller_handle::{ControllerHandle, SuspicionReporter},
+    image::SharedImage,
 };
 use tokio::{
     io::AsyncWriteExt as _,
@@ -43,7 +43,7 @@ const HANDSHAKE_VERSION: i16 = 17;
 pub(super) struct FetcherContext {
     pub(super) options: ReplicationOptions,
     pub(super) image: SharedImage,
-    pub(super) link: ControllerLink,
+    pub(super) link: ControllerHandle,
     pub(super) suspicions: SuspicionReporter,
     pub(super) services: Arc<Services>,
     pub(super) metrics: ReplicationMetrics,

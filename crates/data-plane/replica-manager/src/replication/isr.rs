@@ -3,12 +3,12 @@
 
 use std::{sync::Arc, time::Duration};
 
-use cluster_link::controller_link::ControllerLink;
 use common::{BrokerEpoch, FaultPoint, limits::ISR_CHANGES_PER_COMMAND_MAX};
 use http_api::{
     ErrorCode, PartitionChangeResult,
     isr::{AlterIsrRequest, AlterIsrResponse},
 };
+use metadata_cache::controller_handle::ControllerHandle;
 use metadata_client::{CallError, MetadataClient, api};
 use metadata_core::command::{IsrChange, IsrMember};
 use replica::{IsrProposal, IsrResult};
@@ -35,7 +35,7 @@ const LINGER: Duration = Duration::from_millis(100);
 pub(super) struct IsrReporter {
     pub(super) options: ReplicationOptions,
     pub(super) services: Arc<Services>,
-    pub(super) link: ControllerLink,
+    pub(super) link: ControllerHandle,
     pub(super) metadata: MetadataClient,
     pub(super) metrics: ReplicationMetrics,
 }

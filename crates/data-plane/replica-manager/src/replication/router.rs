@@ -5,12 +5,12 @@ use std::{
     sync::{Arc, Mutex, MutexGuard},
 };
 
-use cluster_link::{
-    controller_link::{ControllerLink, SuspicionReporter},
-    image::SharedImage,
-};
 use common::BrokerId;
 use kafka_client::ConnectionOptions;
+use metadata_cache::{
+    controller_handle::{ControllerHandle, SuspicionReporter},
+    image::SharedImage,
+};
 use metadata_client::MetadataClient;
 use runtime::{StopSignal, TaskKind, Tasks, blocking, lock::abort_if_poisoned};
 
@@ -33,7 +33,7 @@ pub struct Replication {
     /// The metadata image, which provides the leaders' addresses.
     pub image: SharedImage,
     /// The link to the controller, which provides this broker's epoch and session.
-    pub link: ControllerLink,
+    pub link: ControllerHandle,
     /// The client for ISR changes and reports of suspected broker failures.
     pub metadata: MetadataClient,
 }

@@ -2,8 +2,8 @@
 
 use std::{sync::Arc, time::Duration};
 
-use cluster_link::controller_link::ControllerLink;
 use common::MetadataVersion;
+use metadata_cache::controller_handle::ControllerHandle;
 use runtime::StopSignal;
 use tokio::time::Instant;
 
@@ -20,7 +20,7 @@ const PAUSE_WITHOUT: Duration = Duration::from_millis(25);
 /// expired session therefore resumes only after the partitions have caught up with the metadata.
 pub(super) async fn watch(
     services: Arc<Services>,
-    link: ControllerLink,
+    link: ControllerHandle,
     session_timeout: Duration,
     stop: StopSignal,
 ) {

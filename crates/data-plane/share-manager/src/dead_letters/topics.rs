@@ -4,7 +4,6 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use access::{WorkOwner, quota::QuotaKey};
-use cluster_link::{broker_config::LiveConfig, image::SharedImage, inherited_denials::InheritedDenials};
 use common::{BrokerProof, CollectTree, Topic, TopicName, pool::Owner, topic_name::TOPIC_NAME_LENGTH_MAX};
 use coordinator_runtime::ShareStateClient;
 use http_api::{AlterTopicRequest, CreateTopicRequest, ErrorCode, ForwardedUser};
@@ -12,6 +11,7 @@ use kafka_wire::messages::{
     ListOffsetsRequest,
     list_offsets::{ListOffsetsPartition, ListOffsetsTopic},
 };
+use metadata_cache::{broker_config::LiveConfig, image::SharedImage, inherited_denials::InheritedDenials};
 use metadata_client::{CallError, MetadataClient, api};
 use runtime::budget::KeyedSemaphore;
 use settings::{

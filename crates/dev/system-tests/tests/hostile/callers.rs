@@ -63,7 +63,8 @@ async fn forged_pushes_change_nothing(cluster: &mut Cluster) {
         for broker in &cluster.config().brokers {
             let request = HttpRequest::post_json(format!("{}{}", broker.url, paths::STORAGE_METADATA), &push);
             let reply = cluster.client().http().send(request).await.unwrap();
-            assert!(reply.json::<PushAck>().unwrap().success);
+            let ack: PushAck = reply.json().unwrap();
+            assert!(!ack.success && !ack.applied, "{ack:?}");
         }
     }
     let former = cluster.leader().await;

@@ -1,5 +1,5 @@
 //! Scenario 3: heartbeats follow the configured interval, and each response contains the latest
-//! metadata version. The tests of `cluster-link` check the exact times.
+//! metadata version. The tests of `broker` check the exact times.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -65,7 +65,7 @@ async fn responses_contain_the_version(cluster: &Cluster) {
             Ok((reply.json::<HeartbeatResponse>().unwrap(), before))
         })
         .await;
-        assert!(response.success);
+        assert!(!response.success, "the heartbeat is not signed");
         assert_eq!((response.controller_id, response.controller_term), (leader.id, leader.term));
         assert_eq!(response.metadata_version, version);
         version

@@ -323,6 +323,7 @@ async fn metadata_is_returned_as_image_as_deltas_or_as_unchanged() {
             "controllerLeaderId",
             "featureLevel",
             "full",
+            "timeline",
             "topics",
             "totalPartitions",
             "version"
@@ -345,7 +346,7 @@ async fn metadata_is_returned_as_image_as_deltas_or_as_unchanged() {
         .await
         .expect_status(201);
     let deltas = node.get(&format!("/api/v1/metadata/cluster?since={version}")).await.expect_status(200);
-    assert_eq!(keys(&deltas), ["changedAt", "deltas", "fromVersion", "version"]);
+    assert_eq!(keys(&deltas), ["changedAt", "deltas", "fromVersion", "timeline", "version"]);
     assert_eq!(deltas["fromVersion"], version);
     assert_eq!(deltas["deltas"].as_array().unwrap().len(), 1);
     assert_eq!(deltas["deltas"][0]["event"]["kind"], "TOPIC_CREATED");
@@ -354,7 +355,10 @@ async fn metadata_is_returned_as_image_as_deltas_or_as_unchanged() {
     let nothing = node.get(&format!("/api/v1/metadata/cluster?since={newest}")).await.expect_status(200);
     assert_eq!(
         nothing,
-        json!({"fromVersion": newest, "version": newest, "changedAt": deltas["changedAt"], "deltas": []})
+        json!({
+            "fromVersion": newest, "version": newest, "changedAt": deltas["changedAt"],
+            "timeline": image["timeline"], "deltas": [],
+        })
     );
     let ahead = node.get(&format!("/api/v1/metadata/cluster?since={}", newest + 1)).await;
     assert_eq!(ahead.header("etag"), Some(format!("\"{newest}\"").as_str()));

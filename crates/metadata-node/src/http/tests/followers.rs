@@ -65,6 +65,7 @@ fn follower_names_the_leader_or_redirects() {
 
             let response = follower.send_empty(method.clone(), &format!("{path}?redirect=true")).await;
             assert_eq!(response.status, 307, "{method} {path}");
+            assert_eq!(response.expect_status(307)["status"], 307, "{method} {path}");
             let location = format!("{}{path}?redirect=true", leader.url);
             assert_eq!(response.header("location"), Some(location.as_str()), "{method} {path}");
             assert_eq!(response.header("x-controller-leader"), Some(leader_id.as_str()), "{method} {path}");

@@ -84,7 +84,7 @@ async fn only_the_owner_of_the_key_can_act_for_a_broker() {
     let ids = json!({"brokerId": 101, "brokerEpoch": epoch});
     for key in [None, Some(&other.key)] {
         let answer = send(&node, key, HEARTBEAT, &json!({"brokerEpoch": epoch})).await.expect_status(200);
-        assert_eq!((&answer["success"], &answer["brokerStatus"]), (&json!(true), &json!("ONLINE")));
+        assert_eq!((&answer["success"], &answer["brokerStatus"]), (&json!(false), &json!("ONLINE")));
         send(&node, key, HEARTBEAT, &shutdown).await.expect_problem(ErrorCode::BrokerNotAuthenticated);
         send(&node, key, "/api/v1/metadata/isr", &isr)
             .await
@@ -97,6 +97,8 @@ async fn only_the_owner_of_the_key_can_act_for_a_broker() {
             .expect_problem(ErrorCode::BrokerNotAuthenticated);
     }
     assert_eq!(last_heartbeat().await, before, "heartbeats of other senders do not count");
+    let signed = send(&node, Some(&owner.key), HEARTBEAT, &json!({"brokerEpoch": epoch})).await;
+    assert_eq!(signed.expect_status(200)["success"], true);
     send(&node, Some(&owner.key), "/api/v1/metadata/producer-ids", &ids).await.expect_status(200);
     let answer = send(&node, Some(&owner.key), HEARTBEAT, &shutdown).await.expect_status(200);
     assert_eq!(answer["brokerStatus"], "DRAINING");

@@ -7,7 +7,7 @@ use common::{
     limits::{CHANGE_LOG_BYTES_MAX, CHANGE_LOG_EVENTS_MAX},
 };
 use metadata_core::{
-    ChangeLog, State,
+    ChangeLog, Lineage, State,
     kv::{KeyHistory, KeyValueStore},
 };
 use runtime::lock::abort_if_poisoned;
@@ -24,6 +24,7 @@ const KEY_CHANGES_BYTES_MAX: usize = 16 * 1024 * 1024;
 #[derive(Debug, Clone)]
 pub(crate) struct AppliedState {
     pub(crate) state: State,
+    pub(crate) lineage: Lineage,
     pub(crate) kv: KeyValueStore,
     pub(crate) last_applied: Option<LogId>,
     pub(crate) membership: StoredMembership,
@@ -35,6 +36,7 @@ impl AppliedState {
     /// The state before the first entry.
     pub(crate) fn empty(state: State) -> Self {
         Self {
+            lineage: Lineage::unknown_until(state.version()),
             state,
             kv: KeyValueStore::default(),
             last_applied: None,
@@ -110,9 +112,10 @@ impl StateHandle {
         *self.term.borrow()
     }
 
-    /// Reads the recent changes under a short read lock.
-    pub(crate) fn read_changes<R>(&self, f: impl FnOnce(&ChangeLog) -> R) -> R {
-        f(&abort_if_poisoned(self.applied.read()).1.metadata)
+    /// Reads the timelines and the recent changes under a short read lock.
+    pub(crate) fn read_changes<R>(&self, f: impl FnOnce(&Lineage, &ChangeLog) -> R) -> R {
+        let guard = abort_if_poisoned(self.applied.read());
+        f(&guard.0.lineage, &guard.1.metadata)
     }
 
     /// Reads the key-value store and its recent changes under a short read lock.

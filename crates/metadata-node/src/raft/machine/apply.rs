@@ -196,7 +196,11 @@ fn apply_entries(
 fn apply_entry(applied: &mut AppliedState, log_id: LogId, payload: EntryPayload) -> io::Result<EntryEffect> {
     let index = log_id.index;
     let effect = match payload {
-        EntryPayload::Blank => EntryEffect::default(),
+        // Each leader begins with a blank entry. Unlike its term, that survives a reset of terms.
+        EntryPayload::Blank => {
+            applied.lineage.begin_term();
+            EntryEffect::default()
+        }
         EntryPayload::Normal(command) => {
             let proposal = command.proposal().map_err(|error| {
                 let text =
@@ -218,6 +222,9 @@ fn apply_entry(applied: &mut AppliedState, log_id: LogId, payload: EntryPayload)
             EntryEffect::default()
         }
     };
+    if let Some(change) = effect.changes.first() {
+        applied.lineage.push(change.version, change.time_ms);
+    }
     applied.last_applied = Some(log_id);
     Ok(effect)
 }

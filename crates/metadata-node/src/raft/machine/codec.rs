@@ -1,7 +1,7 @@
 //! The snapshot format: newline-delimited JSON, compressed with zstd. `zstdcat` and `jq` can read
 //! it.
 //!
-//! 1. The head: format, last log id, membership, and all node ids that were ever members.
+//! 1. The head: format, last log id, membership, timelines, and all node ids that were ever used.
 //! 2. The records of the key-value store, one per line. The head has their number.
 //! 3. The records of [`State::records`], one per line.
 //! 4. The trailer: the number of records, and the SHA-256 of all previous lines.
@@ -17,7 +17,7 @@ use std::{
 use bytes::Bytes;
 use common::ClusterId;
 use metadata_core::{
-    Record, State,
+    Lineage, Record, State,
     kv::{KeyValueStore, KvRecord},
 };
 use serde::{Deserialize, Serialize};
@@ -47,6 +47,8 @@ struct HeadLine {
     membership: WireStoredMembership,
     used_ids: BTreeSet<crate::store::RaftId>,
     kv_records: usize,
+    /// Absent in the snapshots of version 0.2.0.
+    lineage: Option<Lineage>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -62,6 +64,7 @@ pub(super) struct Head {
     pub(super) membership: StoredMembership,
     pub(super) used_ids: BTreeSet<crate::store::RaftId>,
     kv_records: usize,
+    lineage: Option<Lineage>,
 }
 
 /// Builds the store's descriptor for a snapshot.
@@ -103,6 +106,7 @@ pub(super) fn encode(applied: &AppliedState) -> io::Result<Bytes> {
         membership: (&applied.membership).into(),
         used_ids: applied.used_ids.clone(),
         kv_records: applied.kv.record_count(),
+        lineage: Some(applied.lineage.clone()),
     })?;
     let mut records = 0;
     for record in applied.kv.records().take(applied.kv.record_count()) {
@@ -170,6 +174,7 @@ impl<R: BufRead> LineReader<R> {
             membership,
             used_ids: head.used_ids,
             kv_records: head.kv_records,
+            lineage: head.lineage,
         })
     }
 
@@ -225,6 +230,7 @@ pub(crate) fn decode(data: &[u8], cluster_id: &ClusterId) -> io::Result<AppliedS
         return Err(damaged(&text));
     }
     Ok(AppliedState {
+        lineage: head.lineage.unwrap_or_else(|| Lineage::unknown_until(state.version())),
         state,
         kv,
         last_applied: head.last_log_id,

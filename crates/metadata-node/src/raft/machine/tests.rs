@@ -60,6 +60,8 @@ fn sample() -> AppliedState {
         };
         applied.kv.apply(Revision(id), &proposal).result.result.unwrap();
     }
+    applied.lineage.begin_term();
+    applied.lineage.push(MetadataVersion(61), 5);
     applied.last_applied = Some(LogId::new_term_index(3, 50));
     applied.used_ids.extend([1, 7].map(crate::store::RaftId));
     applied
@@ -77,6 +79,7 @@ fn decoded_snapshot_has_the_same_state() {
     assert_eq!((back.digest(), back.kv.len()), (applied.digest(), 10));
     assert_eq!(back.last_applied, applied.last_applied);
     assert_eq!(back.membership, applied.membership);
+    assert_eq!(back.lineage, applied.lineage);
     assert_eq!(back.used_ids, applied.used_ids);
     assert_eq!(read_head(&data).unwrap().last_log_id, applied.last_applied);
 }

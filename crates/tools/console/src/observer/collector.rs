@@ -377,6 +377,7 @@ pub(super) fn empty_image() -> ClusterImage {
         cluster_id: ClusterId(String::new()),
         quorum_id: None,
         changed_at: None,
+        timeline: None,
         version: Default::default(),
         full: true,
         controller_leader_id: None,

@@ -6,12 +6,12 @@ use std::{
     sync::{Arc, atomic::Ordering},
 };
 
-use cluster_link::broker_config::ConfigSource;
 use common::{BrokerId, CollectTree, Topic, TopicName};
 use http_api::{
     AlterTopicRequest, broker_configs::AlterBrokerConfigsRequest, group_configs::AlterGroupConfigsRequest,
 };
 use kafka_wire::ErrorCode;
+use metadata_cache::broker_config::ConfigSource;
 use metadata_client::api;
 use metadata_core::State;
 use settings::{

@@ -15,12 +15,12 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use cluster_link::broker_config::BrokerConfig;
 use commit_log::{Log, PRODUCERS_KEPT};
 use common::{
     Offset,
     pool::{Charge, Class, Owner, Pool, Shares},
 };
+use metadata_cache::broker_config::BrokerConfig;
 use record_batch::{ProducerId, ProducerStamp};
 use runtime::budget::{PoolCollector, memory_headroom};
 use settings::broker_config::PRODUCER_STATE_MEMORY_MAX_BYTES;

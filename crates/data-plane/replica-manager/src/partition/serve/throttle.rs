@@ -13,7 +13,7 @@ use std::{
 
 use tokio::time::Instant;
 
-use cluster_link::broker_config::LiveConfig;
+use metadata_cache::broker_config::LiveConfig;
 
 /// The longest wait before the next check. The rate may have changed by then.
 const PAUSE_MAX: Duration = Duration::from_secs(1);

@@ -2,10 +2,10 @@
 
 use std::{sync::Arc, time::Duration};
 
-use cluster_link::{controller_link::ControllerLink, image::SharedImage};
 use common::{BackOff, BrokerId, LeaderEpoch, TierPointer};
 use futures_util::{StreamExt as _, stream};
 use http_api::tiers::PublishTierRequest;
+use metadata_cache::{controller_handle::ControllerHandle, image::SharedImage};
 use metadata_client::{CallError, MetadataClient, api};
 use metadata_core::command::TierChange;
 use object_storage::{ObjectStorage, StorageError};
@@ -41,7 +41,7 @@ pub struct TieredStorage {
     /// The metadata image, which lists the deleted topics.
     pub image: SharedImage,
     /// The link to the controller, which provides the broker epoch.
-    pub link: ControllerLink,
+    pub link: ControllerHandle,
     /// The client that publishes copied records.
     pub metadata: MetadataClient,
     /// The interval between checks of all partitions.

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use broker::key_file;
 use bytes::Bytes;
-use cluster_link::key_file;
 use common::{Audience, BrokerId, Offset};
 use kafka_client::Address;
 use kafka_wire::{

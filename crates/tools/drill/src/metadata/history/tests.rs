@@ -35,6 +35,7 @@ fn image(topics: Vec<TopicInfo>) -> ClusterImage {
         cluster_id: ClusterId("c".into()),
         quorum_id: None,
         changed_at: None,
+        timeline: None,
         version: MetadataVersion(1),
         full: true,
         controller_leader_id: None,

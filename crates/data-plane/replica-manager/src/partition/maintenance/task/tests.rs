@@ -2,12 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
-use cluster_link::image::MetadataImage;
 use commit_log::disk::{
     Disk as _,
     sim::{Fault, SimDisk},
 };
 use common::{ClusterId, PartitionId, Topic};
+use metadata_cache::image::MetadataImage;
 use prometheus_client::{encoding::text::encode, registry::Registry};
 use record_batch::BatchBuilder;
 use replica::Acks;

@@ -1,13 +1,14 @@
-//! The first step of a shutdown: the broker keeps serving until the controller grants it.
+//! Leaves the cluster. The broker keeps serving until the controller grants the shutdown, and then
+//! waits until other brokers lead its partitions.
 
 use std::time::Duration;
 
-use common::BrokerStatus;
+use common::{BrokerStatus, MetadataVersion};
 use http_api::HeartbeatResponse;
 
 use super::{
-    machine::LinkStateMachine,
-    types::{Phase, Time},
+    state_machine::LinkStateMachine,
+    types::{LinkEnd, Phase, Time},
 };
 
 /// The interval between log messages about the reason for the wait.
@@ -29,10 +30,19 @@ pub(super) struct ShutdownWait {
     next_log: Time,
 }
 
+/// A shutdown in progress.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Leaving {
+    /// The broker leaves at this time even if it still leads partitions.
+    pub(super) deadline: Time,
+    /// The metadata version at which the controller reported the broker as DRAINING.
+    pub(super) draining_at: Option<MetadataVersion>,
+}
+
 impl LinkStateMachine {
     /// Starts [leaving](Self::leave) when the controller grants it, or at the latest after `wait`.
     /// Until then, the link works as usual, and also follows a new controller.
-    pub fn leave_when_safe(&mut self, now: Time, wait: Duration) {
+    pub(super) fn leave_when_safe(&mut self, now: Time, wait: Duration) {
         if self.shutdown_wait.is_some() || self.leaving.is_some() || self.ended().is_some() {
             return;
         }
@@ -92,6 +102,46 @@ impl LinkStateMachine {
                 wait.reason = Some(reason.clone());
             }
             (_, None) => {}
+        }
+    }
+
+    /// Whether the broker is waiting for the controller to grant its shutdown.
+    pub(super) fn is_waiting_to_leave(&self) -> bool {
+        self.shutdown_wait.is_some()
+    }
+
+    /// Starts leaving the cluster: other brokers take over its partition leadership first. Without
+    /// a controller, leaves immediately.
+    pub(super) fn leave(&mut self, now: Time) {
+        if self.leaving.is_some() {
+            return;
+        }
+        if self.shutdown_wait.take().is_some() {
+            tracing::warn!(
+                event = "shutdown.not_granted",
+                "shutting down without waiting for the controller"
+            );
+        }
+        match &mut self.phase {
+            Phase::Following { next_heartbeat, .. } => {
+                *next_heartbeat = now;
+                let deadline = now + self.config.shutdown_timeout;
+                self.leaving = Some(Leaving { deadline, draining_at: None });
+            }
+            Phase::Discovering { .. } | Phase::Registering { .. } => {
+                self.end(LinkEnd::Left { handed_over: false });
+            }
+            Phase::Ended(_) => {}
+        }
+    }
+
+    /// Ends the link once the controller has reported DRAINING, and the metadata of that version
+    /// shows that the broker leads no partitions.
+    pub(super) fn leave_if_handed_over(&mut self) {
+        if let Some(draining_at) = self.leaving.and_then(|leaving| leaving.draining_at)
+            && self.catchup.leads_nothing_at(draining_at)
+        {
+            self.end(LinkEnd::Left { handed_over: true });
         }
     }
 }

@@ -17,7 +17,7 @@ use runtime::{TaskKind, Tasks, lock::abort_if_poisoned};
 use thiserror::Error;
 use tokio::sync::Notify;
 
-use crate::{controller_link::ControllerLink, image::SharedImage};
+use crate::{controller_handle::ControllerHandle, image::SharedImage};
 
 /// The broker requests the next block when it has fewer unused ids.
 const RESERVE_IDS: i32 = PRODUCER_ID_BLOCK_SIZE / 2;
@@ -45,7 +45,7 @@ pub struct ProducerIds {
 #[derive(Debug)]
 struct Shared {
     broker_id: BrokerId,
-    link: ControllerLink,
+    link: ControllerHandle,
     metadata: MetadataClient,
     unused: Mutex<UnusedIds>,
     /// Held during the request for a block, so that concurrent callers share one request.
@@ -56,7 +56,7 @@ struct Shared {
 
 impl ProducerIds {
     /// Creates an allocator for the producers of `broker_id`.
-    pub fn new(broker_id: BrokerId, link: ControllerLink, metadata: MetadataClient) -> Self {
+    pub fn new(broker_id: BrokerId, link: ControllerHandle, metadata: MetadataClient) -> Self {
         let shared = Shared {
             broker_id,
             link,

@@ -1,5 +1,8 @@
-//! Decides how a broker follows the controller, as a state machine without I/O. Time, random seeds
-//! and responses are passed in, and requests are returned for [`crate::controller_link`] to send.
+//! How a broker follows the controller: [`discovery`], [`registration`], [`heartbeat`],
+//! [`metadata_pull`], [`controller_changed`] and [`shutdown`].
+//!
+//! Each of these files has its request and its decisions. The decisions are methods of one
+//! [`state_machine`] without I/O, which gets time, random seeds and responses from the [`task`].
 //!
 //! ```text
 //!              found                       registered
@@ -25,18 +28,24 @@
 //! - The response to an abandoned request is ignored. A request is abandoned when the controller
 //!   changes.
 
-mod catchup;
-mod machine;
-mod push;
+mod controller_changed;
+mod discovery;
+mod heartbeat;
+mod link;
+mod metadata_pull;
+mod metrics;
 mod random;
-mod results;
-mod shutdown_wait;
+mod registration;
+mod shutdown;
+mod state_machine;
+mod task;
 mod types;
 
-pub use machine::LinkStateMachine;
-pub use types::{
-    Action, Job, JobId, JobResult, LinkConfig, LinkEnd, LinkStatus, Phase, PullFailure, PulledMetadata, Time,
-};
+pub(crate) use controller_changed::push_route;
+pub(crate) use link::ControllerLink;
+pub(crate) use metrics::LinkMetrics;
+pub(crate) use task::ControllerLinkTask;
+pub(crate) use types::{LinkConfig, LinkEnd};
 
 #[cfg(test)]
 mod tests;

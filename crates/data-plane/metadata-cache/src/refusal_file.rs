@@ -2,6 +2,7 @@
 //!
 //! Such a quorum accepts new and long absent brokers, and reuses the lost versions. Without this
 //! file, `dmq metadata recover` would take their copies of the metadata for the newest ones.
+//! A broker with this file also joins only a quorum that proves that it has the change.
 
 use std::path::PathBuf;
 
@@ -24,7 +25,7 @@ pub fn is_refused(data_dirs: &[PathBuf], version: MetadataVersion) -> bool {
 }
 
 /// Records a refusal, unless it is known. Blocks.
-pub(crate) fn store(data_dirs: &[PathBuf], version: MetadataVersion) {
+pub fn store(data_dirs: &[PathBuf], version: MetadataVersion) {
     if is_refused(data_dirs, version) {
         return;
     }

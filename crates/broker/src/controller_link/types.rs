@@ -2,16 +2,14 @@
 
 use std::{fmt, time::Duration};
 
-use common::{BrokerEpoch, BrokerId, BrokerStatus, MetadataVersion, Term};
+use common::{BrokerId, MetadataVersion};
 use http_api::{HeartbeatRequest, HeartbeatResponse, RegisterBrokerResponse};
+pub(super) use metadata_cache::controller_handle::Time;
 use metadata_client::{CallError, Controller, DiscoveryError};
-
-/// A time on the monotonic clock, since the start of the process.
-pub type Time = Duration;
 
 /// Settings for a broker's link to the controller.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct LinkConfig {
+pub(crate) struct LinkConfig {
     pub broker_id: BrokerId,
     pub heartbeat_interval: Duration,
     /// The controller considers the broker dead if it sends no heartbeat for this long.
@@ -28,11 +26,11 @@ pub struct LinkConfig {
 
 /// Identifies a [`Job`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct JobId(pub(super) u64);
+pub(super) struct JobId(pub(super) u64);
 
 /// A request to send. Its result is reported with the id.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Job {
+pub(super) struct Job {
     pub id: JobId,
     /// The request.
     pub action: Action,
@@ -40,7 +38,7 @@ pub struct Job {
 
 /// The request of a [`Job`].
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Action {
+pub(super) enum Action {
     /// Ask all metadata nodes which one is the controller.
     Discover,
     /// Register with this node.
@@ -65,7 +63,7 @@ pub enum Action {
 
 /// The result of a [`Job`].
 #[derive(Debug, Clone)]
-pub enum JobResult {
+pub(super) enum JobResult {
     /// The result of [`Action::Discover`].
     Discovered(Result<Controller, DiscoveryError>),
     /// The result of [`Action::Register`].
@@ -78,7 +76,7 @@ pub enum JobResult {
 
 /// The state of the broker's metadata after a pull.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct PulledMetadata {
+pub(super) struct PulledMetadata {
     pub version: MetadataVersion,
     /// The number of partitions that this broker leads.
     pub led_partitions: usize,
@@ -86,7 +84,7 @@ pub struct PulledMetadata {
 
 /// The reason why a pull failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum PullFailure {
+pub(super) enum PullFailure {
     /// There was no usable response. Retry.
     Failed { detail: String },
     /// The deltas do not start from the broker's version, so a full image is required.
@@ -103,7 +101,7 @@ pub enum PullFailure {
 
 /// The reason why the link ended. The process exits when this happens.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum LinkEnd {
+pub(crate) enum LinkEnd {
     /// The broker left the cluster as requested.
     Left {
         /// Whether the controller confirmed that the broker leads no partitions.
@@ -146,7 +144,7 @@ impl fmt::Display for LinkEnd {
 
 /// The phase of the state machine.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Phase {
+pub(super) enum Phase {
     /// The broker searches for the controller.
     Discovering {
         /// The number of failed searches.
@@ -171,39 +169,4 @@ pub enum Phase {
         next_heartbeat: Time,
     },
     Ended(LinkEnd),
-}
-
-/// The status of the link for other parts of the broker.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct LinkStatus {
-    /// The controller that the broker follows or registers with.
-    pub controller: Option<Controller>,
-    /// The highest term in any response from a controller.
-    pub term: Term,
-    /// The epoch of the valid registration.
-    pub broker_epoch: Option<BrokerEpoch>,
-    /// The last status of this broker that the controller reported.
-    pub broker_status: Option<BrokerStatus>,
-    /// Whether the broker is sending heartbeats. The most recent ones may have failed.
-    pub following: bool,
-    /// The newest metadata version that a controller reported.
-    pub known_version: MetadataVersion,
-    pub metadata_version: Option<MetadataVersion>,
-    /// The error of the last pull, if none has succeeded since.
-    pub pull_error: Option<String>,
-    /// The time of the last successful heartbeat or registration.
-    pub last_success: Option<Time>,
-    /// The time at which that request was sent. The controller received it later, so the session
-    /// lasts for at least one session timeout from this time.
-    pub last_success_sent: Option<Time>,
-    /// The number of failures since the last success.
-    pub consecutive_failures: u32,
-    /// The number of times that the broker had to search for the controller again.
-    pub rediscoveries: u64,
-    /// The last error, if no request has succeeded since.
-    pub error: Option<String>,
-    /// The reason why the controller has not granted a requested shutdown yet.
-    pub shutdown_delay: Option<String>,
-    /// Whether the broker is leaving the cluster.
-    pub leaving: bool,
 }

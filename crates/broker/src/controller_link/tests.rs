@@ -7,7 +7,7 @@ use http_api::{
 };
 use metadata_client::{CallError, Controller, DiscoveryError, HttpError, LeaderHint};
 
-use super::*;
+use super::{state_machine::LinkStateMachine, types::*};
 
 const ME: BrokerId = BrokerId(101);
 
@@ -184,6 +184,23 @@ fn discovery_backs_off_up_to_8_seconds_with_jitter() {
             "{slept:?} is not between half of {most} ms and all of it"
         );
     }
+}
+
+#[test]
+fn a_registered_broker_searches_in_each_heartbeat_interval_of_an_outage() {
+    let mut bench = Bench::following();
+    for _ in 0..3 {
+        bench.heartbeat(1, JobResult::Heartbeat(Err(problem(ErrorCode::StorageUnavailable))));
+    }
+    while bench.now < ms(600_000) {
+        let job = bench.expect(&Action::Discover);
+        bench.complete(job, no_controller());
+        assert!((ms(250)..=ms(500)).contains(&bench.sleep()));
+    }
+    // The same controller resumes in the same term, and sends no push.
+    let job = bench.expect(&Action::Discover);
+    bench.complete(job, JobResult::Discovered(Ok(controller(1, 1))));
+    assert_eq!(bench.expect_heartbeat(1).1.broker_epoch, BrokerEpoch(9));
 }
 
 #[test]

@@ -16,7 +16,7 @@ type Label = [(&'static str, &'static str); 1];
 
 /// Counters and histograms of the link. Clones share them.
 #[derive(Debug, Clone)]
-pub struct LinkMetrics {
+pub(crate) struct LinkMetrics {
     heartbeats: Family<Label, Counter>,
     heartbeat_seconds: Histogram,
     discoveries: Family<Label, Counter>,
@@ -27,7 +27,7 @@ pub struct LinkMetrics {
 
 /// The result of a pull.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum PullKind {
+pub(super) enum PullKind {
     Full,
     /// Deltas, possibly none.
     Delta,
@@ -49,7 +49,7 @@ impl Default for LinkMetrics {
 
 impl LinkMetrics {
     /// Records a heartbeat that succeeded or failed.
-    pub fn heartbeat(&self, ok: bool, duration: Duration) {
+    pub(super) fn heartbeat(&self, ok: bool, duration: Duration) {
         self.heartbeats.get_or_create(&result_label(ok)).inc();
         if ok {
             self.heartbeat_seconds.observe(duration.as_secs_f64());
@@ -57,11 +57,11 @@ impl LinkMetrics {
     }
 
     /// Records a search for the controller.
-    pub fn discovery(&self, ok: bool) {
+    pub(super) fn discovery(&self, ok: bool) {
         self.discoveries.get_or_create(&result_label(ok)).inc();
     }
 
-    pub fn pull(&self, kind: PullKind, duration: Duration) {
+    pub(super) fn pull(&self, kind: PullKind, duration: Duration) {
         let name = match kind {
             PullKind::Full => "full",
             PullKind::Delta => "delta",
@@ -74,11 +74,11 @@ impl LinkMetrics {
     }
 
     /// Records a push from the controller.
-    pub fn push(&self, applied: bool) {
+    pub(super) fn push(&self, applied: bool) {
         self.pushes.get_or_create(&[("applied", if applied { "true" } else { "false" })]).inc();
     }
 
-    pub fn register(&self, registry: &mut Registry) {
+    pub(crate) fn register(&self, registry: &mut Registry) {
         registry.register("dmq_broker_heartbeats", "Heartbeats sent, by result", self.heartbeats.clone());
         registry.register_with_unit(
             "dmq_broker_heartbeat_duration",

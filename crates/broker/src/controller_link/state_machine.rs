@@ -1,32 +1,24 @@
-//! The state machine: its state, the next request and the next deadline.
+//! The state of the link, its next request and its next deadline.
 
-use std::time::Duration;
-
-use common::{BackOff, BrokerEpoch, BrokerStatus, MetadataVersion, Term};
-use http_api::HeartbeatRequest;
+use common::Term;
+use metadata_cache::controller_handle::LinkStatus;
 use metadata_client::Controller;
 
 use super::{
-    catchup::Catchup,
-    push::ControllerSearch,
+    controller_changed::ControllerSearch,
+    metadata_pull::Catchup,
     random::Random,
-    shutdown_wait::ShutdownWait,
-    types::{Action, Job, JobId, LinkConfig, LinkEnd, LinkStatus, Phase, Time},
+    registration::{REGISTRATION_BACK_OFF, Registration},
+    shutdown::{Leaving, ShutdownWait},
+    types::{Action, Job, JobId, JobResult, LinkConfig, LinkEnd, Phase, Time},
 };
 
 /// The number of consecutive failures after which the broker searches for the controller again.
-pub(super) const FAILURES_MAX: u32 = 3;
-
-/// The back-off between searches for the controller: 1, 2, 4, 8, 8, ... seconds, with jitter.
-pub(super) const DISCOVERY_BACK_OFF: BackOff = BackOff::new(Duration::from_secs(1), Duration::from_secs(8));
-
-/// The heartbeat interval while the broker is leaving, so that it does not have to wait a full
-/// regular interval.
-pub(super) const LEAVING_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(50);
+const FAILURES_MAX: u32 = 3;
 
 /// The state machine of the link to the controller. The [module](super) has a diagram.
 #[derive(Debug, Clone)]
-pub struct LinkStateMachine {
+pub(super) struct LinkStateMachine {
     pub(super) config: LinkConfig,
     pub(super) random: Random,
     pub(super) phase: Phase,
@@ -57,26 +49,10 @@ pub struct LinkStateMachine {
     pub(super) last_error: Option<String>,
 }
 
-/// The registration of this process.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Registration {
-    pub(super) epoch: BrokerEpoch,
-    pub(super) status: BrokerStatus,
-}
-
-/// A shutdown in progress.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Leaving {
-    /// The broker leaves at this time even if it still leads partitions.
-    pub(super) deadline: Time,
-    /// The metadata version at which the controller reported the broker as DRAINING.
-    pub(super) draining_at: Option<MetadataVersion>,
-}
-
 impl LinkStateMachine {
     /// Creates a link that searches for the controller immediately. `seed` determines the jitter of
     /// its pauses.
-    pub fn new(config: LinkConfig, seed: u64) -> Self {
+    pub(super) fn new(config: LinkConfig, seed: u64) -> Self {
         Self {
             config,
             random: Random::new(seed),
@@ -102,7 +78,7 @@ impl LinkStateMachine {
     }
 
     /// Returns the next request to send at `now`. Call it until it returns `None`.
-    pub fn poll(&mut self, now: Time) -> Option<Job> {
+    pub(super) fn poll(&mut self, now: Time) -> Option<Job> {
         self.poll_shutdown_wait(now);
         if self.leaving.is_some_and(|leaving| now >= leaving.deadline) {
             self.end(LinkEnd::Left { handed_over: false });
@@ -110,9 +86,36 @@ impl LinkStateMachine {
         self.poll_control(now).or_else(|| self.poll_search(now)).or_else(|| self.poll_pull(now))
     }
 
+    /// Handles the result of a job. The result of an abandoned job is ignored.
+    pub(super) fn complete(&mut self, now: Time, id: JobId, result: JobResult) {
+        if let JobResult::Pulled(pulled) = result {
+            if self.catchup.is_in_progress(id) {
+                self.pulled(now, pulled);
+            }
+            return;
+        }
+        if self.search.is_in_progress(id) {
+            self.search.end();
+            if let JobResult::Discovered(Ok(found)) = result {
+                self.apply_search(now, found);
+            }
+            return;
+        }
+        if self.control_job != Some(id) {
+            return;
+        }
+        self.control_job = None;
+        match result {
+            JobResult::Discovered(result) => self.discovered(now, result),
+            JobResult::Registered(result) => self.registered(now, result),
+            JobResult::Heartbeat(result) => self.heartbeat(now, result),
+            JobResult::Pulled(_) => {}
+        }
+    }
+
     /// Returns the latest time by which to call [`poll`](Self::poll) again. `None` means that only
     /// a result, a push or a shutdown causes more work.
-    pub fn deadline(&self) -> Option<Time> {
+    pub(super) fn deadline(&self) -> Option<Time> {
         let control = match (&self.phase, self.control_job) {
             (Phase::Ended(_), _) => return None,
             (_, Some(_)) => None,
@@ -135,48 +138,25 @@ impl LinkStateMachine {
     }
 
     /// Returns the reason why the link ended, if it did.
-    pub fn ended(&self) -> Option<&LinkEnd> {
+    pub(super) fn ended(&self) -> Option<&LinkEnd> {
         match &self.phase {
             Phase::Ended(end) => Some(end),
             _ => None,
         }
     }
 
-    pub fn phase(&self) -> &Phase {
+    #[cfg(test)]
+    pub(super) fn phase(&self) -> &Phase {
         &self.phase
     }
 
     /// Whether the result of this job would be used.
-    pub fn is_in_progress(&self, job: JobId) -> bool {
+    #[cfg(test)]
+    pub(super) fn is_in_progress(&self, job: JobId) -> bool {
         self.control_job == Some(job) || self.catchup.is_in_progress(job) || self.search.is_in_progress(job)
     }
 
-    /// Starts leaving the cluster: other brokers take over its partition leadership first. Without
-    /// a controller, leaves immediately.
-    pub fn leave(&mut self, now: Time) {
-        if self.leaving.is_some() {
-            return;
-        }
-        if self.shutdown_wait.take().is_some() {
-            tracing::warn!(
-                event = "shutdown.not_granted",
-                "shutting down without waiting for the controller"
-            );
-        }
-        match &mut self.phase {
-            Phase::Following { next_heartbeat, .. } => {
-                *next_heartbeat = now;
-                let deadline = now + self.config.shutdown_timeout;
-                self.leaving = Some(Leaving { deadline, draining_at: None });
-            }
-            Phase::Discovering { .. } | Phase::Registering { .. } => {
-                self.end(LinkEnd::Left { handed_over: false });
-            }
-            Phase::Ended(_) => {}
-        }
-    }
-
-    pub fn status(&self) -> LinkStatus {
+    pub(super) fn status(&self) -> LinkStatus {
         LinkStatus {
             controller: self.controller().cloned(),
             term: self.term,
@@ -196,11 +176,6 @@ impl LinkStateMachine {
         }
     }
 
-    /// Whether the broker is waiting for the controller to grant its shutdown.
-    pub fn is_waiting_to_leave(&self) -> bool {
-        self.shutdown_wait.is_some()
-    }
-
     pub(super) fn controller(&self) -> Option<&Controller> {
         match &self.phase {
             Phase::Registering { controller, .. } | Phase::Following { controller, .. } => Some(controller),
@@ -215,40 +190,7 @@ impl LinkStateMachine {
         self.phase = Phase::Ended(end);
     }
 
-    /// Switches to another controller. A valid registration is kept. Without one, the broker
-    /// registers.
-    pub(super) fn switch_to(&mut self, now: Time, controller: Controller) {
-        tracing::info!(
-            event = "link.controller",
-            controller_id = %controller.id, url = %controller.url, term = %self.term.max(controller.term),
-            registered = self.registration.is_some(), "switched to another controller",
-        );
-        self.term = self.term.max(controller.term);
-        self.control_job = None;
-        self.catchup.give_up(now);
-        self.phase = if self.registration.is_some() {
-            Phase::Following { controller, failures: 0, next_heartbeat: now }
-        } else {
-            Phase::Registering { controller, failures: 0, not_before: now }
-        };
-    }
-
-    /// Searches for the controller again. A broker that is leaving ends the link instead.
-    pub(super) fn rediscover(&mut self, now: Time) {
-        if self.leaving.is_some() {
-            return self.end(LinkEnd::Left { handed_over: false });
-        }
-        tracing::info!(
-            event = "link.rediscover",
-            trouble = self.last_error.as_deref(),
-            "searching for the controller again"
-        );
-        self.rediscoveries += 1;
-        self.control_job = None;
-        self.phase = Phase::Discovering { failed_rounds: 0, not_before: now };
-    }
-
-    fn next_job_id(&mut self) -> JobId {
+    pub(super) fn next_job_id(&mut self) -> JobId {
         self.jobs += 1;
         JobId(self.jobs)
     }
@@ -257,10 +199,8 @@ impl LinkStateMachine {
         if self.control_job.is_some() {
             return None;
         }
-        let (is_leaving, only_if_safe) = (self.leaving.is_some(), self.shutdown_wait.is_some());
-        let interval = if is_leaving { LEAVING_HEARTBEAT_INTERVAL } else { self.config.heartbeat_interval };
         let is_hinted = self.search.due().is_some_and(|due| now >= due);
-        let action = match &mut self.phase {
+        let action = match &self.phase {
             Phase::Discovering { not_before, .. } if now >= *not_before || is_hinted => {
                 self.search.begin(now, None);
                 Action::Discover
@@ -268,24 +208,7 @@ impl LinkStateMachine {
             Phase::Registering { controller, not_before, .. } if now >= *not_before => {
                 Action::Register { url: controller.url.clone() }
             }
-            Phase::Following { controller, next_heartbeat, .. } if now >= *next_heartbeat => {
-                // The next heartbeat follows the schedule, so that delays do not accumulate. A long
-                // pause does not cause a burst.
-                let scheduled = *next_heartbeat + interval;
-                *next_heartbeat = if scheduled > now { scheduled } else { now + interval };
-                // In the `Following` phase, the link always has a registration; see `switch_to` and
-                // `registered`.
-                let broker_epoch = self.registration?.epoch;
-                let request = HeartbeatRequest {
-                    broker_epoch,
-                    metadata_version: self.catchup.have(),
-                    want_shutdown: is_leaving || only_if_safe,
-                    only_if_safe,
-                    deadline_is_near: self.shutdown_wait.as_ref().is_some_and(|wait| now >= wait.last_third),
-                    partitions: None,
-                };
-                Action::Heartbeat { url: controller.url.clone(), request }
-            }
+            Phase::Following { next_heartbeat, .. } if now >= *next_heartbeat => self.begin_heartbeat(now)?,
             _ => return None,
         };
         let id = self.next_job_id();
@@ -294,25 +217,45 @@ impl LinkStateMachine {
         Some(Job { id, action })
     }
 
-    /// Searches for a newer controller while the broker still follows the current one.
-    fn poll_search(&mut self, now: Time) -> Option<Job> {
-        let follows = matches!(self.phase, Phase::Registering { .. } | Phase::Following { .. });
-        if !follows || self.search.due().is_none_or(|due| now < due) {
-            return None;
-        }
-        let id = self.next_job_id();
-        self.search.begin(now, Some(id));
-        Some(Job { id, action: Action::Discover })
+    pub(super) fn succeeded(&mut self, now: Time, term: Term) {
+        self.term = self.term.max(term);
+        self.last_success = Some(now);
+        self.last_success_sent = Some(self.sent);
+        self.consecutive_failures = 0;
+        self.last_error = None;
     }
 
-    fn poll_pull(&mut self, now: Time) -> Option<Job> {
-        let Phase::Following { controller, .. } = &self.phase else { return None };
-        if self.catchup.due().is_none_or(|due| now < due) {
-            return None;
+    /// Records a failed registration or heartbeat. After three consecutive failures, the broker
+    /// searches for the controller again.
+    pub(super) fn failed(&mut self, now: Time, detail: String) {
+        self.record_error(detail);
+        let consecutive = match &mut self.phase {
+            Phase::Registering { failures, not_before, .. } => {
+                *failures += 1;
+                *not_before = now + self.random.pause(REGISTRATION_BACK_OFF, *failures);
+                *failures
+            }
+            Phase::Following { failures, .. } => {
+                *failures += 1;
+                *failures
+            }
+            Phase::Discovering { .. } | Phase::Ended(_) => return,
+        };
+        if consecutive >= FAILURES_MAX {
+            self.rediscover(now);
         }
-        let url = controller.url.clone();
-        let id = self.next_job_id();
-        let since = self.catchup.begin(now, id);
-        Some(Job { id, action: Action::Pull { url, since } })
+    }
+
+    pub(super) fn record_error(&mut self, detail: String) {
+        self.consecutive_failures = self.consecutive_failures.saturating_add(1);
+        // Log each kind of error once, not each attempt.
+        if self.last_error.as_ref() != Some(&detail) {
+            tracing::warn!(event = "link.trouble", failures = self.consecutive_failures, "{detail}");
+        }
+        self.last_error = Some(detail);
+    }
+
+    pub(super) fn outdated_term_error(&self, term: Term) -> String {
+        format!("a controller of term {term} responded, but the highest known term is {}", self.term)
     }
 }

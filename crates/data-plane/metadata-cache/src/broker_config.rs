@@ -264,7 +264,13 @@ mod tests {
             let delta = Delta { version: MetadataVersion(version + 1), event: Arc::new(event) };
             let (from_version, deltas) = (MetadataVersion(version), vec![delta]);
             version += 1;
-            let set = DeltaSet { from_version, version: MetadataVersion(version), changed_at: None, deltas };
+            let set = DeltaSet {
+                from_version,
+                version: MetadataVersion(version),
+                changed_at: None,
+                timeline: None,
+                deltas,
+            };
             image.apply(ClusterMetadata::Deltas(set)).unwrap()
         };
         let configs = |value: &str| [("log.retention.ms".to_owned(), value.to_owned())].into();

@@ -207,7 +207,7 @@ impl MetadataImage {
             });
         }
         let version = image.version;
-        let position = MetadataPosition { version, time_ms: image.changed_at };
+        let position = MetadataPosition { version, time_ms: image.changed_at, timeline: image.timeline };
         // The new state is built without the lock, so readers wait for the swap only.
         let state = build(image);
         let mut inner = abort_if_poisoned(self.inner.write());
@@ -239,7 +239,11 @@ impl MetadataImage {
         }
         inner.version = own.max(deltas.version);
         if inner.version > own {
-            inner.position = MetadataPosition { version: inner.version, time_ms: deltas.changed_at };
+            inner.position = MetadataPosition {
+                version: inner.version,
+                time_ms: deltas.changed_at,
+                timeline: deltas.timeline,
+            };
             self.change_count.fetch_add(1, Ordering::Release);
         }
         Ok(changes)

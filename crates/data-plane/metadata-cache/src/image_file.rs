@@ -175,13 +175,14 @@ mod tests {
             let version = MetadataVersion(version);
             let mut state = State::new(ClusterId("test".to_owned()));
             state.evolve(version, &Event::QuorumIdAssigned { quorum_id });
-            store(&dirs[first..], &state, MetadataPosition { version, time_ms: Some(1) }).unwrap();
+            store(&dirs[first..], &state, MetadataPosition { version, time_ms: Some(1), timeline: Some(2) })
+                .unwrap();
         }
         let loaded = StoredImage::load(&dirs, own).unwrap();
         let records: Vec<Record> = serde_json::from_slice(&loaded.to_json().unwrap()).unwrap();
         assert_eq!(State::from_copy(records).unwrap().version(), MetadataVersion(7));
 
         std::fs::write(dirs[2].join(FILE_NAME), "damaged").unwrap();
-        assert_eq!(StoredImage::load(&dirs, own).unwrap().position().to_string(), "5@1");
+        assert_eq!(StoredImage::load(&dirs, own).unwrap().position().to_string(), "5@1/2");
     }
 }

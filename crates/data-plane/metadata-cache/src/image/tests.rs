@@ -141,7 +141,7 @@ impl Controller {
     fn deltas(&self, from_version: MetadataVersion) -> DeltaSet {
         let events = self.log.since(from_version).unwrap();
         let deltas = events.into_iter().map(|(version, event)| Delta { version, event }).collect();
-        DeltaSet { from_version, version: self.state.version(), changed_at: None, deltas }
+        DeltaSet { from_version, version: self.state.version(), changed_at: None, timeline: None, deltas }
     }
 
     fn image(&self) -> ClusterImage {
@@ -149,6 +149,7 @@ impl Controller {
             cluster_id: cluster(),
             quorum_id: None,
             changed_at: None,
+            timeline: None,
             version: self.state.version(),
             full: true,
             controller_leader_id: None,
@@ -231,6 +232,7 @@ fn older_deltas_are_skipped_and_gaps_are_errors() {
         from_version: MetadataVersion(6),
         version: MetadataVersion(7),
         changed_at: None,
+        timeline: None,
         deltas: Vec::new(),
     };
     assert!(matches!(image.advance(&gap), Err(ImageError::Gap { .. })));
