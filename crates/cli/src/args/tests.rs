@@ -108,7 +108,8 @@ fn the_commands_in_explanations_exist() {
             commands += 1;
             if let Err(error) = CommandLine::command().try_get_matches_from(command.split_whitespace()) {
                 let is_value = matches!(error.kind(), ErrorKind::ValueValidation | ErrorKind::InvalidValue);
-                assert!(is_value, "{}: {error}", path.display());
+                // clap also returns the help of an existing command as an error.
+                assert!(is_value || error.kind() == ErrorKind::DisplayHelp, "{}: {error}", path.display());
             }
         }
     }

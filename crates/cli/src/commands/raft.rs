@@ -177,7 +177,7 @@ impl RaftCommand {
                 let (http, nodes) = (connection.http(), connection.nodes()?);
                 let deadline = Instant::now() + ELECTION_MAX;
                 let mut view = QuorumView::fetch(&http, &nodes).await;
-                while view.leader().is_none() && Instant::now() < deadline {
+                while view.leader().is_none() && view.may_elect() && Instant::now() < deadline {
                     sleep(Duration::from_millis(200)).await;
                     view = QuorumView::fetch(&http, &nodes).await;
                 }
@@ -244,12 +244,16 @@ pub(crate) struct NodeView {
     /// Why the request failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) error: Option<String>,
+    /// Whether the node runs, but cannot open its database.
+    #[serde(skip)]
+    pub(crate) is_waiting: bool,
 }
 
 impl NodeView {
-    /// The node's state, such as `LEADER` or `FOLLOWER`, or `NO RESPONSE`.
+    /// The node's state, such as `LEADER` or `FOLLOWER`, or else `WAITING` or `NO RESPONSE`.
     pub(crate) fn state(&self) -> String {
-        self.status.as_ref().map_or_else(|| "NO RESPONSE".to_owned(), |status| super::name_of(&status.state))
+        let unknown = if self.is_waiting { "WAITING" } else { "NO RESPONSE" };
+        self.status.as_ref().map_or_else(|| unknown.to_owned(), |status| super::name_of(&status.state))
     }
 }
 
@@ -263,6 +267,7 @@ impl QuorumView {
     pub(crate) async fn fetch(http: &HttpClient, urls: &[String]) -> Self {
         let nodes = survey::quorum(http, urls.iter().map(|url| (None, url.clone())).collect()).await;
         let for_output = |node: survey::NodeView| NodeView {
+            is_waiting: node.observed().is_waiting,
             node_id: node.id,
             url: node.url,
             error: node.response.as_ref().err().cloned(),
@@ -277,12 +282,12 @@ impl QuorumView {
         statuses.max_by_key(|(status, _)| (status.is_leader, status.current_term, status.last_applied))
     }
 
-    /// The leader with the highest term, if any node claims to be the leader.
+    /// The leader with the highest term, if any node that can use its database claims to lead.
     pub(crate) fn leader(&self) -> Option<&RaftStatus> {
         self.0
             .iter()
             .filter_map(|node| node.status.as_ref())
-            .filter(|status| status.is_leader)
+            .filter(|status| status.is_leader && status.problem.is_none())
             .max_by_key(|status| status.current_term)
     }
 
@@ -290,23 +295,33 @@ impl QuorumView {
     pub(crate) fn observed(&self) -> Vec<ObservedNode<'_>> {
         let nodes = self.0.iter().map(|node| {
             let error = node.error.as_deref().unwrap_or("no response");
-            ObservedNode { id: node.node_id, url: &node.url, response: node.status.as_ref().ok_or(error) }
+            ObservedNode {
+                id: node.node_id,
+                url: &node.url,
+                response: node.status.as_ref().ok_or(error),
+                is_waiting: node.is_waiting,
+            }
         });
         nodes.collect()
     }
 
     /// Problems that the nodes report about themselves, or that the leader reports about them.
     pub(crate) fn problems(&self) -> impl Iterator<Item = String> {
-        self.0.iter().filter_map(|node| {
-            let id = node.node_id?;
-            let reported = node.status.as_ref().and_then(|status| status.problem.clone());
+        self.observed().into_iter().filter_map(|node| {
+            let reported = node.problem().map(str::to_owned);
             // An empty node knows no users, so it may have refused the request.
             let lost = || {
+                let id = node.id?;
                 let is_lost = self.leader()?.lost_databases.contains(&id);
                 is_lost.then(|| format!("its database was lost; run `dmq raft members replace {id}`"))
             };
-            Some(format!("metadata node {id}: {}", reported.or_else(lost)?))
+            Some(format!("{}: {}", node.name(), reported.or_else(lost)?))
         })
+    }
+
+    /// Whether a majority of the nodes reports no problem.
+    fn may_elect(&self) -> bool {
+        2 * self.problems().count() < self.0.len()
     }
 
     /// Fails if the quorum has no leader, or if the nodes form several quorums.

@@ -240,6 +240,10 @@ impl MetadataClient {
             CallError::OutcomeUnknown { .. } => NextStep::RetryLater,
             // The state of a partition, which the other nodes would report, too.
             CallError::Problem(problem) if problem.code == ErrorCode::LeaderNotAvailable => NextStep::Fail,
+            // A node that waits for its database hands over its leadership.
+            CallError::Problem(problem) if problem.code == ErrorCode::StorageUnavailable => {
+                self.try_another_node(call.target)
+            }
             CallError::Problem(problem) if matches!(problem.status, 429 | 503) => {
                 match problem.code.retry() {
                     Retry::OtherNode => self.try_another_node(call.target),

@@ -53,6 +53,9 @@ impl NodeView {
     async fn read(client: &dyn SurveyClient, id: Option<NodeId>, url: String) -> Self {
         match read(client, &url, api::raft_status()).await {
             Ok(status) => Self { id: Some(status.node_id), url, response: Ok(status), code: None },
+            Err(CallError::Problem(problem)) if problem.code == ErrorCode::StorageUnavailable => {
+                Self { id, url, code: Some(problem.code), response: Err(problem.detail) }
+            }
             Err(error) => Self { id, url, code: error.code(), response: Err(error.to_string()) },
         }
     }
@@ -64,7 +67,12 @@ impl NodeView {
 
     /// Borrows the node for the rules of `explain`.
     pub fn observed(&self) -> ObservedNode<'_> {
-        ObservedNode { id: self.id, url: &self.url, response: self.response.as_ref().map_err(String::as_str) }
+        ObservedNode {
+            id: self.id,
+            url: &self.url,
+            response: self.response.as_ref().map_err(String::as_str),
+            is_waiting: self.code == Some(ErrorCode::StorageUnavailable),
+        }
     }
 }
 

@@ -7,6 +7,7 @@ use serde::Serialize;
 use crate::{
     ClusterObservation, Problem, ProblemKind, Severity, StopCheck,
     observation::is_complete,
+    partitions::blocked_writes,
     text::{NAMES_MAX, count, names},
 };
 
@@ -27,10 +28,12 @@ pub struct Answer {
 pub fn answer(cluster: &ClusterObservation<'_>, problems: &[Problem], stops: &[StopCheck]) -> Answer {
     let severity = problems.iter().map(|problem| problem.severity).min();
     if cluster.nodes.iter().all(|node| node.response.is_err()) {
+        let is_waiting = cluster.nodes.iter().any(|node| node.is_waiting);
+        let works = if is_waiting { "has opened its database" } else { "responds" };
         return Answer {
             severity,
-            text: "No metadata node responds, so the state of the cluster is unknown.".to_owned(),
-            detail: "Brokers that are still running continue to serve clients.".to_owned(),
+            text: format!("No metadata node {works}, so the state of the cluster is unknown."),
+            detail: "Partitions remain available while all their in-sync replicas are running.".to_owned(),
         };
     }
     if !cluster.has_metadata() {
@@ -47,7 +50,9 @@ pub fn answer(cluster: &ClusterObservation<'_>, problems: &[Problem], stops: &[S
             detail: "Clients can neither read nor write.".to_owned(),
         };
     }
-    let detail = if is_complete(cluster.image) {
+    let detail = if blocked_writes(cluster).is_some() {
+        "There is no controller, so brokers that are down cannot be replaced.".to_owned()
+    } else if is_complete(cluster.image) {
         format!("{} {}", replicas(cluster.image), tolerance(stops))
     } else {
         "This covers only the topics that you may see, so it is unknown which brokers can be stopped."

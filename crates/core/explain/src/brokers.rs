@@ -38,6 +38,7 @@ const CERTIFICATES_CHECK: &str = "certificates";
 pub(crate) fn problems(
     brokers: &[BrokerInfo],
     readiness: &BTreeMap<BrokerId, Result<Readiness, String>>,
+    reports_link: bool,
     now_ms: u64,
 ) -> Vec<Problem> {
     if brokers.is_empty() {
@@ -63,7 +64,11 @@ pub(crate) fn problems(
     for broker in with_status(BrokerStatus::Online) {
         match readiness.get(&broker.broker_id) {
             Some(Ok(readiness)) => {
-                problems.extend(readiness.checks.iter().filter_map(|check| impaired(broker, check)));
+                // Without a controller, these checks would only repeat the problems of the quorum.
+                let is_of_link = |name| name == CONTROLLER_CHECK || SESSION_CHECKS.contains(&name);
+                let checks =
+                    readiness.checks.iter().filter(|check| reports_link || !is_of_link(check.name.as_str()));
+                problems.extend(checks.filter_map(|check| impaired(broker, check)));
             }
             Some(Err(error)) => problems.push(unreachable(broker, error)),
             None => {}

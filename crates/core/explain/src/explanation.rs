@@ -60,7 +60,7 @@ impl Explanation {
         now_ms: u64,
     ) -> Self {
         let id = broker.broker_id;
-        let mut problems = brokers::problems(slice::from_ref(broker), readiness, now_ms);
+        let mut problems = brokers::problems(slice::from_ref(broker), readiness, true, now_ms);
         let is_missing = |partition: &Partition| partitions::missing_replicas(&[partition]).contains(&id);
         problems.extend(partitions::under_replicated(image, &image.topics, is_missing));
         let name = format!("broker {id}");

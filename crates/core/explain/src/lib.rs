@@ -38,10 +38,12 @@ pub use text::{start_broker, start_node};
 pub fn problems(cluster: &ClusterObservation<'_>) -> Vec<Problem> {
     let ClusterObservation { now_ms, nodes, image, readiness, startup_settings, groups } = *cluster;
     let mut problems = quorum::problems(nodes);
+    problems.extend(partitions::blocked_writes(cluster));
     problems.extend(partitions::refused_writes(image));
     problems.extend(partitions::without_leader(image, &image.topics));
     if cluster.has_metadata() {
-        problems.extend(brokers::problems(&image.brokers, readiness, now_ms));
+        let has_controller = quorum::controller(cluster.nodes).is_some();
+        problems.extend(brokers::problems(&image.brokers, readiness, has_controller, now_ms));
     }
     problems.extend(partitions::under_replicated(image, &image.topics, |_| true));
     problems.extend(internal_topics::too_few_replicas(image, startup_settings));

@@ -47,6 +47,26 @@ pub struct ObservedNode<'a> {
     pub url: &'a str,
     /// The node's status, or the error if the request failed.
     pub response: Result<&'a RaftStatus, &'a str>,
+    /// Whether the node runs, but cannot open its database. The error is then its own reason.
+    pub is_waiting: bool,
+}
+
+impl ObservedNode<'_> {
+    /// Returns the node's own reason why it cannot take part in the quorum.
+    pub fn problem(&self) -> Option<&str> {
+        match self.response {
+            Ok(status) => status.problem.as_deref(),
+            Err(reason) => self.is_waiting.then_some(reason),
+        }
+    }
+
+    /// Returns a name such as `metadata node 2`.
+    pub fn name(&self) -> String {
+        match self.id {
+            Some(id) => format!("metadata node {id}"),
+            None => format!("metadata node at {}", self.url),
+        }
+    }
 }
 
 /// The consumer groups that are [behind](crate::groups::is_behind).

@@ -10,8 +10,9 @@ use http_api::{ClusterImage, TopicInfo};
 use settings::topic_config::min_insync_replicas;
 
 use crate::{
-    Problem, ProblemKind,
+    ClusterObservation, Problem, ProblemKind,
     problem::shorten,
+    quorum::controller,
     text::{are, count, names, start_broker},
 };
 
@@ -28,6 +29,32 @@ pub(crate) fn refused_writes(image: &ClusterImage) -> Vec<Problem> {
         let text = format!("writes with acks=all are refused in {topics}: too few replicas are in sync");
         Problem::new(ProblemKind::WritesRefused, topics, text).with_commands(["dmq topic list".to_owned()])
     })
+}
+
+/// Partitions that wait for a silent broker, which only a controller can remove from the ISR.
+pub(crate) fn blocked_writes(cluster: &ClusterObservation<'_>) -> Option<Problem> {
+    if controller(cluster.nodes).is_some() {
+        return None;
+    }
+    let is_silent = |id: &&BrokerId| cluster.readiness.get(*id).is_some_and(Result::is_err);
+    let partitions = cluster.image.topics.iter().flat_map(|topic| &topic.partitions);
+    let blocked: Vec<&Partition> =
+        partitions.filter(|it| it.leader.is_some() && it.isr.iter().any(|id| is_silent(&id))).collect();
+    if blocked.is_empty() {
+        return None;
+    }
+    let silent: BTreeSet<BrokerId> =
+        blocked.iter().flat_map(|it| &it.isr).filter(is_silent).copied().collect();
+    let brokers = names(&silent.iter().map(|id| format!("broker {id}")).collect::<Vec<_>>());
+    let text = format!(
+        "writes with acks=all are blocked in {}: {brokers} {} not responding, and cannot be replaced \
+         without a controller",
+        count(blocked.len(), "partition"),
+        are(silent.len()),
+    );
+    Some(
+        Problem::new(ProblemKind::WritesRefused, brokers, text).with_commands(["dmq raft status".to_owned()]),
+    )
 }
 
 pub(crate) fn refused_writes_of(image: &ClusterImage, topic: &TopicInfo) -> Option<Problem> {

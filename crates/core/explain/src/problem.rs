@@ -31,12 +31,12 @@ pub struct Problem {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize)]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
 pub enum ProblemKind {
-    /// No metadata node is the leader. Value and limit: the number of responding nodes, and the
+    /// No metadata node is the leader. Value and limit: the number of working nodes, and the
     /// required number.
     NoController,
     /// A metadata node does not respond.
     MetadataNodeMissing,
-    /// A metadata node cannot take part in the quorum, for example because its disk is full.
+    /// A metadata node cannot take part in the quorum, because its database is away, full or lost.
     MetadataNodeImpaired,
     /// A metadata node is running, but is not a voter of the controller's quorum.
     MetadataNodeNotVoter,

@@ -12,10 +12,14 @@ use crate::{
 /// respond several times per second.
 const CONTACT_AGE_MAX_MS: u64 = 1_000;
 
-/// Returns the status of the controller, if it responds.
+/// The words in a node's problem that distinguish an outdated database from an empty one.
+const LOST_COMMITS: &str = "has lost commits";
+
+/// Returns the status of the controller, if it responds. A leader that cannot use its database
+/// does not count, because it can change nothing.
 pub(crate) fn controller<'a>(nodes: &[ObservedNode<'a>]) -> Option<&'a RaftStatus> {
     let leaders = nodes.iter().filter_map(|node| node.response.ok()).filter(|status| status.is_leader);
-    leaders.max_by_key(|status| status.current_term)
+    leaders.filter(|status| status.problem.is_none()).max_by_key(|status| status.current_term)
 }
 
 pub(crate) fn problems(nodes: &[ObservedNode<'_>]) -> Vec<Problem> {
@@ -28,16 +32,19 @@ pub(crate) fn problems(nodes: &[ObservedNode<'_>]) -> Vec<Problem> {
     // With several quorums, it is unknown which nodes to keep.
     let only_leader = leader.filter(|_| separate.is_none());
     problems.extend(separate);
+    let lost = nodes.iter().filter(|node| is_lost(node, leader)).count();
+    let is_quorum_lost = leader.is_none() && 2 * lost >= count_voters(nodes);
     for node in nodes {
-        if let Some(problem) = lost_database(node, leader) {
-            problems.push(problem);
+        if let Some(id) = node.id.filter(|_| is_lost(node, leader)) {
+            problems.push(lost_database(node, id, is_quorum_lost));
             continue;
         }
+        problems.extend(impaired(node));
         match node.response {
             Ok(status) => {
-                problems.extend(impaired(node, status));
                 problems.extend(only_leader.and_then(|leader| without_vote(node, status, leader)));
             }
+            Err(_) if node.is_waiting => {}
             Err(error) => problems.push(missing(node, error, leader)),
         }
     }
@@ -68,7 +75,7 @@ pub fn separate_quorums(nodes: &[ObservedNode<'_>]) -> Option<Problem> {
 
 /// Reports a running node that does not help the quorum to survive a failure.
 fn without_vote(node: &ObservedNode<'_>, status: &RaftStatus, leader: &RaftStatus) -> Option<Problem> {
-    let (name, id) = (name(node), status.node_id);
+    let (name, id) = (node.name(), status.node_id);
     let problem =
         |text: &str| Problem::new(ProblemKind::MetadataNodeNotVoter, &name, format!("{name} {text}"));
     let add = |url: &str| [format!("dmq raft members add {id} {}", shell_word(url))];
@@ -88,13 +95,23 @@ fn without_vote(node: &ObservedNode<'_>, status: &RaftStatus, leader: &RaftStatu
     })
 }
 
+/// Returns the size of the quorum or, if no node reports it, the number of known addresses.
+fn count_voters(nodes: &[ObservedNode<'_>]) -> usize {
+    let voters = |status: &RaftStatus| status.members.iter().filter(|member| member.voter).count();
+    let reported = nodes.iter().filter_map(|node| node.response.ok()).map(voters).max();
+    reported.filter(|voters| *voters > 0).unwrap_or(nodes.len())
+}
+
 fn no_controller(nodes: &[ObservedNode<'_>]) -> Problem {
-    let responding: Vec<&RaftStatus> = nodes.iter().filter_map(|node| node.response.ok()).collect();
-    let voters = |status: &&RaftStatus| status.members.iter().filter(|member| member.voter).count();
-    // If no node responds, fall back to the number of known addresses.
-    let voters = responding.iter().map(voters).max().unwrap_or(nodes.len());
-    let (responses, needed) = (responding.len(), voters / 2 + 1);
-    let text = if responses < needed {
+    let voters = count_voters(nodes);
+    let needed = voters / 2 + 1;
+    let responses = nodes.iter().filter(|node| node.response.is_ok() && node.problem().is_none()).count();
+    let text = if responses < needed && nodes.iter().any(|node| node.problem().is_some()) {
+        let are = are(needed);
+        format!(
+            "there is no controller: {responses} of {voters} metadata nodes can vote, and {needed} {are} needed"
+        )
+    } else if responses < needed {
         let respond = if responses == 1 { "responds" } else { "respond" };
         format!(
             "there is no controller: {responses} of {voters} metadata nodes {respond}, and {needed} {} \
@@ -113,7 +130,7 @@ fn no_controller(nodes: &[ObservedNode<'_>]) -> Problem {
 }
 
 fn missing(node: &ObservedNode<'_>, error: &str, leader: Option<&RaftStatus>) -> Problem {
-    let name = name(node);
+    let name = node.name();
     if node.id.zip(leader).is_some_and(|(id, leader)| responds_to(leader, id)) {
         let text = format!("{name} responds to the controller, but not to this machine: {error}");
         return Problem::new(ProblemKind::MetadataNodeMissing, name, text)
@@ -132,26 +149,35 @@ pub(crate) fn responds_to(leader: &RaftStatus, id: NodeId) -> bool {
     contact.is_some_and(|contact| now_ms.saturating_sub(contact.last_answer) <= CONTACT_AGE_MAX_MS)
 }
 
-/// Reports a node that waits to be replaced. If logins are required, only the leader can report it,
+/// Whether a node waits to be replaced. If logins are required, only the leader can report it,
 /// because an empty node knows no users.
-fn lost_database(node: &ObservedNode<'_>, leader: Option<&RaftStatus>) -> Option<Problem> {
-    let (name, id) = (name(node), node.id?);
-    node.response.ok().into_iter().chain(leader).find(|status| status.lost_databases.contains(&id))?;
-    let text = format!("{name} has lost its database, and does not vote until it is replaced");
-    let problem = Problem::new(ProblemKind::MetadataNodeImpaired, name, text);
-    Some(problem.with_commands([format!("dmq raft members replace {id}")]))
+fn is_lost(node: &ObservedNode<'_>, leader: Option<&RaftStatus>) -> bool {
+    let mut statuses = node.response.ok().into_iter().chain(leader);
+    node.id.is_some_and(|id| statuses.any(|status| status.lost_databases.contains(&id)))
 }
 
-fn impaired(node: &ObservedNode<'_>, status: &RaftStatus) -> Option<Problem> {
-    let (name, problem) = (name(node), status.problem.as_ref()?);
+fn lost_database(node: &ObservedNode<'_>, id: NodeId, is_quorum_lost: bool) -> Problem {
+    let name = node.name();
+    let (loss, remedy) = if node.problem().is_some_and(|problem| problem.contains(LOST_COMMITS)) {
+        (
+            format!("the database of {name} {LOST_COMMITS}"),
+            "; unless you have a newer copy, restart the node with an empty one, and replace it",
+        )
+    } else {
+        (format!("{name} has lost its database"), ", and does not vote until it is replaced")
+    };
+    let (remedy, command) = if is_quorum_lost {
+        let remedy = "; no majority is intact, so unless you have newer copies, stop all nodes and recover";
+        (remedy, "dmq metadata recover --help".to_owned())
+    } else {
+        (remedy, format!("dmq raft members replace {id}"))
+    };
+    Problem::new(ProblemKind::MetadataNodeImpaired, name, loss + remedy).with_commands([command])
+}
+
+pub(crate) fn impaired(node: &ObservedNode<'_>) -> Option<Problem> {
+    let (name, problem) = (node.name(), node.problem()?);
     let text = format!("{name}: {problem}");
     let problem = Problem::new(ProblemKind::MetadataNodeImpaired, name, text);
     Some(problem.with_commands([show_readiness(node.url)]))
-}
-
-fn name(node: &ObservedNode<'_>) -> String {
-    match node.id {
-        Some(id) => format!("metadata node {id}"),
-        None => format!("metadata node at {}", node.url),
-    }
 }

@@ -11,7 +11,7 @@ use crate::{
     ClusterObservation, ObservedNode,
     observation::is_complete,
     partitions::min_insync_of,
-    quorum::{controller, responds_to},
+    quorum::{controller, impaired, responds_to},
     text::{are, count},
 };
 
@@ -41,9 +41,16 @@ pub fn stop_checks(cluster: &ClusterObservation<'_>) -> Vec<StopCheck> {
     let impacts = stop_impacts(cluster.image);
     let nodes = cluster.nodes.iter().filter_map(|node| check_node(cluster.nodes, controller, node));
     let brokers = cluster.image.brokers.iter().filter(|_| is_complete(cluster.image));
-    let brokers =
-        brokers.map(|broker| check_broker(broker, controller.is_some(), impacts.get(&broker.broker_id)));
+    let brokers = brokers.map(|broker| check_broker(broker, cluster.nodes, impacts.get(&broker.broker_id)));
     nodes.chain(brokers).collect()
+}
+
+/// Adds the problem of the first impaired metadata node to the reason for a refusal.
+fn with_cause(reason: &str, nodes: &[ObservedNode<'_>]) -> String {
+    nodes
+        .iter()
+        .find_map(impaired)
+        .map_or_else(|| reason.to_owned(), |cause| format!("{reason}; {}", cause.text))
 }
 
 fn check_node(
@@ -58,14 +65,14 @@ fn check_node(
             process: format!("metadata node {id}"),
             can_stop,
             is_needed: !can_stop,
-            reason,
+            reason: if can_stop { reason } else { with_cause(&reason, nodes) },
         })
     };
     let Some(controller) = controller else {
         return check(false, "there is no controller, so each metadata node is needed".to_owned());
     };
     // A node that is unreachable only from this machine is still part of the quorum.
-    if node.response.is_err() && !responds_to(controller, id) {
+    if node.response.is_err() && !node.is_waiting && !responds_to(controller, id) {
         return check(true, "it does not respond, so the cluster already works without it".to_owned());
     }
     let voters: Vec<NodeId> =
@@ -85,12 +92,16 @@ fn check_node(
     check(true, format!("{remaining} of {total} remain, and {needed} {are} needed{successor}"))
 }
 
-fn check_broker(broker: &BrokerInfo, has_controller: bool, impact: Option<&StopImpact>) -> StopCheck {
+fn check_broker(broker: &BrokerInfo, nodes: &[ObservedNode<'_>], impact: Option<&StopImpact>) -> StopCheck {
     let is_needed = impact.is_some_and(StopImpact::interrupts_clients);
     let (can_stop, is_needed, reason) = if broker.status != BrokerStatus::Online {
         (true, false, format!("it is already {}", broker.status))
-    } else if !has_controller {
-        (false, true, "there is no controller, so its partitions would not get new leaders".to_owned())
+    } else if controller(nodes).is_none() {
+        (
+            false,
+            true,
+            with_cause("there is no controller, so its partitions would not get new leaders", nodes),
+        )
     } else if let Some(objection) = impact.and_then(StopImpact::objection) {
         (false, is_needed, objection)
     } else if let Some(warning) = impact.and_then(StopImpact::warning) {

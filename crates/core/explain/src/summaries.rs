@@ -4,7 +4,9 @@ use common::BrokerStatus;
 use http_api::ClusterImage;
 use serde::Serialize;
 
-use crate::{ClusterObservation, StopCheck, quorum::controller, text::names};
+use crate::{ClusterObservation, ProblemKind, StopCheck, quorum::controller, text::names};
+
+const AFFECT_CLIENTS: [ProblemKind; 2] = [ProblemKind::WritesRefused, ProblemKind::NoLeader];
 
 /// A headline and its details.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -23,11 +25,14 @@ pub fn quorum_summary(cluster: &ClusterObservation<'_>, stops: &[StopCheck]) -> 
             let (id, term) = (leader.node_id, leader.current_term.0);
             (format!("Node {id} is the controller in term {term}."), "")
         }
+        None if crate::problems(cluster).iter().any(|it| AFFECT_CLIENTS.contains(&it.kind)) => {
+            ("There is no controller.".to_owned(), "Some writes fail, and nothing can be changed. ")
+        }
         None => {
             ("There is no controller.".to_owned(), "Clients can read and write, but nothing can be changed. ")
         }
     };
-    let running = cluster.nodes.iter().filter(|node| node.response.is_ok()).count();
+    let running = cluster.nodes.iter().filter(|node| node.response.is_ok() || node.is_waiting).count();
     let responses = format!("{running} of {} metadata nodes respond.", cluster.nodes.len());
     let detail = format!("{consequence}{responses} {}", advice(stops, "metadata node"));
     Summary { text, detail: detail.trim_end().to_owned() }

@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use super::*;
 
 mod advice;
+mod databases;
 mod internal_topics;
 mod streams;
 mod workers;
@@ -76,6 +77,7 @@ impl TestCluster {
                 id: Some((*id).into()),
                 url: "http://node:9091",
                 response: response.as_ref().map_err(String::as_str),
+                is_waiting: response.as_ref().is_err_and(|error| error == databases::WAITS),
             })
             .collect();
         rule(&ClusterObservation {

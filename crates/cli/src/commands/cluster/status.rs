@@ -103,6 +103,10 @@ impl CollectedCluster {
         let nodes = QuorumView::fetch(&http, &connection.nodes()?).await;
         let Some((newest, url)) = nodes.newest() else {
             connection.output.emit(&nodes)?;
+            if nodes.0.iter().any(|node| node.is_waiting) {
+                let message = "no metadata node has opened its database; they continue when it is available";
+                return Err(Failure::new(Exit::Unavailable, message));
+            }
             let advice = "start a cluster with `dmq up`, or specify another one with --metadata";
             let error = nodes.0.iter().find_map(|node| node.error.as_deref()).unwrap_or("no response");
             return Err(Failure::new(
@@ -121,6 +125,8 @@ impl CollectedCluster {
             Ok::<_, Failure>(image)
         };
         let mut image = read_image().await?;
+        // Without a controller, the list would wait for coordinators that are not replaced.
+        let has_groups = has_groups && nodes.leader().is_some();
         let groups = async {
             if has_groups { observe_groups(&http, &image.brokers).await } else { ObservedGroups::default() }
         };

@@ -485,7 +485,9 @@ fn check_first_node(id: NodeId, configured: &[NodeId]) -> Result<(), Failure> {
 /// Fails if any metadata node is running, because it could still be part of the previous quorum.
 async fn check_stopped(http: &HttpClient, urls: &[String]) -> Result<(), Failure> {
     let nodes = QuorumView::fetch(http, urls).await;
-    let Some(running) = nodes.0.iter().find(|node| node.status.is_some()) else { return Ok(()) };
+    let Some(running) = nodes.0.iter().find(|node| node.status.is_some() || node.is_waiting) else {
+        return Ok(());
+    };
     let advice = if nodes.leader().is_some() {
         "the quorum is still available; replace lost nodes with `dmq raft members`"
     } else {

@@ -42,6 +42,7 @@ pub(super) fn describe_parsed(entry: &HistoryEntry, event: Option<&Event>) -> Se
             Sentence::new("This node caught up from a snapshot".to_owned())
                 .with_note("its history lacks the changes just before".to_owned())
         }
+        None if entry.kind == "HISTORY_TRIMMED" => Sentence::new("Older changes have expired".to_owned()),
         None => Sentence::new(format!("{} {}", entry.kind, entry.subject)),
     };
     Sentence { text: printable(&sentence.text), note: printable(&sentence.note), ..sentence }
