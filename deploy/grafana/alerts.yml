@@ -41,6 +41,14 @@ groups:
           summary: "{{ $labels.job }} {{ $labels.instance }} does not respond."
           next: dmq cluster status
 
+      - alert: DatabaseUnavailable
+        expr: dmq_sql_available == 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "Metadata node {{ $labels.instance }} cannot use its database, and does not vote."
+          next: dmq cluster status
+
       - alert: UnderReplicated
         expr: sum(kafka_server_replicamanager_underreplicatedpartitions) > 0
         for: 10m

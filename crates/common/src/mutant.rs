@@ -12,8 +12,8 @@ static ACTIVE: OnceLock<Mutant> = OnceLock::new();
 /// A known bug.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mutant {
-    /// A restarted controller continues its term without an election.
-    RestoreLeader,
+    /// A metadata node acknowledges Raft entries before they are durable.
+    AcknowledgeUnsavedEntries,
     /// A linearizable read does not ask a quorum.
     ReadWithoutQuorum,
     /// A new controller does not give each broker a full session.
@@ -50,7 +50,7 @@ impl Mutant {
     pub const ARE_COMPILED: bool = cfg!(debug_assertions);
 
     pub const ALL: [Self; 15] = [
-        Self::RestoreLeader,
+        Self::AcknowledgeUnsavedEntries,
         Self::ReadWithoutQuorum,
         Self::ExpireSessions,
         Self::AcknowledgeWithoutSync,
@@ -87,8 +87,8 @@ mod tests {
     #[expect(clippy::disallowed_methods, reason = "tests the activation")]
     fn only_the_activated_mutant_is_active() {
         assert!(Mutant::ALL.iter().all(|mutant| !mutant.is_active()));
-        Mutant::RestoreLeader.activate();
-        assert_eq!(Mutant::RestoreLeader.is_active(), Mutant::ARE_COMPILED);
+        Mutant::AcknowledgeUnsavedEntries.activate();
+        assert_eq!(Mutant::AcknowledgeUnsavedEntries.is_active(), Mutant::ARE_COMPILED);
         assert!(!Mutant::ReadWithoutQuorum.is_active());
     }
 }

@@ -109,6 +109,7 @@ struct StateGauges {
     raft_last_log_index: Gauge,
     raft_snapshot_index: Gauge,
     raft_apply_lag: Gauge,
+    store_available: Gauge,
     store_queue: Gauge,
     projection_lag: Gauge,
     kv_keys: Gauge,
@@ -330,6 +331,11 @@ impl StateGauges {
         gauge("dmq_raft_snapshot_index", "Last Raft index of the newest snapshot", &self.raft_snapshot_index);
         gauge("dmq_raft_apply_lag", "Committed entries not yet applied", &self.raft_apply_lag);
         gauge(
+            "dmq_sql_available",
+            "1 if the database accepts writes, 0 if the node waits for it or has refused it",
+            &self.store_available,
+        );
+        gauge(
             "dmq_sql_queue_length",
             "Operations that wait for the writer of the database",
             &self.store_queue,
@@ -433,6 +439,7 @@ impl StateGauges {
         set(&self.raft_snapshot_index, status.snapshot_index);
         set(&self.raft_apply_lag, status.commit_index.saturating_sub(status.last_applied));
         let gauges = store.gauges();
+        set(&self.store_available, u64::from(store.is_working()));
         set(&self.store_queue, gauges.queue_length());
         set(&self.projection_lag, status.last_applied.saturating_sub(gauges.projected_index()));
         let raft_metrics = consensus.raft_metrics();

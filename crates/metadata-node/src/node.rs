@@ -1,5 +1,6 @@
 //! Start, wiring and shutdown of a metadata node.
 
+mod database_wait;
 mod embedded;
 pub mod simulation;
 
@@ -40,23 +41,19 @@ use crate::{
 /// The grace period for tasks to finish during shutdown.
 const DRAIN_GRACE: Duration = Duration::from_secs(5);
 
-/// The pause between attempts to start on a full disk.
-const SPACE_PAUSE: Duration = Duration::from_secs(1);
-
-/// After all other tasks have ended, a store on a full disk waits this long for space.
-const SPACE_GRACE: Duration = Duration::from_millis(500);
+/// During a shutdown, the writer waits this long for an unavailable database.
+const DATABASE_GRACE: Duration = Duration::from_millis(500);
 
 impl From<OpenError> for StartError {
     fn from(error: OpenError) -> Self {
         match error {
             OpenError::BadUrl { .. } | OpenError::Unverified { .. } => Self::Configuration(error.to_string()),
-            OpenError::Full { .. } => Self::DiskFull(error.to_string()),
-            OpenError::Unreachable { .. } | OpenError::Database { .. } => Self::Failed(error.to_string()),
+            OpenError::Unavailable { .. } | OpenError::Database { .. } => Self::Failed(error.to_string()),
             OpenError::Missing { .. }
             | OpenError::OtherCluster { .. }
             | OpenError::OtherNode { .. }
             | OpenError::NewerSchema { .. }
-            | OpenError::UnsafeSetting { .. }
+            | OpenError::Unsuitable { .. }
             | OpenError::InUse { .. }
             | OpenError::Damaged { .. } => Self::Refused(error.to_string()),
         }
@@ -146,6 +143,22 @@ impl NodeConfig {
         }
     }
 
+    fn store(&self) -> StoreConfig {
+        StoreConfig::new(self.database.expose(), self.cluster_id.clone(), self.node_id)
+    }
+
+    /// Returns the response of `/livez`, with a new incarnation.
+    fn livez(&self) -> Livez {
+        Livez {
+            alive: true,
+            role: ProcessRole::MetadataNode,
+            id: self.node_id.0,
+            incarnation_id: IncarnationId(Uuid::new_v4()),
+            public_key: None,
+            max_feature_level: Some(FEATURE_LEVEL_MAX),
+        }
+    }
+
     /// Loads the configuration from the options and `services.json`.
     fn load(options: &Options) -> Result<Self, StartError> {
         let invalid = |text: String| StartError::Configuration(text);
@@ -230,11 +243,11 @@ async fn run_until_restart(config: NodeConfig, process: &Tasks) -> Result<Admiss
     tasks.spawn(TaskKind::Observer, "node.shutdown", |_stop| async move {
         shutdown.request(signal.requested().await.clone());
     });
-    match start_when_disk_has_space(config, &tasks).await {
-        Ok(node) => node.serve(&tasks).await,
-        Err(error) => {
+    match Node::start(config, &Store::open, &tasks).await {
+        Ok(Some(node)) => node.serve(&tasks).await,
+        not_started => {
             tasks.drain(DRAIN_GRACE).await;
-            Err(error)
+            not_started.map(|_| Admission::Participate)
         }
     }
 }
@@ -304,34 +317,12 @@ pub async fn create_quorum(
     Ok(recovery::create(database, config.node_id, url, state, keys, known_term).await?)
 }
 
-/// Starts the node. If the disk is full, it waits for space, because a supervisor might not restart
-/// the process.
-async fn start_when_disk_has_space(config: NodeConfig, tasks: &Tasks) -> Result<Node, StartError> {
-    let mut is_logged = false;
-    loop {
-        match Node::start(config.clone(), Box::new(Store::open), tasks).await {
-            Err(StartError::DiskFull(reason)) if !tasks.shutdown().is_requested() => {
-                if !std::mem::replace(&mut is_logged, true) {
-                    tracing::error!(
-                        event = "node.disk_full",
-                        reason,
-                        "the node cannot start yet, because the disk is full; waiting for space"
-                    );
-                }
-                tokio::select! {
-                    () = tokio::time::sleep(SPACE_PAUSE) => {}
-                    _ = tasks.shutdown().requested() => {}
-                }
-            }
-            started => return started,
-        }
-    }
-}
+type OpenedStore = (Store, StoreWriter, OpenedDatabase);
 
-type OpeningStore = BoxFuture<'static, Result<(Store, StoreWriter, OpenedDatabase), OpenError>>;
+type OpeningStore = BoxFuture<'static, Result<OpenedStore, OpenError>>;
 
 /// Opens an SQL database, or that of a simulation.
-type OpenStore = Box<dyn FnOnce(StoreConfig, Arc<dyn StoreObserver>) -> OpeningStore + Send>;
+type OpenStore = dyn Fn(StoreConfig, Arc<dyn StoreObserver>) -> OpeningStore + Send + Sync;
 
 /// A running node.
 struct Node {
@@ -340,28 +331,31 @@ struct Node {
 
 impl Node {
     /// Opens the port and the database, and starts all tasks. The node participates in the quorum
-    /// only after [`Self::serve`] has been called.
-    async fn start(config: NodeConfig, open_store: OpenStore, tasks: &Tasks) -> Result<Self, StartError> {
-        let listener = runtime::listen::bind(&config.host, config.port).await?;
-        Self::start_on(listener, config, open_store, ColdRoutes::new(), tasks).await
+    /// only after [`Self::serve`] has been called. Returns `None` if a shutdown is requested while
+    /// the database is unavailable.
+    async fn start(
+        config: NodeConfig,
+        open_store: &OpenStore,
+        tasks: &Tasks,
+    ) -> Result<Option<Self>, StartError> {
+        let metrics = Arc::new(Metrics::default());
+        let opened = database_wait::open(&config, open_store, metrics.store.clone(), tasks).await?;
+        let Some((listener, store)) = opened else { return Ok(None) };
+        Self::start_on(listener, store, config, metrics, ColdRoutes::new(), tasks).await.map(Some)
     }
 
-    /// Like [`Self::start`], with a port that is already open. The future is boxed, so that Raft is
+    /// Like [`Self::start`], with an open port and database. The future is boxed, so that Raft is
     /// compiled in this crate, with optimization.
     fn start_on(
         listener: Listener,
+        (store, writer, opened): OpenedStore,
         config: NodeConfig,
-        open_store: OpenStore,
+        metrics: Arc<Metrics>,
         cold_routes: ColdRoutes,
         tasks: &Tasks,
     ) -> BoxFuture<'_, Result<Self, StartError>> {
         Box::pin(async move {
             let started = Instant::now();
-            let metrics = Arc::new(Metrics::default());
-            let database = config.database.expose();
-            let store_config = StoreConfig::new(database, config.cluster_id.clone(), config.node_id);
-            let observer: Arc<dyn StoreObserver> = metrics.store.clone();
-            let (store, writer, opened) = open_store(store_config, observer).await?;
             start_writer(&store, writer, tasks);
             let consensus_config = ConsensusConfig {
                 cluster_id: config.cluster_id.clone(),
@@ -379,14 +373,6 @@ impl Node {
             };
             let controller =
                 Controller::start(consensus.clone(), Arc::clone(&metrics), controller_config, tasks);
-            let livez = Livez {
-                alive: true,
-                role: ProcessRole::MetadataNode,
-                id: config.node_id.0,
-                incarnation_id: IncarnationId(Uuid::new_v4()),
-                public_key: None,
-                max_feature_level: Some(FEATURE_LEVEL_MAX),
-            };
             let authorizer = http::authorizer(&config.security, &consensus)?;
             authorizer.start(tasks);
             audit::start(&config.security, &consensus, &authorizer, tasks);
@@ -395,7 +381,7 @@ impl Node {
             let (server, mut pools) = (http_server(&consensus), PoolCollector::default());
             server.report_pools(&mut pools);
             api.report_pools(pools);
-            let routes = http::router(api, cold_routes).merge(http_server::livez(tasks, livez));
+            let routes = http::router(api, cold_routes).merge(http_server::livez(tasks, config.livez()));
             server.serve(tasks, listener, routes, config.known_hosts);
             tracing::info!(
                 event = "node.started",
@@ -451,21 +437,19 @@ fn http_limits() -> HttpLimits {
 
 /// Starts the task that writes to the database.
 fn start_writer(store: &Store, writer: StoreWriter, tasks: &Tasks) {
-    let mut full = store.watch_full();
+    let stopped_working = store.stopped_working();
     let shutdown = tasks.shutdown().clone();
     tasks.spawn(TaskKind::Storage, "store.writer", |stop| async move {
-        // On a full disk, the writer would never end. Its remaining operations were not
+        // Without its database, the writer would never end. Its remaining operations were not
         // acknowledged.
-        let no_space = async {
+        let abandoned = async {
             shutdown.requested().await;
-            tokio::time::sleep(SPACE_GRACE).await;
-            if full.wait_for(Option::is_some).await.is_err() {
-                std::future::pending().await
-            }
+            tokio::time::sleep(DATABASE_GRACE).await;
+            stopped_working.await;
         };
         let written = tokio::select! {
             written = writer.run() => written,
-            () = no_space => Ok(()),
+            () = abandoned => Ok(()),
         };
         // A failed start drops the store before it stops the tasks. This is not a second failure.
         if written.is_ok() {

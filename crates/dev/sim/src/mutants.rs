@@ -37,7 +37,7 @@ pub(crate) fn test(mutants: &[Mutant], first_seed: u64, jobs: usize) -> Result<(
 fn can_find(plan: &Plan, mutant: Mutant) -> bool {
     match mutant {
         // Skip plans with brokers, which would only slow these runs down.
-        Mutant::RestoreLeader | Mutant::ReadWithoutQuorum => plan.brokers == 0,
+        Mutant::AcknowledgeUnsavedEntries | Mutant::ReadWithoutQuorum => plan.brokers == 0,
         Mutant::ForgetStaticMembers => plan.rolling_update,
         Mutant::ForgetQueuedRequests => plan.brokers > 0 && plan.wakeup_delay_ms > 0,
         Mutant::LeadWhileUnsure => plan.has_bit_rot_at_end(),

@@ -163,7 +163,9 @@ impl PostgresServer {
                 return Ok(());
             }
             let log = self.log_tail();
-            if log.contains("FATAL") || Instant::now() > deadline {
+            // Clients that connect during the recovery cause errors too.
+            let is_failure = |line: &str| line.contains("FATAL") && !line.contains("the database system is");
+            if log.lines().any(is_failure) || Instant::now() > deadline {
                 return Err(PostgresError::NotReady { log });
             }
             thread::sleep(Duration::from_millis(10));
@@ -213,7 +215,12 @@ impl PostgresServer {
 
     /// Restarts the server as if it had crashed: SIGQUIT, then recovery from the WAL.
     pub fn crash_and_restart(&mut self) -> Result<(), PostgresError> {
-        let user = server_user()?;
+        self.crash()?;
+        self.restart()
+    }
+
+    /// Stops the server with SIGQUIT, until [`Self::restart`].
+    pub fn crash(&mut self) -> Result<(), PostgresError> {
         let pid =
             fs::read_to_string(self.dir.join("data/postmaster.pid")).map_err(io_error("postmaster.pid"))?;
         self.supervisor.kill().map_err(io_error("stopping the supervisor"))?;
@@ -227,6 +234,12 @@ impl PostgresServer {
                 thread::sleep(Duration::from_millis(5));
             }
         }
+        Ok(())
+    }
+
+    /// Starts the server again after [`Self::crash`].
+    pub fn restart(&mut self) -> Result<(), PostgresError> {
+        let user = server_user()?;
         for stale in ["data/postmaster.pid", "postgres.log"] {
             fs::remove_file(self.dir.join(stale)).ok();
         }

@@ -17,7 +17,6 @@ use super::{
     params::QueryParams,
     problem_response::{ApiResult, ProblemResponse},
 };
-use crate::raft::STORAGE_FULL;
 
 /// Get the controller
 ///
@@ -40,8 +39,10 @@ pub(super) async fn get(
         api.wait_for_consistency(query.consistency).await?;
     }
     let hint = api.consensus.leader();
-    if hint.leader.is_none() && api.store.is_full() {
-        return Err(ProblemResponse::from_code(ErrorCode::StorageUnavailable, STORAGE_FULL));
+    if hint.leader.is_none()
+        && let Some(problem) = api.store.problem()
+    {
+        return Err(ProblemResponse::from_code(ErrorCode::StorageUnavailable, problem));
     }
     let controller = super::api::controller_info(&hint)
         .ok_or_else(|| ProblemResponse::not_controller(api.node_id, &hint))?;

@@ -21,10 +21,6 @@ use super::{api::Api, params::QueryParams, problem_response::ApiResult};
 /// is not ready, because its state is stale.
 const APPLY_LAG_MAX: u64 = 1_000;
 
-/// The maximum number of queued database operations. A node with a longer queue is not ready,
-/// because its database is too slow or unresponsive.
-const STORE_QUEUE_MAX: u64 = 10_000;
-
 /// Parameters of `GET /readyz`.
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
@@ -119,13 +115,10 @@ fn storage(api: &Api) -> Check {
     if !api.consensus.is_running() {
         return check("storage", false, "the Raft core has stopped: the database failed".to_owned());
     }
-    if let Some(problem) = api.consensus.status().problem {
-        return check("storage", false, problem);
+    match api.consensus.problem() {
+        Some(problem) => check("storage", false, problem),
+        None => check("storage", true, format!("the {} database accepts writes", api.store.backend())),
     }
-    let queued = api.store.gauges().queue_length();
-    let backend = api.consensus.status().storage;
-    let detail = format!("{queued} operations are waiting for {backend}; the maximum is {STORE_QUEUE_MAX}");
-    check("storage", queued <= STORE_QUEUE_MAX, detail)
 }
 
 /// Get the Prometheus metrics

@@ -70,6 +70,7 @@ mod would_refuse;
 pub(crate) mod tests;
 
 pub(crate) use api::{Api, authorizer};
+pub(crate) use problem_response::ProblemResponse;
 #[cfg(test)]
 pub(crate) use router::document;
 pub(crate) use router::{ColdRoutes, router};

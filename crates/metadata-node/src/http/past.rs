@@ -100,7 +100,7 @@ fn undo(
         }
         let Some(after) = &entry.after else {
             return Err(gone(format!(
-                "this node received a snapshot at version {}, and does not know the changes before it",
+                "this node has only a snapshot of the changes up to version {}",
                 entry.version
             )));
         };

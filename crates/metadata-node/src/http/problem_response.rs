@@ -89,7 +89,7 @@ impl ProblemResponse {
             ProposeError::Overloaded { waiting } => {
                 Problem::new(ErrorCode::Overloaded, detail).with("waiting", *waiting).into()
             }
-            ProposeError::StorageFull => Self::from_code(ErrorCode::StorageUnavailable, detail),
+            ProposeError::Storage(_) => Self::from_code(ErrorCode::StorageUnavailable, detail),
             ProposeError::ShuttingDown => Self::from_code(ErrorCode::ShuttingDown, detail),
         }
     }
@@ -108,7 +108,7 @@ impl ProblemResponse {
             | MembershipError::CannotLead { .. }
             | MembershipError::Unusable { .. } => ErrorCode::InvalidMembership,
             MembershipError::InProgress => ErrorCode::MembershipChangeInProgress,
-            MembershipError::StorageFull => ErrorCode::StorageUnavailable,
+            MembershipError::Storage(_) => ErrorCode::StorageUnavailable,
             MembershipError::ShuttingDown => ErrorCode::ShuttingDown,
         };
         Self::from_code(code, detail)

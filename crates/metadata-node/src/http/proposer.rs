@@ -23,7 +23,7 @@ use super::{
     params::{idempotency_key, parse_query},
     problem_response::{ApiResult, ProblemResponse},
 };
-use crate::raft::{LeaderHint, ProposeError, STORAGE_FULL, config::COMMAND_BYTES_MAX};
+use crate::raft::{LeaderHint, ProposeError, config::COMMAND_BYTES_MAX};
 
 /// The cost of a change in progress without its command, in bytes.
 const CHANGE_BYTES: usize = 4 << 10;
@@ -56,9 +56,10 @@ impl RequireLeader {
         if hint.is_self {
             return Ok(Self(hint));
         }
-        if hint.leader.is_none() && api.store.is_full() {
-            let detail =
-                format!("this node is not the controller, and no controller is known: {STORAGE_FULL}");
+        if hint.leader.is_none()
+            && let Some(problem) = api.store.problem()
+        {
+            let detail = format!("this node is not the controller, and no controller is known: {problem}");
             return Err(ProblemResponse::from_code(ErrorCode::NotController, detail));
         }
         let response = ProblemResponse::not_controller(api.node_id, &hint);

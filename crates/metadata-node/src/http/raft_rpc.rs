@@ -166,7 +166,7 @@ where
                 RpcRefusal::Removed(_)
                 | RpcRefusal::ForeignStorage { .. }
                 | RpcRefusal::UnverifiedSender(_) => ErrorCode::InvalidMembership,
-                RpcRefusal::StorageFull => ErrorCode::StorageUnavailable,
+                RpcRefusal::Storage(_) => ErrorCode::StorageUnavailable,
                 RpcRefusal::NotAdmitted => ErrorCode::QuorumUnavailable,
                 RpcRefusal::Stopped => ErrorCode::ShuttingDown,
                 RpcRefusal::Malformed(_) | RpcRefusal::OutOfBounds(_) | RpcRefusal::Snapshot(_) => {

@@ -53,8 +53,6 @@ pub(crate) enum ForwardedResult {
         bytes: usize,
         bound: usize,
     },
-    /// The disk of the controller is full. Nothing changed.
-    StorageFull,
     /// The node is shutting down, and changed nothing.
     ShuttingDown,
 }
@@ -63,11 +61,11 @@ impl From<Result<KvResult, ProposeError>> for ForwardedResult {
     fn from(result: Result<KvResult, ProposeError>) -> Self {
         match result {
             Ok(result) => Self::Decided(result),
-            Err(ProposeError::NotController(_)) => Self::NotController,
+            // A leader without its database is about to step down.
+            Err(ProposeError::NotController(_) | ProposeError::Storage(_)) => Self::NotController,
             Err(ProposeError::OutcomeUnknown { .. }) => Self::Unknown,
             Err(ProposeError::Overloaded { waiting }) => Self::Overloaded { waiting },
             Err(ProposeError::TooLarge { bytes, bound }) => Self::TooLarge { bytes, bound },
-            Err(ProposeError::StorageFull) => Self::StorageFull,
             Err(ProposeError::ShuttingDown) => Self::ShuttingDown,
         }
     }
@@ -79,7 +77,7 @@ impl ForwardedResult {
     fn is_final(&self, may_have_effect: bool) -> bool {
         match self {
             Self::Decided(_) | Self::Renewed(_) => true,
-            Self::Overloaded { .. } | Self::TooLarge { .. } | Self::StorageFull => !may_have_effect,
+            Self::Overloaded { .. } | Self::TooLarge { .. } => !may_have_effect,
             Self::NotController | Self::Unknown | Self::ShuttingDown => false,
         }
     }
@@ -112,11 +110,14 @@ impl KvService {
         let mut may_have_effect = false;
         loop {
             let hint = hints.borrow_and_update().clone();
+            // The channel is outdated while this node refuses the RPCs of Raft.
+            let problem = self.consensus().problem();
+            let hint = if problem.is_some() { self.consensus().leader() } else { hint };
             let result = match &hint.leader {
                 Some(_) if hint.is_self => self.process(command.clone(), deadline).await,
                 Some(leader) if leader.id != self.consensus().node_id() => {
                     command.make_repeatable();
-                    self.forward(leader, &command, deadline).await
+                    self.forward(leader, hint.term, &command, deadline).await
                 }
                 _ => ForwardedResult::NotController,
             };
@@ -125,10 +126,14 @@ impl KvService {
             }
             may_have_effect |= matches!(result, ForwardedResult::Unknown);
             let can_repeat = !may_have_effect || command.is_repeatable();
-            if !can_repeat || Instant::now() + RETRY_PAUSE >= deadline {
+            // Waiting for an election is pointless if the nodes share the failed database.
+            let is_hopeless = problem.is_some() && hint.leader.is_none();
+            if !can_repeat || is_hopeless || Instant::now() + RETRY_PAUSE >= deadline {
                 let waited_ms = runtime::clock::as_ms(started.elapsed());
                 return Err(if may_have_effect {
                     ProposeError::OutcomeUnknown { waited_ms }
+                } else if let Some(problem) = problem {
+                    ProposeError::Storage(problem)
                 } else {
                     ProposeError::NotController(self.consensus().leader())
                 });
@@ -143,12 +148,15 @@ impl KvService {
     async fn forward(
         &self,
         leader: &LeaderAddress,
+        term: common::Term,
         command: &ForwardedCommand,
         deadline: Instant,
     ) -> ForwardedResult {
         let mut hints = self.consensus().watch_leader();
         let remaining = deadline.saturating_duration_since(Instant::now());
-        let has_successor = |hint: &LeaderHint| hint.leader.as_ref().is_some_and(|it| it.id != leader.id);
+        let has_successor = |hint: &LeaderHint| {
+            hint.term >= term && hint.leader.as_ref().is_some_and(|it| it.id != leader.id)
+        };
         tokio::select! {
             result = self.consensus().forward_key_value(leader, command, remaining) => result,
             _ = hints.wait_for(has_successor) => ForwardedResult::Unknown,
@@ -167,7 +175,9 @@ mod tests {
     fn a_refused_repetition_does_not_mean_that_nothing_changed() {
         let decided = KvResult { result: Ok(KvOutcome::Ended), revision: Revision(1) };
         assert!(ForwardedResult::Decided(decided).is_final(true));
-        for refused in [ForwardedResult::Overloaded { waiting: 1 }, ForwardedResult::StorageFull] {
+        for refused in
+            [ForwardedResult::Overloaded { waiting: 1 }, ForwardedResult::TooLarge { bytes: 2, bound: 1 }]
+        {
             assert!(refused.is_final(false), "{refused:?}");
             assert!(!refused.is_final(true), "{refused:?}");
         }

@@ -201,7 +201,6 @@ fn to_error(result: ForwardedResult) -> ProposeError {
     match result {
         ForwardedResult::Overloaded { waiting } => ProposeError::Overloaded { waiting },
         ForwardedResult::TooLarge { bytes, bound } => ProposeError::TooLarge { bytes, bound },
-        ForwardedResult::StorageFull => ProposeError::StorageFull,
         ForwardedResult::ShuttingDown => ProposeError::ShuttingDown,
         ForwardedResult::NotController => ProposeError::NotController(LeaderHint::default()),
         // The result belongs to a different kind of command, so it is unknown whether this one was

@@ -1,11 +1,13 @@
 //! The metadata node of `dmq dev`, which shares a process with the only broker of its cluster.
 
+use std::sync::Arc;
+
 use runtime::{StartError, Tasks};
 use settings::services_json::ClusterConfig;
 use transport::Listener;
 
 use super::{Node, NodeConfig};
-use crate::{http::ColdRoutes, store::Store};
+use crate::{http::ColdRoutes, metrics::Metrics, store::Store};
 
 /// A metadata node without signal handlers, TLS or options from the environment.
 ///
@@ -25,7 +27,9 @@ impl EmbeddedNode {
         let missing = || StartError::Configuration("the cluster has no metadata node".to_owned());
         let entry = config.metadata_nodes.first().ok_or_else(missing)?;
         let config = NodeConfig { replication_factor_cap: Some(1), ..NodeConfig::new(config, entry) };
-        let node = Node::start_on(listener, config, Box::new(Store::open), ColdRoutes::new(), tasks).await?;
+        let metrics = Arc::new(Metrics::default());
+        let store = Store::open(config.store(), metrics.store.clone()).await?;
+        let node = Node::start_on(listener, store, config, metrics, ColdRoutes::new(), tasks).await?;
         Ok(Self { node, tasks: tasks.clone() })
     }
 

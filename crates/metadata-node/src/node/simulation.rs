@@ -5,7 +5,7 @@ use futures_util::future::BoxFuture;
 use runtime::{StartError, Tasks};
 use settings::services_json::ClusterConfig;
 
-use super::{Node, NodeConfig, OpenStore, timings};
+use super::{Node, NodeConfig, OpeningStore, timings};
 use crate::raft::Consensus;
 
 pub use crate::store::memory::{MemoryDatabase, MemoryFault};
@@ -68,9 +68,11 @@ impl SimulatedNode {
         Box::pin(async move {
             let config = self.config()?;
             let database = self.database;
-            let open: OpenStore =
-                Box::new(|config, observer| Box::pin(async move { database.open(config, observer).await }));
-            let node = Node::start(config, open, &tasks).await?;
+            let open = move |config, observer| -> OpeningStore {
+                let database = database.clone();
+                Box::pin(async move { database.open(config, observer).await })
+            };
+            let Some(node) = Node::start(config, &open, &tasks).await? else { return Ok(()) };
             observe(NodeProbe(node.consensus.clone()));
             node.serve(&tasks).await.map(drop)
         })

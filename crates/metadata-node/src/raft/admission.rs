@@ -22,8 +22,9 @@
 //! A non-empty database can be an older copy, for example from a restored volume or a virtual
 //! machine snapshot. Such a copy also lacks votes and acknowledged entries. The node therefore asks
 //! the other nodes for the monotonically increasing values that they have seen from it
-//! ([`DatabaseFacts`]), and does not participate if its database is behind them. An older copy is
-//! not detected if no other node responds or knows such facts.
+//! ([`DatabaseFacts`]), and does not participate if its database is behind them. It records this in
+//! the database, because the other nodes forget, and each attempt counts as a start. The check is
+//! repeated while the node runs, in case the node with the evidence did not respond at first.
 
 use std::{collections::BTreeMap, sync::atomic::Ordering, time::Duration};
 
@@ -39,9 +40,9 @@ use uuid::Uuid;
 use super::{
     consensus::{Consensus, ConsensusInner},
     types::{Member, RaftId},
-    wire::{DatabaseFacts, Hello, MemberStatus},
+    wire::{DatabaseFacts, Hello, MemberStatus, NodeCard},
 };
-use crate::store::{OpenedDatabase, WriteOp};
+use crate::store::{LOST_COMMITS_REMEDY, WriteOp};
 
 /// The timeout for a hello request to another node.
 const HELLO_TIMEOUT: Duration = Duration::from_millis(500);
@@ -92,14 +93,11 @@ pub(crate) enum AdmissionError {
         reporter: NodeId,
     },
     #[error(
-        "the database of node {id} is an older copy (a restored volume or snapshot): {evidence}, according \
-         to node {reporter}. The copy lacks votes and acknowledged entries. Start the node with its newest \
-         database. If that is lost, start it with an empty one, and run `dmq raft members replace {id}`"
+        "the database of node {id} has lost commits, so it is an older copy (a restore, or an asynchronous \
+         standby): {evidence}. {LOST_COMMITS_REMEDY}"
     )]
     OlderCopy {
         id: NodeId,
-        /// The node that knows the newer fact.
-        reporter: NodeId,
         /// The fact that this database is missing.
         evidence: String,
     },
@@ -129,28 +127,20 @@ pub(crate) enum AdmissionError {
     Stopped(String),
 }
 
-/// How far a database had progressed when it was opened.
+/// How far a database has progressed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct DatabaseAge {
-    /// The number of times that the database has been opened, including this time.
-    pub(super) starts: u64,
+struct DatabaseAge {
+    /// The first start in which the node has not participated.
+    starts: u64,
     term: u64,
     last_index: u64,
 }
 
 impl DatabaseAge {
-    pub(super) fn of(opened: &OpenedDatabase) -> Self {
-        Self { starts: opened.starts, term: opened.highest_term(), last_index: opened.last_index() }
-    }
-
     /// Returns a fact that another node remembers but this database lacks, if any.
     fn missing_fact(&self, remembered: &DatabaseFacts) -> Option<String> {
-        // This start is counted only after the node has been admitted.
         if let Some(starts) = remembered.starts.filter(|starts| *starts >= self.starts) {
-            return Some(format!(
-                "this is start {} of the database, but the node has participated in start {starts}",
-                self.starts
-            ));
+            return Some(format!("it does not know that the node has participated in start {starts}"));
         }
         let acknowledged = remembered.acknowledged;
         let term = acknowledged.map_or(remembered.term, |at| at.term.max(remembered.term));
@@ -274,13 +264,16 @@ impl Consensus {
     /// Waits until it is clear whether this node may participate, and admits it if so.
     pub(crate) async fn admit(&self) -> Result<Admission, AdmissionError> {
         let inner = &*self.inner;
+        if let Some(evidence) = inner.lost_commits.clone() {
+            return Err(AdmissionError::OlderCopy { id: self.node_id(), evidence });
+        }
         if inner.has_history {
             inner.check_age().await?;
         } else if inner.wait_for_admission().await? == Admission::Restart {
             return Ok(Admission::Restart);
         }
         inner.participate();
-        inner.warn_of_shared_servers().await;
+        inner.log_shared_servers().await;
         Ok(Admission::Participate)
     }
 }
@@ -290,22 +283,34 @@ impl ConsensusInner {
     fn participate(&self) {
         self.has_lost_database.store(false, Ordering::Relaxed);
         self.admitted.send_replace(true);
-        self.raft.runtime_config().elect(!self.store.is_full());
+        self.raft.runtime_config().elect(self.store.is_working());
     }
 
     /// Refuses a replaced database or an older copy. The wait is limited, because a majority must
     /// be able to start while the host of another node is down.
     async fn check_age(&self) -> Result<(), AdmissionError> {
-        for card in self.fetch_cards(AGE_CHECK_TIMEOUT).await {
-            let (id, reporter) = (self.identity.node_id(), card.node_id);
-            if card.is_replaced {
-                return Err(AdmissionError::Replaced { id, reporter });
-            }
-            if let Some(evidence) = self.age.missing_fact(&card.remembered) {
-                return Err(AdmissionError::OlderCopy { id, reporter, evidence });
-            }
+        let id = self.identity.node_id();
+        let cards = self.fetch_cards(AGE_CHECK_TIMEOUT).await;
+        if let Some(card) = cards.iter().find(|card| card.is_replaced) {
+            return Err(AdmissionError::Replaced { id, reporter: card.node_id });
         }
-        Ok(())
+        match self.refuse_older_copy(&cards).await {
+            Some(evidence) => Err(AdmissionError::OlderCopy { id, evidence }),
+            None => Ok(()),
+        }
+    }
+
+    /// Refuses the database if it lacks a fact that another node remembers, and returns that fact.
+    /// A node that only lags has all of them, because it stores each one before it responds.
+    pub(super) async fn refuse_older_copy(&self, cards: &[NodeCard]) -> Option<String> {
+        let extent = self.store.durable_extent();
+        let starts = self.starts + u64::from(*self.admitted.borrow());
+        let age = DatabaseAge { starts, term: extent.term, last_index: extent.index };
+        let evidence = cards.iter().find_map(|card| {
+            Some(format!("{}, according to node {}", age.missing_fact(&card.remembered)?, card.node_id))
+        })?;
+        self.store.refuse(evidence.clone()).await;
+        Some(evidence)
     }
 
     async fn wait_for_admission(&self) -> Result<Admission, AdmissionError> {
@@ -358,18 +363,18 @@ impl ConsensusInner {
         Ok(Admission::Restart)
     }
 
-    /// Warns if other voters use the same database server. They are then only as available and
+    /// Logs the other voters that use the same database server. They are then only as available and
     /// durable as that server.
-    async fn warn_of_shared_servers(&self) {
+    async fn log_shared_servers(&self) {
         let Some(server_id) = self.server_id else { return };
         for hello in self.query_founders(HELLO_TIMEOUT).await {
             if hello.server_id == Some(server_id) {
-                tracing::warn!(
+                tracing::info!(
                     event = "raft.shared_database_server",
                     node = %hello.node_id,
                     server_id,
-                    "another voter uses the same Postgres server: the quorum would not survive the loss of \
-                     that server. Use one server per node"
+                    "another voter uses the same Postgres server, so the quorum is only as available and \
+                     durable as that server"
                 );
             }
         }

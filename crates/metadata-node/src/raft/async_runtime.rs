@@ -35,6 +35,14 @@ impl Instant for RaftInstant {
     fn now() -> Self {
         TIMERS.try_with(|timers| timers.now()).unwrap_or_else(|_| Self::unslowed())
     }
+
+    fn checked_add(&self, duration: Duration) -> Option<Self> {
+        self.try_shift(|instant| instant.checked_add(duration))
+    }
+
+    fn checked_sub(&self, duration: Duration) -> Option<Self> {
+        self.try_shift(|instant| instant.checked_sub(duration))
+    }
 }
 
 /// [`TokioRuntime`] with the clock of the node. Tasks are boxed, so that tokio's code for tasks is
@@ -67,27 +75,26 @@ impl AsyncRuntime for RaftRuntime {
         TokioRuntime::sleep(duration)
     }
 
-    /// Can end early if the clock slows down meanwhile. That causes only an additional tick, in
-    /// which openraft compares its deadlines with the clock.
+    /// Ends early or late if the factor changes meanwhile. openraft uses this only for pauses.
     fn sleep_until(deadline: Self::Instant) -> Self::Sleep {
         TokioRuntime::sleep(RaftInstant::now().real_time_until(deadline))
     }
 
-    /// openraft's tasks call this only for RPCs. They would cancel a heartbeat after one interval,
-    /// and a vote after the shortest election timeout, so a slow peer could never respond.
     fn timeout<R, F>(duration: Duration, future: F) -> Self::Timeout<R, F>
     where
         F: Future<Output = R> + OptionalSend,
     {
-        let rpc_timeout = TIMERS.try_with(|timers| timers.rpc_timeout());
-        TokioRuntime::timeout(rpc_timeout.unwrap_or(duration), future)
+        TokioRuntime::timeout(duration, future)
     }
 
+    /// Ends at the earliest time at which the clock can reach `deadline`, because the factor may
+    /// fall meanwhile. openraft's timers then read the clock, and wait again if necessary.
     fn timeout_at<R, F>(deadline: Self::Instant, future: F) -> Self::Timeout<R, F>
     where
         F: Future<Output = R> + OptionalSend,
     {
-        TokioRuntime::timeout(RaftInstant::now().real_time_until(deadline), future)
+        // Different readings can be zero apart. A timer must not spin on them in a simulation.
+        TokioRuntime::timeout((deadline - RaftInstant::now()).max(Duration::from_nanos(1)), future)
     }
 
     fn is_panic(error: &Self::JoinError) -> bool {

@@ -2,7 +2,6 @@
 
 use std::{sync::Arc, time::Duration};
 
-use common::Mutant;
 use openraft::{Config, SnapshotPolicy};
 use runtime::clock;
 
@@ -83,10 +82,10 @@ impl Timings {
             heartbeat_interval: clock::as_ms(self.heartbeat),
             election_timeout_min: clock::as_ms(self.election_min),
             election_timeout_max: clock::as_ms(self.election_max),
-            // A restarted leader must not resume leadership without an election. Followers commit
-            // entries that the leader itself has not flushed, so after a crash it could reuse their
-            // log ids for other entries. The system test `leader_restart` demonstrates this.
-            enable_leader_restore: Some(Mutant::RestoreLeader.is_active()),
+            // A node must not stand for election before it is admitted.
+            enable_elect: false,
+            // A restarted leader would start an election at once, regardless of `enable_elect`.
+            enable_leader_restore: Some(false),
             // Pre-vote ensures that a node that was paused or cut off does not depose a working
             // leader when it returns.
             enable_pre_vote: Some(true),
@@ -99,10 +98,9 @@ impl Timings {
             max_in_snapshot_log_to_keep: self.kept_entries,
             purge_batch_size: 256,
             max_payload_entries: APPEND_ENTRIES_MAX,
-            replication_lag_threshold: 2 * self.snapshot_entries,
             // Reconnecting to a peer that refused the connection is cheap. A long back-off would
             // slow down a restart.
-            backoff: "50ms".to_owned(),
+            backoff: Some("50ms".to_owned()),
             ..Config::default()
         };
         config.validate().map(Arc::new).map_err(|error| TimingsError(error.to_string()))
@@ -124,6 +122,7 @@ mod tests {
     fn settings_that_prevent_data_loss_are_set() {
         for timings in [Timings::new(100, (200, 300)), Timings::new(250, (750, 1000))] {
             let config = timings.openraft("c").unwrap();
+            assert!(!config.enable_elect);
             assert_eq!(config.enable_leader_restore, Some(false));
             assert_eq!(config.enable_pre_vote, Some(true));
             assert_eq!(config.allow_log_reversion, None);

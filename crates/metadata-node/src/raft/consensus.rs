@@ -23,8 +23,8 @@ use runtime::clock;
 use tokio::sync::watch;
 
 use super::{
-    LeaderHint, LogEntryView, RaftStatus, ReadError, Role, STORAGE_FULL,
-    admission::{DatabaseAge, describe_lost_database},
+    LeaderHint, LogEntryView, RaftStatus, ReadError, Role,
+    admission::describe_lost_database,
     bounds::KnownTerm,
     elections::ElectionLog,
     identity::NodeIdentity,
@@ -35,6 +35,7 @@ use super::{
     senders::Senders,
     timers::{AdaptiveTimers, RaftInstant, SessionClock},
     types::{RaftId, StoredMembership, TypeConfig, find_member},
+    wire::WireVote,
 };
 use crate::store::{Backend, HistoryEntry, HistoryQuery, LogPosition, Store};
 
@@ -60,8 +61,10 @@ pub(super) struct ConsensusInner {
     pub(super) has_history: bool,
     /// Whether the database is empty, and the quorum has recorded another one for this node.
     pub(super) has_lost_database: AtomicBool,
-    /// The age of the database at startup.
-    pub(super) age: DatabaseAge,
+    /// The number of times that the database has been opened, including this time.
+    pub(super) starts: u64,
+    /// The evidence of an earlier process that the database has lost commits.
+    pub(super) lost_commits: Option<String>,
     /// The highest stored term.
     pub(super) known_term: Arc<KnownTerm>,
     /// The other nodes and the proofs that their requests carry.
@@ -79,6 +82,8 @@ pub(super) struct ConsensusInner {
     pub(super) waiting_proposals: AtomicUsize,
     /// On a follower: the time of the last message from the leader.
     pub(super) last_leader_contact: watch::Sender<Option<RaftInstant>>,
+    /// The newest leader whose RPCs were refused because the database accepted no writes.
+    pub(super) last_refused_leader: watch::Sender<Option<WireVote>>,
     pub(super) raft_metrics: Arc<RaftMetrics>,
     /// The recent elections.
     pub(super) elections: Arc<ElectionLog>,
@@ -108,6 +113,7 @@ impl Consensus {
     /// leader.
     pub(crate) fn leader(&self) -> LeaderHint {
         let hint = self.inner.hint.borrow().clone();
+        let hint = self.inner.refused_leader(hint.term).unwrap_or(hint);
         let is_fresh =
             if hint.is_self { self.inner.is_lease_valid() } else { self.inner.is_leader_responsive() };
         if is_fresh { hint } else { LeaderHint { leader: None, term: hint.term, is_self: false } }
@@ -138,7 +144,7 @@ impl Consensus {
         if FaultPoint::ForgetMetadataChanges.occurs() {
             return None;
         }
-        self.inner.applied.read_changes(|changes| changes.since(version))
+        self.inner.applied.read_changes(|_, changes| changes.since(version))
     }
 
     /// Reads the timelines and the recent changes under a short read lock.
@@ -194,8 +200,8 @@ impl Consensus {
         *self.inner.recovered.borrow() && !self.inner.has_lost_database()
     }
 
-    /// Whether the Raft core is running. It stops permanently if its database fails, and the node
-    /// then exits.
+    /// Whether the Raft core is running. It stops permanently if its database is damaged, and the
+    /// node then exits.
     pub(crate) fn is_running(&self) -> bool {
         self.inner.raft.metrics().borrow_watched().running_state.is_ok()
     }
@@ -218,6 +224,8 @@ impl Consensus {
         });
         let members: Vec<RaftMember> = members.collect_tree::<BTreeMap<_, _>>().into_values().collect();
         let role = match metrics.state {
+            // openraft changes its role only after it has stored a vote.
+            openraft::ServerState::Leader if self.abstention().is_some() => Role::Follower,
             openraft::ServerState::Leader => Role::Leader,
             openraft::ServerState::Candidate => Role::Candidate,
             openraft::ServerState::Learner => Role::Learner,
@@ -255,17 +263,19 @@ impl Consensus {
     }
 
     /// The reason why this node is currently not operational, if any.
-    fn problem(&self) -> Option<String> {
+    pub(crate) fn problem(&self) -> Option<String> {
         if self.inner.has_lost_database() {
             return Some(describe_lost_database(self.node_id()));
         }
-        let reason = self.inner.store.watch_full().borrow().clone()?;
-        Some(format!("{STORAGE_FULL} ({reason})"))
+        self.inner.store.problem()
     }
 
     fn lost_databases(&self, members: &[RaftMember]) -> Vec<NodeId> {
+        if self.inner.has_lost_database() || self.inner.store.watch_session().borrow().is_refused() {
+            return vec![self.node_id()];
+        }
         if !self.inner.hint.borrow().is_self {
-            return self.inner.has_lost_database().then(|| self.node_id()).into_iter().collect();
+            return Vec::new();
         }
         let ids = members.iter().map(|member| member.node_id);
         ids.filter(|id| self.inner.peers.has_other_database(*id)).collect()

@@ -5,10 +5,6 @@ use common::NodeId;
 
 use super::LeaderHint;
 
-/// The user-facing description of a node with a full disk.
-pub(crate) const STORAGE_FULL: &str = "this node's database disk is full: the node accepts no changes \
-    and does not take part in elections. It resumes automatically when space is available";
-
 /// Why a proposal failed, or why its outcome is unknown.
 #[derive(Debug, Clone, thiserror::Error)]
 pub(crate) enum ProposeError {
@@ -22,9 +18,9 @@ pub(crate) enum ProposeError {
     /// The command exceeds the maximum size of a log entry; nothing was proposed.
     #[error("the command is {bytes} bytes long; the maximum for a log entry is {bound}")]
     TooLarge { bytes: usize, bound: usize },
-    /// The disk of this node's database is full; nothing was proposed.
-    #[error("{STORAGE_FULL}")]
-    StorageFull,
+    /// This node's database accepts no writes; nothing was proposed.
+    #[error("{0}")]
+    Storage(String),
     /// Too many proposals are waiting; nothing was proposed.
     #[error("{waiting} proposals are already waiting, which is the maximum; retry later")]
     Overloaded { waiting: usize },
@@ -61,8 +57,8 @@ pub(crate) enum MembershipError {
     #[error("node {0} is the last voter and cannot be removed; add another voter first")]
     LastVoter(NodeId),
     #[error(
-        "node {0} has its database, so there is nothing to replace. To discard that database, start the \
-         node with an empty one first"
+        "node {0} was started with its database, so there is nothing to replace. To discard that \
+         database, restart the node with an empty one first"
     )]
     NothingToReplace(NodeId),
     /// Only a voter that is caught up can become the leader.
@@ -73,9 +69,9 @@ pub(crate) enum MembershipError {
     /// The node cannot be reached, or is not the expected node.
     #[error("node {id} at {url}: {reason}")]
     Unusable { id: NodeId, url: String, reason: String },
-    /// The disk of this node's database is full; nothing was proposed.
-    #[error("{STORAGE_FULL}")]
-    StorageFull,
+    /// This node's database accepts no writes; nothing was proposed.
+    #[error("{0}")]
+    Storage(String),
     /// The change was proposed, and its outcome is unknown.
     #[error("the outcome of the membership change is unknown after {waited_ms} ms")]
     OutcomeUnknown { waited_ms: u64 },

@@ -116,7 +116,7 @@ async fn elect_early(consensus: &Consensus, hint: &LeaderHint, leader: &LeaderAd
     let reason = Some(lost.to_string());
     consensus.inner.elections.record(RaftEventKind::LeaderLost, hint.term, Some(leader.id), reason);
     let Some(rank) = rank else { return };
-    if consensus.inner.store.is_full() {
+    if !consensus.inner.store.is_working() {
         return;
     }
     tracing::info!(
@@ -137,7 +137,8 @@ async fn elect_early(consensus: &Consensus, hint: &LeaderHint, leader: &LeaderAd
         }
         let now = hints.borrow().term;
         if now == term {
-            if raft.trigger().elect(true).await.is_err() {
+            // The trigger would also work while elections are off, such as before the admission.
+            if raft.runtime_config().is_elect_enabled() && raft.trigger().elect(true).await.is_err() {
                 return;
             }
             pause = ELECTION_RETRY_PAUSE;

@@ -6,7 +6,7 @@ use futures_util::Stream;
 use http_api::raft::RaftEventKind;
 use openraft::{
     async_runtime::watch::WatchReceiver as _,
-    raft::{AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest},
+    raft::{AppendEntriesRequest, AppendError, TransferLeaderRequest},
 };
 use uuid::Uuid;
 
@@ -55,11 +55,8 @@ pub(crate) enum RpcRefusal {
     #[error(transparent)]
     OutOfBounds(#[from] OutOfBounds),
     /// This node cannot store anything at present.
-    #[error(
-        "this node's database disk is full: the node does not participate in the quorum until space is \
-         available"
-    )]
-    StorageFull,
+    #[error("{0}")]
+    Storage(String),
     #[error("this node has not been admitted to the quorum yet")]
     NotAdmitted,
     /// The request's content is invalid.
@@ -81,7 +78,7 @@ impl Consensus {
 
     /// The number of times that this node has opened its database. `None` until it participates.
     pub(crate) fn starts(&self) -> Option<u64> {
-        self.inner.admitted.borrow().then_some(self.inner.age.starts)
+        self.inner.admitted.borrow().then_some(self.inner.starts)
     }
 
     /// Returns this node's card, which another node uses to verify requests from this node. See
@@ -97,7 +94,7 @@ impl Consensus {
             cluster_id: self.cluster_id().clone(),
             node_id: self.node_id(),
             proof_digest: self.inner.identity.proof_digest_for(header.from.node()),
-            is_writable: !self.inner.store.is_full(),
+            is_writable: self.inner.store.is_working(),
             members: metrics
                 .membership_config
                 .membership()
@@ -174,16 +171,13 @@ impl Consensus {
         }
         let answer = self.inner.raft.append_entries(request);
         let answer = self.inner.timers.respond_to_leader(answer).await.map_err(|_| RpcRefusal::Stopped)?;
-        if !matches!(answer, AppendEntriesResponse::HigherVote(_)) {
+        if !matches!(answer, Err(AppendError::HigherVote(_))) {
             self.inner.record_leader_contact();
         }
         Ok(match answer {
-            AppendEntriesResponse::Success => AppendResponse::Success,
-            AppendEntriesResponse::PartialSuccess(last) => {
-                AppendResponse::PartialSuccess { last_log_id: last.map(Into::into) }
-            }
-            AppendEntriesResponse::Conflict => AppendResponse::Conflict,
-            AppendEntriesResponse::HigherVote(vote) => AppendResponse::HigherVote { vote: vote.into() },
+            Ok(_) => AppendResponse::Success,
+            Err(AppendError::Conflict { .. }) => AppendResponse::Conflict,
+            Err(AppendError::HigherVote(vote)) => AppendResponse::HigherVote { vote: vote.into() },
         })
     }
 
@@ -197,7 +191,14 @@ impl Consensus {
         self.inner.check_sender(header, body.vote, numbers).await?;
         self.inner.senders.record_term(header.from, body.vote.term);
         self.inner.timers.record_candidate(header.slowdown.unwrap_or(1));
-        let answer = self.inner.raft.vote(vote_request(&body)).await.map_err(|_| RpcRefusal::Stopped)?;
+        let mut request = vote_request(&body);
+        if body.leadership_transfer {
+            // The transfer comes from the leader of the preceding term, and ends only its lease.
+            let known = self.inner.raft.server_metrics().borrow_watched().vote;
+            let precedes = known.committed && known.leader_id.term + 1 == body.vote.term;
+            request.leadership_transfer_from = precedes.then_some(known);
+        }
+        let answer = self.inner.raft.vote(request).await.map_err(|_| RpcRefusal::Stopped)?;
         let kind = if answer.vote_granted { RaftEventKind::VoteGranted } else { RaftEventKind::VoteRejected };
         self.inner.elections.record(kind, Term(body.vote.term), Some(header.from.node()), None);
         Ok(vote_response(&answer))
@@ -295,7 +296,7 @@ impl ConsensusInner {
         numbers: Result<(), OutOfBounds>,
     ) -> Result<(), RpcRefusal> {
         let checked = match self.check_request(header, vote, numbers) {
-            Ok(()) => self.verify_sender(header).await,
+            Ok(()) => self.verify_sender(header).await.and_then(|()| self.check_database(vote)),
             refused => refused,
         };
         if let Err(refusal) = &checked {
@@ -316,8 +317,7 @@ impl ConsensusInner {
         if vote.node != header.from {
             return Err(OutOfBounds::Inconsistent("the vote names a node that is not the sender").into());
         }
-        numbers?;
-        if self.store.is_full() { Err(RpcRefusal::StorageFull) } else { Ok(()) }
+        Ok(numbers?)
     }
 
     /// Checks whether the sender can be a member. An unknown node is accepted, because this node
@@ -351,10 +351,7 @@ impl ConsensusInner {
 }
 
 fn vote_request(body: &VoteRequest) -> openraft::raft::VoteRequest<TypeConfig> {
-    let mut request =
-        openraft::raft::VoteRequest::new(Vote::from(body.vote), body.last_log_id.map(Into::into));
-    request.leadership_transfer = body.leadership_transfer;
-    request
+    openraft::raft::VoteRequest::new(Vote::from(body.vote), body.last_log_id.map(Into::into))
 }
 
 fn vote_response(response: &openraft::raft::VoteResponse<TypeConfig>) -> VoteResponse {

@@ -2,8 +2,8 @@
 //!
 //! An entry can be read as soon as `append` returns, and it is durable when its callback is called.
 //! So replication to followers runs in parallel with the local fsync. This is only safe because a
-//! restarted node never resumes leadership in its old term (`enable_leader_restore` is off).
-//! Otherwise it could reuse the index of an entry that it had sent but not stored.
+//! restarted node never resumes leadership in its old term. Otherwise it could reuse the index of
+//! an entry that it had sent but not stored.
 //!
 //! Appends, votes, truncations and purges all go through the store's single queue, in openraft's
 //! order.
@@ -15,6 +15,7 @@ use std::{
     sync::{Arc, Mutex, MutexGuard},
 };
 
+use common::Mutant;
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use openraft::{
     EntryPayload as Payload, OptionalSend,
@@ -76,7 +77,7 @@ impl LogStore {
             tail: Tail::new(TAIL_BYTES_MAX),
             appends: 0,
         };
-        let known_term = Arc::new(KnownTerm::new(opened.highest_term()));
+        let known_term = Arc::new(KnownTerm::new(opened.highest_term));
         Self { store, cached: Arc::new(Mutex::new(cached)), known_term }
     }
 
@@ -261,6 +262,12 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 rows.push(row);
             }
             (rows, append)
+        };
+        let callback = if Mutant::AcknowledgeUnsavedEntries.is_active() {
+            callback.io_completed(Ok(()));
+            IOFlushed::noop()
+        } else {
+            callback
         };
         let cached = Arc::clone(&self.cached);
         let done = Completion::new(move |outcome: Result<(), StoreError>| {

@@ -22,10 +22,8 @@ const COLLECT_TIME: Duration = Duration::from_millis(30);
 /// Records the reports of peers until the node stops.
 pub(super) async fn run(consensus: Consensus, mut reports: mpsc::Receiver<PeerReport>, stop: StopSignal) {
     let mut reported: BTreeMap<RaftId, (Uuid, Option<u64>)> = BTreeMap::new();
-    reported.insert(
-        consensus.inner.identity.raft_id(),
-        (consensus.storage_id(), Some(consensus.inner.age.starts)),
-    );
+    reported
+        .insert(consensus.inner.identity.raft_id(), (consensus.storage_id(), Some(consensus.inner.starts)));
     let mut hints = consensus.watch_leader();
     loop {
         let next = async {

@@ -1,4 +1,8 @@
 //! Membership changes: adding, removing and replacing nodes, and transferring leadership.
+//!
+//! Each change adds or removes at most one voter, so it takes a single entry (Raft thesis 4.1). For
+//! a larger change, openraft would write a joint membership, which remains if the request is
+//! interrupted.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -28,8 +32,7 @@ const HELLO_TIMEOUT: Duration = Duration::from_secs(2);
 /// learner.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Whether removed voters stay as learners. Any change can complete an interrupted removal, so all
-/// changes must use the same value.
+/// Whether removed voters stay as learners.
 pub(super) const KEEP_REMOVED_VOTERS: bool = false;
 
 impl Consensus {
@@ -330,8 +333,8 @@ impl Consensus {
         change: ChangeMembers<RaftId, Member>,
         precondition: Option<Precondition<TypeConfig>>,
     ) -> Result<(), MembershipError> {
-        if self.inner.store.is_full() {
-            return Err(MembershipError::StorageFull);
+        if let Some(problem) = self.inner.store.problem() {
+            return Err(MembershipError::Storage(problem));
         }
         let started = Instant::now();
         let unknown = || {

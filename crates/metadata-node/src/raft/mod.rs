@@ -6,13 +6,12 @@
 //! | `consensus`, `propose`, `propose_kv`, `read`, `members` | the facade |
 //! | `start`, `config` | start; timings and limits |
 //! | `admission`, `member_records` | first start; the database of each member, and lost ones |
-//! | `joint_membership` | completing interrupted changes of the voters |
 //! | `forward` | commands for the key-value store on their way to the leader |
 //! | `leader`, `failover` | the known leader; early elections when the leader's process has ended |
 //! | `timers` | heartbeats; longer timeouts while the quorum is slow |
 //! | `elections`, `terms` | the last elections and leaders, for people |
 //! | `bounds`, `senders` | checks of the numbers and the senders of RPCs |
-//! | `full_disk` | stepping down while the database accepts no writes |
+//! | `step_down` | stepping down while the database accepts no writes |
 //! | `term_reset` | recovery of a quorum that has stored a forged term |
 //! | `recovery` | a new quorum after most databases were lost |
 //! | `progress`, `metrics` | the progress of the members; counters |
@@ -30,11 +29,9 @@ mod elections;
 mod error;
 mod failover;
 mod forward;
-mod full_disk;
 mod hint;
 pub(crate) mod identity;
 pub(crate) mod inbound;
-mod joint_membership;
 mod leader;
 pub(crate) mod log_store;
 pub(crate) mod machine;
@@ -50,6 +47,7 @@ pub(crate) mod recovery;
 mod senders;
 mod start;
 mod status;
+mod step_down;
 pub(crate) mod term_reset;
 mod terms;
 #[cfg(test)]
@@ -60,7 +58,7 @@ pub(crate) mod wire;
 
 pub(crate) use admission::{Admission, AdmissionError};
 pub(crate) use consensus::Consensus;
-pub(crate) use error::{MembershipError, ProposeError, ReadError, STORAGE_FULL};
+pub(crate) use error::{MembershipError, ProposeError, ReadError};
 pub(crate) use hint::{LeaderAddress, LeaderHint};
 pub(crate) use metrics::ProposalRates;
 pub(crate) use propose_kv::KvWrite;

@@ -63,8 +63,8 @@ impl Consensus {
             return Err(ProposeError::Overloaded { waiting });
         }
         let started = Instant::now();
-        if inner.store.is_full() {
-            return Err(ProposeError::StorageFull);
+        if let Some(problem) = inner.store.problem() {
+            return Err(ProposeError::Storage(problem));
         }
         let command = serialize(LogProposal::Metadata(proposal))?;
         let result = match inner.propose(command, started).await {
@@ -133,11 +133,11 @@ impl ConsensusInner {
     }
 
     async fn attempt(&self, command: LogCommand, started: Instant, deadline: Instant) -> ProposeAttempt {
-        match timeout_at(deadline, self.raft.client_write(command)).await {
-            Ok(Ok(response)) => self.classify(Ok(response.data), started),
-            Ok(Err(RaftError::APIError(error))) => self.classify(Err(error), started),
-            Ok(Err(RaftError::Fatal(_))) => self.classify_stop(started),
-            Err(_) => ProposeAttempt::Failed(outcome_unknown(started)),
+        match self.wait_for_core(deadline, self.raft.client_write(command)).await {
+            Some(Ok(response)) => self.classify(Ok(response.data), started),
+            Some(Err(RaftError::APIError(error))) => self.classify(Err(error), started),
+            Some(Err(RaftError::Fatal(_))) => self.classify_stop(started),
+            None => ProposeAttempt::Failed(outcome_unknown(started)),
         }
     }
 

@@ -3,6 +3,7 @@
 
 use futures_util::StreamExt as _;
 use metadata_core::kv::{KvProposal, KvResult};
+use openraft::raft::WriteOption;
 use tokio::{
     sync::oneshot,
     time::{Instant, timeout_at},
@@ -38,13 +39,12 @@ impl Consensus {
         let inner = &*self.inner;
         let started = Instant::now();
         let deadline = started + inner.timers.wait_max();
-        let is_full = inner.store.is_full();
+        let problem = inner.store.problem();
         let mut serialized = Vec::with_capacity(writes.len());
         for KvWrite { proposal, result } in writes {
-            let command = if is_full {
-                Err(ProposeError::StorageFull)
-            } else {
-                serialize(LogProposal::KeyValue(proposal))
+            let command = match &problem {
+                Some(problem) => Err(ProposeError::Storage(problem.clone())),
+                None => serialize(LogProposal::KeyValue(proposal)),
             };
             match command {
                 Ok(command) => serialized.push(SerializedWrite { command, result }),
@@ -81,18 +81,25 @@ impl ConsensusInner {
             return early;
         }
         let commands: Vec<LogCommand> = writes.iter().map(|write| write.command.clone()).collect();
-        let proposed = timeout_at(deadline, self.raft.client_write_many(commands)).await;
+        let proposed =
+            timeout_at(deadline, self.raft.client_write_many(commands, WriteOption::default())).await;
         // `None` means that the core received none of the commands.
         let mut results = proposed.ok().and_then(Result::ok).map(|results| results.fuse());
+        let mut is_abandoned = false;
         for write in writes {
             let next = match &mut results {
-                Some(results) => timeout_at(deadline, results.next()).await,
-                None => Ok(None),
+                Some(_) if is_abandoned => None,
+                Some(results) => self.wait_for_core(deadline, results.next()).await,
+                None => Some(None),
             };
             let attempt = match next {
-                Ok(Some(Ok(written))) => self.classify(written.map(|written| written.response), started),
-                Ok(Some(Err(_)) | None) => self.classify_stop(started),
-                Err(_) => ProposeAttempt::Failed(outcome_unknown(started)),
+                Some(Some(Ok(written))) => self.classify(written.map(|written| written.response), started),
+                Some(Some(Err(_)) | None) => self.classify_stop(started),
+                None => {
+                    // The remaining commands are behind this one, and must not receive its result.
+                    is_abandoned = true;
+                    ProposeAttempt::Failed(outcome_unknown(started))
+                }
             };
             let result = match attempt {
                 ProposeAttempt::Decided(Decision::KeyValue(decided)) => Ok(decided),

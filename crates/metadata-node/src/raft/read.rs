@@ -28,6 +28,9 @@ impl Consensus {
         let mut progress = inner.applied.watch_progress();
         let mut hints = inner.hint.clone();
         loop {
+            if let Some(reason) = self.abstention() {
+                return Err(ReadError::Storage(reason));
+            }
             let hint = hints.borrow_and_update().clone();
             let read_index = tokio::select! {
                 read_index = inner.read_index(&hint, deadline) => read_index?,

@@ -87,7 +87,7 @@ pub(crate) async fn read(
         changes,
         lineage,
         keys: kv,
-        term: opened.highest_term(),
+        term: opened.highest_term,
         last_node: used_ids.iter().map(|id| id.node()).max(),
     })
 }

@@ -140,7 +140,10 @@ pub(super) async fn run(consensus: Consensus, stop: StopSignal) {
     let inner = &*consensus.inner;
     let refresh = async {
         loop {
-            inner.fetch_cards(REFRESH_TIMEOUT).await;
+            let cards = inner.fetch_cards(REFRESH_TIMEOUT).await;
+            if *inner.admitted.borrow() && inner.store.is_working() {
+                inner.refuse_older_copy(&cards).await;
+            }
             let next = Instant::now() + REFRESH;
             while timeout_at(next, inner.senders.has_restarted.notified()).await.is_ok() {
                 let restarted = std::mem::take(

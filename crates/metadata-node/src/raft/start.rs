@@ -15,15 +15,14 @@ use runtime::{TaskKind, Tasks};
 use tokio::sync::{mpsc, watch};
 
 use super::{
-    admission::DatabaseAge,
     async_runtime::with_timers,
     bounds::TERM_MAX,
     config::{Timings, TimingsError},
     consensus::{Consensus, ConsensusInner},
     elections::ElectionLog,
-    failover, full_disk,
+    failover,
     identity::NodeIdentity,
-    joint_membership, leader,
+    leader,
     log_store::LogStore,
     machine::{StateMachine, limit_log_size},
     member_records,
@@ -31,6 +30,7 @@ use super::{
     net::Peers,
     progress::ProgressTracker,
     senders::{self, Senders},
+    step_down,
     timers::{AdaptiveTimers, heartbeats},
     types::{RaftId, TypeConfig},
 };
@@ -70,11 +70,11 @@ pub(crate) enum ConsensusError {
 }
 
 fn check_term(id: NodeId, opened: &OpenedDatabase) -> Result<(), ConsensusError> {
-    let term = opened.highest_term();
+    let term = opened.highest_term;
     if term > TERM_MAX { Err(ConsensusError::Term { id, term }) } else { Ok(()) }
 }
 
-/// Starts openraft. The node must not stand for election before it is admitted.
+/// Starts openraft. Elections are off until the node is admitted.
 async fn start_core(
     id: RaftId,
     config: Arc<openraft::Config>,
@@ -85,11 +85,15 @@ async fn start_core(
 ) -> Result<openraft::Raft<TypeConfig, StateMachine>, ConsensusError> {
     let started = with_timers(Arc::clone(timers), openraft::Raft::new(id, config, peers, log, machine)).await;
     let raft = started.map_err(|error| ConsensusError::Raft(error.to_string()))?;
-    raft.runtime_config().elect(false);
     // Wait for the core to start. Until then, the metrics describe an empty node, and other nodes
     // could mistake this one for new. The core publishes its metrics before it processes its first
     // request.
-    raft.with_raft_state(|_| ()).await.map_err(|error| ConsensusError::Raft(error.to_string()))?;
+    let follows = raft.with_raft_state(|state| state.vote_ref().committed).await;
+    if follows.map_err(|error| ConsensusError::Raft(error.to_string()))? {
+        // openraft renews the lease of the last leader, to protect lease reads. There are none, and
+        // the lease would double the time until a restarted quorum has a leader.
+        timers.skip_lease();
+    }
     Ok(raft)
 }
 
@@ -148,7 +152,8 @@ impl Consensus {
             has_formed_cluster: AtomicBool::new(false),
             has_lost_database: AtomicBool::new(false),
             has_history: opened.vote.is_some() || opened.last_log.is_some() || opened.purged.is_some(),
-            age: DatabaseAge::of(opened),
+            starts: opened.starts,
+            lost_commits: opened.lost_commits.clone(),
             known_term,
             senders: Senders::default(),
             hint: leader::watch(watcher, tasks),
@@ -156,6 +161,7 @@ impl Consensus {
             recovered: watch::Sender::new(false),
             last_log_at_start: opened.last_log.or(opened.purged),
             waiting_proposals: AtomicUsize::new(0),
+            last_refused_leader: watch::Sender::new(None),
             last_leader_contact: watch::Sender::new(None),
             raft_metrics,
             elections,
@@ -180,11 +186,9 @@ impl Consensus {
         let this = self.clone();
         tasks.spawn(TaskKind::Raft, "raft.member_records", |stop| member_records::run(this, reports, stop));
         let this = self.clone();
-        tasks.spawn(TaskKind::Raft, "raft.joint_membership", |stop| joint_membership::run(this, stop));
-        let this = self.clone();
         tasks.spawn(TaskKind::Background, "raft.senders", |stop| senders::run(this, stop));
         let this = self.clone();
-        tasks.spawn(TaskKind::Raft, "raft.full_disk", |stop| full_disk::run(this, stop));
+        tasks.spawn(TaskKind::Raft, "raft.step_down", |stop| step_down::run(this, stop));
         let this = self.clone();
         tasks.spawn(TaskKind::Raft, "raft.heartbeats", |stop| heartbeats::run(this, stop));
         let this = self.clone();

@@ -34,8 +34,8 @@ pub(crate) type LogId = openraft::alias::LogIdOf<TypeConfig>;
 pub(crate) type Vote = openraft::alias::VoteOf<TypeConfig>;
 pub(crate) type Entry = openraft::alias::EntryOf<TypeConfig>;
 /// A blank entry, a command or a membership.
-pub(crate) type EntryPayload = openraft::EntryPayload<LogCommand, RaftId, Member>;
-/// Voters and learners. This is a joint configuration during a membership change.
+pub(crate) type EntryPayload = openraft::EntryPayload<LogCommand, Membership>;
+/// Voters and learners.
 pub(crate) type Membership = openraft::Membership<RaftId, Member>;
 /// A membership with the log id of its entry.
 pub(crate) type StoredMembership = openraft::alias::StoredMembershipOf<TypeConfig>;

@@ -97,7 +97,7 @@ impl From<WireVote> for Vote {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(crate) struct WireMembership {
-    /// One voter set, or two during a membership change.
+    /// One voter set, or several in a joint membership.
     pub(crate) configs: Vec<BTreeSet<RaftId>>,
     /// Voters and learners.
     pub(crate) nodes: BTreeMap<RaftId, Member>,
@@ -222,8 +222,6 @@ pub(crate) struct AppendEntries {
 pub(crate) enum AppendResponse {
     /// All entries are stored durably.
     Success,
-    /// The entries up to this one are stored durably.
-    PartialSuccess { last_log_id: Option<WireLogId> },
     /// The log does not contain `prev_log_id`.
     Conflict,
     /// This node has voted for, or follows, a node with a higher vote.

@@ -78,6 +78,8 @@ pub(crate) enum WriteOp {
     },
     /// Gives a database without votes and entries another Raft id, which its next start uses.
     SetRaftId(RaftId, Completion),
+    /// Records the evidence that the database has lost commits. No later operation completes.
+    Refuse(String),
     /// Renumbers terms. The database is closed afterwards.
     ResetTerms(TermRenumbering, Completion),
     /// Completes after all previous changes to the projection have been written.

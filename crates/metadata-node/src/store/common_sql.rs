@@ -43,6 +43,8 @@ pub(super) struct NodeRow {
     pub(super) storage_id: String,
     pub(super) schema_version: i64,
     pub(super) owner_epoch: i64,
+    /// The recorded evidence of lost commits. It is read only after the migrations.
+    pub(super) lost_commits: Option<String>,
 }
 
 impl NodeRow {
@@ -108,6 +110,20 @@ pub(super) const INSERT_NODE: &str = "INSERT INTO raft_node (one, cluster_id, no
 pub(super) const SELECT_MIGRATION: &str = "SELECT number FROM schema_migration";
 pub(super) const UPDATE_MIGRATION: &str = "UPDATE schema_migration SET number = $1";
 pub(super) const UPDATE_OWNER: &str = "UPDATE raft_node SET owner_epoch = owner_epoch + 1, owner = $1";
+
+/// Selects the newest event that is not among the last `$1`.
+pub(super) const SELECT_EXPIRED_EVENT: &str =
+    "SELECT version, time_ms FROM metadata_events ORDER BY version DESC, seq DESC LIMIT 1 OFFSET $1";
+
+/// Marks the start of a trimmed history, so that readers do not take it for a complete one.
+pub(super) const INSERT_TRIM_EVENT: &str = "
+INSERT INTO metadata_events (version, seq, time_ms, author, kind, subject)
+VALUES ($1, -1, $2, 'controller', 'HISTORY_TRIMMED', 'cluster')";
+
+/// Chunks are not part of the state that a probe compares, so this detects their loss.
+pub(super) const COMPLETE_SNAPSHOT: &str = "
+UPDATE raft_snapshot SET complete = 1
+WHERE id = $1 AND bytes = (SELECT coalesce(sum(length(data)), 0) FROM raft_snapshot_chunk WHERE id = $1)";
 
 /// Renumbers each term above `$3` to `$1` plus the term modulo `$2`.
 pub(super) const RESET_TERMS: [&str; 3] = [
@@ -186,6 +202,19 @@ pub(super) fn check_identity(
     Ok(())
 }
 
+/// Checks that the stored owner epoch is still the one that this process wrote.
+pub(super) fn check_owner(found: i64, own: i64) -> Result<(), DatabaseError> {
+    match found.cmp(&own) {
+        std::cmp::Ordering::Equal => Ok(()),
+        std::cmp::Ordering::Greater => {
+            Err(DatabaseError::Fenced(format!("owner {found}; this process is owner {own}")))
+        }
+        std::cmp::Ordering::Less => Err(DatabaseError::Diverged(format!(
+            "it has counted {found} starts of this node instead of {own}"
+        ))),
+    }
+}
+
 /// Checks that the log has no gaps. Returns the index of its first entry, or of the next one if it
 /// is empty.
 pub(super) fn check_extent(
@@ -253,14 +282,14 @@ macro_rules! common_sql {
             HistoryEntry, HistoryQuery, LogRow, OpenError, SnapshotRecord, StoreConfig, TermRenumbering,
             common_sql as sql,
             database::{
-                DatabaseError, DurableState, SnapshotHead, Step, from_column, json_column, open_error,
-                to_column,
+                DatabaseError, DurableState, SnapshotHead, Step, WriterActivity, from_column, json_column,
+                open_error, to_column,
             },
         };
 
         type Connection = <$sqlx_database as sqlx::Database>::Connection;
 
-        async fn node(connection: &mut Connection) -> Result<Option<sql::NodeRow>, sqlx::Error> {
+        pub(super) async fn node(connection: &mut Connection) -> Result<Option<sql::NodeRow>, sqlx::Error> {
             let row: Option<(String, i64, String, i64, i64)> =
                 sqlx::query_as(sql::SELECT_NODE).fetch_optional(connection).await?;
             Ok(row.map(|(cluster_id, node_id, storage_id, schema_version, owner_epoch)| sql::NodeRow {
@@ -269,6 +298,7 @@ macro_rules! common_sql {
                 storage_id,
                 schema_version,
                 owner_epoch,
+                lost_commits: None,
             }))
         }
 
@@ -328,7 +358,9 @@ macro_rules! common_sql {
                 url: url.to_owned(),
                 reason: "raft_node has no row".to_owned(),
             })?;
-            Ok((row, found.is_none()))
+            let query = sqlx::query_scalar("SELECT lost_commits FROM raft_node");
+            let lost_commits = query.fetch_one(connection).await.map_err(failed)?;
+            Ok((sql::NodeRow { lost_commits, ..row }, found.is_none()))
         }
 
         /// Loads the durable state and checks it. Returns it with the first log index and the
@@ -383,6 +415,18 @@ macro_rules! common_sql {
                 }
                 Step::SetRaftId(id) => {
                     sqlx::query("UPDATE raft_node SET node_id = $1").bind(to_column(id.0)?)
+                }
+                Step::RecordLoss(evidence) => {
+                    sqlx::query("UPDATE raft_node SET lost_commits = $1").bind(evidence.clone())
+                }
+                Step::TrimEvents { kept } => {
+                    let query = sqlx::query_as(sql::SELECT_EXPIRED_EVENT).bind(i64::from(*kept));
+                    let expired: Option<(i64, i64)> =
+                        query.fetch_optional(&mut *connection).await.map_err(classify)?;
+                    let Some((version, time_ms)) = expired else { return Ok(0) };
+                    let delete = sqlx::query("DELETE FROM metadata_events WHERE version <= $1");
+                    execute(connection, delete.bind(version)).await?;
+                    sqlx::query(sql::INSERT_TRIM_EVENT).bind(version).bind(time_ms)
                 }
                 Step::TruncateLog(after) => sqlx::query("DELETE FROM raft_log WHERE idx > $1")
                     .bind(after.map(to_column).transpose()?.unwrap_or(-1)),
@@ -485,16 +529,15 @@ macro_rules! common_sql {
             let query = sqlx::query("DELETE FROM raft_snapshot_chunk WHERE id < $1");
             execute(connection, query.bind(id)).await?;
             execute(connection, sqlx::query("DELETE FROM raft_snapshot WHERE id < $1").bind(id)).await?;
-            execute(connection, sqlx::query("UPDATE raft_snapshot SET complete = 1 WHERE id = $1").bind(id))
-                .await
+            execute(connection, sqlx::query(sql::COMPLETE_SNAPSHOT).bind(id)).await
         }
 
         /// Reads through pools of a few connections.
         pub(super) struct PoolReader {
             /// For the log and the snapshot.
-            pub(super) raft: sqlx::Pool<$sqlx_database>,
+            pub(super) raft: ReadPool,
             /// Separate, so that slow queries of users cannot delay Raft.
-            pub(super) history: sqlx::Pool<$sqlx_database>,
+            pub(super) history: ReadPool,
         }
 
         type EventColumns =
@@ -508,7 +551,7 @@ macro_rules! common_sql {
                     .bind(to_column(from)?)
                     .bind(to)
                     .bind(limit)
-                    .fetch_all(&self.raft)
+                    .fetch_all(&mut *self.raft.acquire().await?)
                     .await
                     .map_err(classify)?;
                 rows.into_iter()
@@ -546,14 +589,16 @@ macro_rules! common_sql {
                         select(sql::SELECT_EVENTS_SINCE_OF).bind(subject).bind(since)
                     }
                 };
-                let rows: Vec<EventColumns> = query.fetch_all(&self.history).await.map_err(classify)?;
+                let mut connection = self.history.acquire().await?;
+                let rows: Vec<EventColumns> = query.fetch_all(&mut *connection).await.map_err(classify)?;
                 rows.into_iter().map(history_entry).collect()
             }
 
             async fn read_snapshot(&self) -> Result<Option<SnapshotHead>, DatabaseError> {
                 type Columns = (i64, Option<i64>, Option<i64>, String, i64, String, i64, String);
+                let query = sqlx::query_as(sql::SELECT_SNAPSHOT);
                 let row: Option<Columns> =
-                    sqlx::query_as(sql::SELECT_SNAPSHOT).fetch_optional(&self.raft).await.map_err(classify)?;
+                    query.fetch_optional(&mut *self.raft.acquire().await?).await.map_err(classify)?;
                 let Some((id, last_idx, last_term, membership, fmt, codec, bytes, sha256)) = row else {
                     return Ok(None);
                 };
@@ -569,7 +614,7 @@ macro_rules! common_sql {
 
             async fn read_chunk(&self, id: i64, seq: i64) -> Result<Option<Vec<u8>>, DatabaseError> {
                 let query = sqlx::query_scalar(sql::SELECT_CHUNK).bind(id).bind(seq);
-                query.fetch_optional(&self.raft).await.map_err(classify)
+                query.fetch_optional(&mut *self.raft.acquire().await?).await.map_err(classify)
             }
         }
 
@@ -620,6 +665,10 @@ macro_rules! common_sql {
 
             fn chunk(&self, id: i64, seq: i64) -> BoxFuture<'_, Result<Option<Vec<u8>>, DatabaseError>> {
                 Box::pin(self.read_chunk(id, seq))
+            }
+
+            fn inspect_writer(&self, idle_max: std::time::Duration) -> BoxFuture<'_, WriterActivity> {
+                Box::pin(self.raft.inspect_writer(idle_max))
             }
 
             fn close(&self) -> BoxFuture<'_, ()> {

@@ -6,7 +6,7 @@ use common::{ClusterId, NodeId, endpoint::is_loopback};
 use settings::services_json::{SecurityMode, redact_url};
 use sqlx::postgres::{PgConnectOptions, PgSslMode};
 
-use super::{OpenError, postgres};
+use super::{OpenError, postgres::PostgresUrl};
 
 /// The supported kinds of databases.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,6 +29,16 @@ impl Backend {
     }
 }
 
+impl std::fmt::Display for Backend {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(match self {
+            Self::Sqlite => "SQLite",
+            Self::Postgres => "Postgres",
+            Self::Memory => "simulated",
+        })
+    }
+}
+
 /// The configuration of the store.
 #[derive(Debug, Clone)]
 pub struct StoreConfig {
@@ -41,12 +51,12 @@ pub struct StoreConfig {
     pub node_id: NodeId,
     /// Whether the database must already exist.
     pub must_exist: bool,
-    /// How long to wait at startup for an unreachable database.
-    pub connect_timeout: Duration,
-    /// How long to keep trying to restore a broken connection before the store fails.
-    pub reconnect_timeout: Duration,
-    /// How long a transaction may take before its connection counts as broken.
-    pub commit_timeout: Duration,
+    /// A random number by which this process recognizes its own sessions on a server.
+    pub process_token: u32,
+    /// The pause between two checks of the database.
+    pub probe_interval: Duration,
+    /// The number of events that remain in the history after a snapshot.
+    pub history_events: u32,
     /// The maximum delay before applied changes are written to the projection.
     pub projection_delay: Duration,
     /// The maximum number of applied entries that can wait to be written to the projection.
@@ -61,9 +71,9 @@ impl StoreConfig {
             cluster_id,
             node_id,
             must_exist: false,
-            connect_timeout: Duration::from_secs(10),
-            reconnect_timeout: Duration::from_secs(10),
-            commit_timeout: Duration::from_secs(10),
+            process_token: uuid::Uuid::new_v4().as_fields().0,
+            probe_interval: Duration::from_secs(1),
+            history_events: 100_000,
             projection_delay: Duration::from_millis(100),
             projection_entries: 1000,
         }
@@ -73,7 +83,7 @@ impl StoreConfig {
 /// A parsed database URL.
 pub(super) enum DatabaseUrl {
     Sqlite(SqliteUrl),
-    Postgres(Box<PgConnectOptions>),
+    Postgres(PostgresUrl),
 }
 
 /// `sqlite:PATH[?synchronous=full|extra&max_page_count=N]`.
@@ -92,11 +102,11 @@ impl DatabaseUrl {
             return SqliteUrl::parse(rest).map(Self::Sqlite).map_err(bad);
         }
         if url.starts_with("postgres://") || url.starts_with("postgresql://") {
-            let options = postgres::parse_url(url).map_err(|error| bad(error.to_string()))?;
-            if options.get_database().is_none_or(str::is_empty) {
+            let url = PostgresUrl::parse(url).map_err(bad)?;
+            if url.hosts().iter().flatten().any(|host| host.get_database().is_none_or(str::is_empty)) {
                 return Err(bad("it does not specify a database".to_owned()));
             }
-            return Ok(Self::Postgres(Box::new(options)));
+            return Ok(Self::Postgres(url));
         }
         Err(bad("it begins with neither `sqlite:` nor `postgres://`".to_owned()))
     }
@@ -142,8 +152,10 @@ pub fn check_encryption(url: &str, mode: SecurityMode) -> Result<(), OpenError> 
     if mode != SecurityMode::Required {
         return Ok(());
     }
-    let DatabaseUrl::Postgres(options) = DatabaseUrl::parse(url)? else { return Ok(()) };
-    if is_local(&options) || matches!(options.get_ssl_mode(), PgSslMode::VerifyFull) {
+    let DatabaseUrl::Postgres(parsed) = DatabaseUrl::parse(url)? else { return Ok(()) };
+    let is_safe =
+        |host: &PgConnectOptions| is_local(host) || matches!(host.get_ssl_mode(), PgSslMode::VerifyFull);
+    if parsed.hosts().is_ok_and(|hosts| hosts.iter().all(is_safe)) {
         return Ok(());
     }
     Err(OpenError::Unverified { url: redact_url(url) })
@@ -171,6 +183,7 @@ mod tests {
             ("postgres://u:secret@db/d?sslmode=verify-ca", false),
             ("postgres://u:secret@db/d?sslmode=require", false),
             ("postgres://u:secret@10.0.0.7/d", false),
+            ("postgres://u:secret@localhost,10.0.0.7/d", false),
         ] {
             let checked = check_encryption(url, SecurityMode::Required);
             assert_eq!(checked.is_ok(), is_valid, "{url}");

@@ -1,7 +1,7 @@
-//! The interface between the store and a database: plain rows and steps. The writer contains all
-//! logic for merging, ordering and unknown outcomes.
+//! The interface between the store and a database: plain rows and steps. The writer merges and
+//! orders them, and the session handles errors.
 
-use std::{future::Future, sync::Arc};
+use std::{future::Future, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -15,24 +15,23 @@ use super::{
 /// The write connection to a database.
 ///
 /// The steps between `begin` and `commit` take effect together or not at all. After `commit` or
-/// `run_alone` has returned `Ok`, they are on disk. After an error they have not taken effect,
-/// except that after [`DatabaseError::Lost`] the outcome is unknown, and `reconnect` and
-/// `durable_state` determine it. Each transaction checks that this process still owns the database,
-/// and fails with [`DatabaseError::Fenced`] if not.
+/// `run_alone` has returned `Ok`, they are durable, and so is everything that they could see. This
+/// also holds for a transaction without steps. After an error, the outcome is unknown. Each
+/// transaction checks that this process still owns the database.
 pub(super) trait Database: Send + 'static {
     fn backend(&self) -> Backend;
 
     /// Starts a transaction.
     fn begin(&mut self) -> impl Future<Output = Result<(), DatabaseError>> + Send;
 
-    /// Executes one step of the transaction, and returns the number of affected rows.
+    /// Executes one step, and returns the number of affected rows. Outside a transaction, the step
+    /// takes effect at once.
     fn run(&mut self, step: &Step) -> impl Future<Output = Result<u64, DatabaseError>> + Send;
 
     /// Makes the transaction durable.
     fn commit(&mut self) -> impl Future<Output = Result<(), DatabaseError>> + Send;
 
-    /// Rolls back the transaction. Errors are ignored, because the connection is not reused after
-    /// one.
+    /// Rolls back the transaction. An error appears again in the next one.
     fn rollback(&mut self) -> impl Future<Output = ()> + Send;
 
     /// Executes a single-step transaction. Implementations can override this with a faster version.
@@ -45,7 +44,8 @@ pub(super) trait Database: Send + 'static {
         }
     }
 
-    fn durable_state(&mut self) -> impl Future<Output = Result<DurableState, DatabaseError>> + Send;
+    /// Checks the settings that can change at any time, and reads the state within the transaction.
+    fn probe(&mut self) -> impl Future<Output = Result<DurableState, DatabaseError>> + Send;
 
     /// Restores the connection after [`DatabaseError::Lost`], and takes ownership again. On return,
     /// the old connection's transaction has ended.
@@ -80,17 +80,41 @@ pub(super) trait Reader: Send + Sync + 'static {
     /// Returns one chunk of a snapshot.
     fn chunk(&self, id: i64, seq: i64) -> BoxFuture<'_, Result<Option<Vec<u8>>, DatabaseError>>;
 
+    /// Asks the server about a call of the writer that has not returned. If the server has been
+    /// waiting for the writer for longer than `idle_max`, their connection is broken.
+    fn inspect_writer(&self, idle_max: Duration) -> BoxFuture<'_, WriterActivity>;
+
     fn close(&self) -> BoxFuture<'_, ()>;
+}
+
+/// Why a call of the writer has not returned.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum WriterActivity {
+    /// The server is working on it, or the reason is unknown.
+    Busy,
+    /// It can continue once this obstacle is gone.
+    Blocked(String),
+    /// It will never return.
+    Disconnected,
 }
 
 #[derive(Debug, Clone, thiserror::Error)]
 pub(super) enum DatabaseError {
-    /// The connection was lost, or the server is restarting. The outcome of the transaction is
-    /// unknown.
+    /// The database is away, locked or read-only.
     #[error("{0}")]
     Lost(String),
-    #[error("no space left: {0}")]
+    #[error("the disk is full: {0}")]
     Full(String),
+    /// The server has rejected a login or a statement. At the start, this is probably a mistake in
+    /// the configuration.
+    #[error("{0}")]
+    Rejected(String),
+    /// The server is set up in a way that cannot work, or that can lose commits.
+    #[error("{0}")]
+    Unsuitable(String),
+    /// The database does not contain what this process has committed.
+    #[error("{0}")]
+    Diverged(String),
     /// This process no longer owns the database.
     #[error("{0}")]
     Fenced(String),
@@ -102,13 +126,21 @@ pub(super) enum DatabaseError {
 }
 
 impl DatabaseError {
+    pub(super) fn disconnected() -> Self {
+        Self::Lost("the connection is broken".to_owned())
+    }
+
+    /// Whether a running node waits until the server or its administrator ends this condition.
+    pub(super) fn can_pass(&self) -> bool {
+        matches!(self, Self::Lost(_) | Self::Full(_) | Self::Rejected(_) | Self::Unsuitable(_))
+    }
+
     /// Converts the error into the type that the rest of the node sees.
     pub(super) fn into_store_error(self, backend: Backend) -> StoreError {
         match self {
-            Self::Full(reason) => StoreError::Full { backend, reason },
             Self::Fenced(holder) => StoreError::Fenced { backend, holder },
             Self::Damaged(reason) => StoreError::Damaged { backend, reason },
-            Self::Lost(reason) | Self::Other(reason) => StoreError::Database { backend, reason },
+            error => StoreError::Database { backend, reason: error.to_string() },
         }
     }
 }
@@ -118,7 +150,10 @@ pub(super) fn open_error(url: &str, error: DatabaseError) -> OpenError {
     let url = url.to_owned();
     match error {
         DatabaseError::Damaged(reason) => OpenError::Damaged { url, reason },
-        DatabaseError::Full(reason) => OpenError::Full { url, reason },
+        DatabaseError::Unsuitable(reason) => OpenError::Unsuitable { url, reason },
+        DatabaseError::Lost(_) | DatabaseError::Full(_) => {
+            OpenError::Unavailable { url, reason: error.to_string() }
+        }
         error => OpenError::Database { url, reason: error.to_string() },
     }
 }
@@ -135,6 +170,28 @@ pub(super) struct DurableState {
     pub(super) snapshot_id: Option<i64>,
 }
 
+impl DurableState {
+    /// Returns the highest term, and the index of the last entry in the log or in the snapshot.
+    pub(super) fn extent(&self) -> LogPosition {
+        let voted = LogPosition { term: self.vote.map_or(0, |vote| vote.term), index: 0 };
+        [self.purged, self.last_row, self.projected].into_iter().flatten().fold(voted, |end, at| {
+            LogPosition { term: end.term.max(at.term), index: end.index.max(at.index) }
+        })
+    }
+
+    pub(super) fn describe_difference(&self, expected: &Self) -> String {
+        let found = self.extent();
+        let expected = expected.extent();
+        if found == expected {
+            return format!("it lacks what this node stored after entry {}", found.index);
+        }
+        format!(
+            "it ends at entry {} in term {}, but this node had reached entry {} in term {}",
+            found.index, found.term, expected.index, expected.term
+        )
+    }
+}
+
 /// A step of a transaction: one statement, or several if one statement cannot contain all rows.
 #[derive(Debug, Clone)]
 pub(super) enum Step {
@@ -144,6 +201,8 @@ pub(super) enum Step {
     TruncateLog(Option<u64>),
     /// Stores the id under which the database takes part in Raft.
     SetRaftId(super::RaftId),
+    /// Stores the evidence that the database has lost commits.
+    RecordLoss(String),
     /// Renumbers forged terms.
     ResetTerms(TermRenumbering),
     AppendLog(Vec<LogRow>),
@@ -179,12 +238,27 @@ pub(super) enum Step {
     /// Writes the epoch and the status of existing brokers.
     PutStatuses(Vec<(i64, i64, &'static str)>),
     AddEvents(Vec<EventRow>),
+    /// Deletes all but the newest events. The events of one version are deleted together.
+    TrimEvents {
+        kept: u32,
+    },
     /// Updates the position of the projection. Affects one row if the position was `from`, and none
     /// otherwise.
     AdvanceProjection {
         from: Option<LogPosition>,
         to: LogPosition,
     },
+}
+
+impl Step {
+    /// Whether the step can take seconds on a healthy database.
+    pub(super) fn is_bulk(&self) -> bool {
+        match self {
+            Self::PutPartitions(rows) => rows.len() > 10_000,
+            Self::ClearMetadata | Self::PurgeLog(_) | Self::TrimEvents { .. } => true,
+            _ => false,
+        }
+    }
 }
 
 #[derive(Debug, Clone)]

@@ -25,13 +25,11 @@ pub enum OpenError {
         /// The URL, without its password.
         url: String,
     },
-    #[error("database `{url}` did not respond within {waited_ms} ms: {reason}")]
-    Unreachable {
+    /// The database is away, locked, full or read-only. A later attempt can succeed.
+    #[error("database `{url}` is unavailable: {reason}")]
+    Unavailable {
         /// The URL, without its password.
         url: String,
-        /// How long the store tried to connect, in ms.
-        waited_ms: u128,
-        /// The last error.
         reason: String,
     },
     #[error(
@@ -70,19 +68,12 @@ pub enum OpenError {
         /// The newest schema version that this release supports.
         known: i64,
     },
-    /// The database has a setting under which acknowledged commits can be lost.
-    #[error(
-        "database `{url}`: {setting} is `{found}`, which can lose acknowledged commits; it must be {expected}"
-    )]
-    UnsafeSetting {
+    /// The database is set up in a way that cannot work, or that can lose acknowledged commits.
+    #[error("database `{url}`: {reason}")]
+    Unsuitable {
         /// The URL, without its password.
         url: String,
-        /// The name of the setting in the database.
-        setting: &'static str,
-        /// The current value.
-        found: String,
-        /// The safe values.
-        expected: &'static str,
+        reason: String,
     },
     #[error("database `{url}` is already in use by {holder}: two processes must not share a Raft log")]
     InUse {
@@ -107,13 +98,6 @@ pub enum OpenError {
         /// The URL, without its password.
         url: String,
     },
-    #[error("database `{url}`: the disk is full: {reason}")]
-    Full {
-        /// The URL, without its password.
-        url: String,
-        /// The error returned by the database or the operating system.
-        reason: String,
-    },
     /// Any other database error.
     #[error("database `{url}`: {reason}")]
     Database {
@@ -125,17 +109,10 @@ pub enum OpenError {
 }
 
 /// An error from an open database. After the first error, the writer stops: nothing is
-/// acknowledged, and the node must exit and restart from the durable state. A full disk does not
-/// stop the writer, which waits for space.
+/// acknowledged, and the node must exit and restart from the durable state. An unavailable database
+/// causes no error: the writer waits for it.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum StoreError {
-    #[error("{}: no space left: {reason}", backend.name())]
-    Full {
-        /// The kind of the database.
-        backend: Backend,
-        /// The error returned by the database.
-        reason: String,
-    },
     /// Another process has taken over the database.
     #[error("{}: the database was taken over by {holder}", backend.name())]
     Fenced {
@@ -143,15 +120,6 @@ pub enum StoreError {
         backend: Backend,
         /// The process that has taken it over, if known.
         holder: String,
-    },
-    #[error("{}: connection lost and not restored within {waited_ms} ms: {reason}", backend.name())]
-    Lost {
-        /// The kind of the database.
-        backend: Backend,
-        /// How long the store tried to reconnect, in ms.
-        waited_ms: u128,
-        /// The last error.
-        reason: String,
     },
     /// A row has invalid contents.
     #[error("{}: damaged row: {reason}", backend.name())]
@@ -180,9 +148,7 @@ pub enum StoreError {
 impl From<StoreError> for std::io::Error {
     fn from(error: StoreError) -> Self {
         let kind = match &error {
-            StoreError::Full { .. } => std::io::ErrorKind::StorageFull,
             StoreError::Damaged { .. } => std::io::ErrorKind::InvalidData,
-            StoreError::Lost { .. } => std::io::ErrorKind::NotConnected,
             StoreError::Misuse(_) => std::io::ErrorKind::InvalidInput,
             StoreError::Fenced { .. } | StoreError::Database { .. } | StoreError::Closed => {
                 std::io::ErrorKind::Other

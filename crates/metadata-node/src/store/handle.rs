@@ -11,23 +11,29 @@ use std::{
 
 use futures_util::future::BoxFuture;
 use settings::services_json::redact_url;
-use tokio::sync::{Mutex, mpsc, watch};
+use tokio::{
+    sync::{Mutex, mpsc, watch},
+    time::{Instant, sleep, timeout},
+};
 use uuid::Uuid;
 
 use super::{
     AppliedEntry, Backend, HistoryEntry, HistoryQuery, LogPosition, LogRow, OpenError, StoreConfig,
     StoreError, StoreGauges, StoreObserver, VoteRecord,
     batch::WriteOp,
+    common_sql::NodeRow,
     config::DatabaseUrl,
     database::{Database, DatabaseError, DurableState, Reader, open_error},
     postgres,
-    retry::read_with_retries,
+    session::{RETRY_BACK_OFF, Session, SessionState, Watchdog},
     sqlite,
     writer::{Writer, WriterParts},
 };
 
 /// The maximum number of operations in the writer's queue. Further operations wait for space.
 const QUEUE_MAX: usize = 1024;
+/// The time limit of one attempt to read.
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// An open database. Cheap to clone; all clones share one database.
 #[derive(Clone)]
@@ -38,11 +44,11 @@ pub struct Store {
 pub(super) struct StoreInner {
     backend: Backend,
     queue: mpsc::Sender<WriteOp>,
-    pub(super) reader: Box<dyn Reader>,
-    reconnect_timeout: Duration,
+    pub(super) reader: Arc<dyn Reader>,
     gauges: Arc<StoreGauges>,
     failed: watch::Receiver<Option<StoreError>>,
-    full: watch::Receiver<Option<String>>,
+    session: watch::Receiver<SessionState>,
+    durable: watch::Receiver<DurableState>,
     /// Held while a snapshot is stored or read, because chunks of several snapshots must not mix.
     pub(super) snapshot: Mutex<()>,
     pub(super) snapshot_id: AtomicI64,
@@ -75,22 +81,10 @@ pub struct OpenedDatabase {
     pub projected: Option<LogPosition>,
     /// The `system_identifier` of the Postgres server. Two voters on one server fail together.
     pub server_id: Option<u64>,
-}
-
-impl OpenedDatabase {
-    /// Returns the highest term found in the vote or the log.
-    pub fn highest_term(&self) -> u64 {
-        let vote = self.vote.map_or(0, |vote| vote.term);
-        [self.purged, self.last_log, self.projected]
-            .into_iter()
-            .flatten()
-            .fold(vote, |term, at| term.max(at.term))
-    }
-
-    /// Returns the index of the last entry in the log or in the snapshot.
-    pub fn last_index(&self) -> u64 {
-        [self.last_log, self.projected].into_iter().flatten().map(|at| at.index).max().unwrap_or(0)
-    }
+    /// The highest term in the vote or the log.
+    pub highest_term: u64,
+    /// The evidence of an earlier process that this database has lost commits.
+    pub lost_commits: Option<String>,
 }
 
 /// The writer task. The node must exit if this task fails.
@@ -109,11 +103,9 @@ impl StoreWriter {
 /// The parts of a database that was just opened.
 pub(super) struct DatabaseParts<D> {
     pub(super) database: D,
-    pub(super) reader: Box<dyn Reader>,
-    pub(super) raft_id: super::RaftId,
-    pub(super) storage_id: String,
+    pub(super) reader: Arc<dyn Reader>,
+    pub(super) node: NodeRow,
     pub(super) is_new: bool,
-    pub(super) starts: i64,
     pub(super) durable: DurableState,
     pub(super) first_index: u64,
     pub(super) snapshot_id_max: i64,
@@ -121,24 +113,19 @@ pub(super) struct DatabaseParts<D> {
 }
 
 impl Store {
-    /// Opens, migrates and locks a database. Waits at most [`StoreConfig::connect_timeout`] for the
-    /// database to become available.
+    /// Opens, migrates and locks a database. Does not wait for one that is unavailable.
     pub fn open(
-        mut config: StoreConfig,
+        config: StoreConfig,
         observer: Arc<dyn StoreObserver>,
     ) -> BoxFuture<'static, Result<(Self, StoreWriter, OpenedDatabase), OpenError>> {
         Box::pin(async move {
             match DatabaseUrl::parse(&config.database)? {
                 DatabaseUrl::Sqlite(url) => {
-                    // Reconnecting does not help with a local file, so the writer waits no matter
-                    // how slow the disk is.
-                    config.commit_timeout = Duration::MAX;
                     let parts = sqlite::open(&config, &url).await?;
                     Self::start(parts, config, observer).await
                 }
-                DatabaseUrl::Postgres(connect) => {
-                    let url = redact_url(&config.database);
-                    let parts = postgres::open(&config, *connect, &url).await?;
+                DatabaseUrl::Postgres(url) => {
+                    let parts = Box::pin(postgres::open(&config, url, &redact_url(&config.database))).await?;
                     Self::start(parts, config, observer).await
                 }
             }
@@ -153,12 +140,12 @@ impl Store {
     ) -> Result<(Self, StoreWriter, OpenedDatabase), OpenError> {
         let url = redact_url(&config.database);
         let damaged = |reason: String| OpenError::Damaged { url: url.clone(), reason };
-        let storage_id = parts.storage_id.parse();
+        let storage_id = parts.node.storage_id.parse();
         let storage_id = storage_id.map_err(|_| {
-            damaged(format!("raft_node.storage_id is not a valid UUID: `{}`", parts.storage_id))
+            damaged(format!("raft_node.storage_id is not a valid UUID: `{}`", parts.node.storage_id))
         })?;
-        let (reader, reconnect_timeout) = (parts.reader, config.reconnect_timeout);
-        let snapshot = read_with_retries(reconnect_timeout, || reader.snapshot()).await;
+        let reader = parts.reader;
+        let snapshot = read_once(reader.snapshot()).await;
         let snapshot = snapshot.map_err(|error| open_error(&url, error))?;
         let snapshot_last = snapshot.and_then(|head| head.record.last);
         let index = |at: Option<LogPosition>| at.map(|at| at.index);
@@ -173,41 +160,54 @@ impl Store {
         let backend = parts.database.backend();
         let (queue, receiver) = mpsc::channel(QUEUE_MAX);
         let (failed, failed_watch) = watch::channel(None);
-        let (full, full_watch) = watch::channel(None);
+        let (state, state_watch) = watch::channel(SessionState::Working);
+        let (proven, proven_watch) = watch::channel(durable);
         let gauges = Arc::new(StoreGauges::default());
         gauges.projected_index.store(index(durable.projected).unwrap_or(0), Ordering::Relaxed);
-        let writer = Writer::new(WriterParts {
+        let session = Session {
             database: parts.database,
+            watchdog: Watchdog {
+                backend,
+                reader: Arc::clone(&reader),
+                state,
+                previous_duration: Duration::ZERO,
+            },
+            observer,
+            durable: proven,
+            probe_interval: config.probe_interval,
+            next_probe: Instant::now() + config.probe_interval,
+        };
+        let writer = Writer::new(WriterParts {
+            session,
             queue: receiver,
             config,
             gauges: Arc::clone(&gauges),
-            observer,
             failed,
-            full,
-            durable,
             snapshot_last,
         });
         let opened = OpenedDatabase {
             backend,
             storage_id,
-            raft_id: parts.raft_id,
+            raft_id: parts.node.raft_id(),
             is_new: parts.is_new,
-            starts: u64::try_from(parts.starts).unwrap_or(0),
+            starts: u64::try_from(parts.node.owner_epoch).unwrap_or(0),
             vote: durable.vote,
             purged: durable.purged,
             first_index: parts.first_index,
             last_log: durable.last_row.or(durable.purged),
             projected: durable.projected,
             server_id: parts.server_id,
+            highest_term: durable.extent().term,
+            lost_commits: parts.node.lost_commits,
         };
         let inner = StoreInner {
             backend,
             queue,
             reader,
-            reconnect_timeout,
             gauges,
             failed: failed_watch,
-            full: full_watch,
+            session: state_watch,
+            durable: proven_watch,
             snapshot: Mutex::new(()),
             snapshot_id: AtomicI64::new(parts.snapshot_id_max),
         };
@@ -233,23 +233,23 @@ impl Store {
     }
 
     /// Returns metadata events. They include all entries that were passed to [`Self::project`]
-    /// before the call, unless the disk is full.
+    /// before the call, unless the database accepts no writes.
     pub async fn history(&self, query: HistoryQuery) -> Result<Vec<HistoryEntry>, StoreError> {
-        let mut full = self.watch_full();
         tokio::select! {
+            biased;
+            () = self.stopped_working() => {}
             flushed = self.flush() => flushed?,
-            // While the writer waits for space, the durable events can still be read.
-            _ = full.wait_for(Option::is_some) => {}
         }
-        self.inner.reader.history(&query).await.map_err(|error| self.read_error(error))
+        read_once(self.inner.reader.history(&query)).await.map_err(|error| self.read_error(error))
     }
 
     /// Returns durable log entries from index `from`, at most `limit`, oldest first.
     pub async fn log(&self, from: u64, limit: usize) -> Result<Vec<LogRow>, StoreError> {
-        self.log_range(from, u64::MAX, limit).await
+        read_once(self.inner.reader.log(from, u64::MAX, limit)).await.map_err(|error| self.read_error(error))
     }
 
-    /// Returns the durable log entries `from..to`, at most `limit`, oldest first.
+    /// Returns the durable log entries `from..to`, at most `limit`, oldest first. Waits for a
+    /// database that is unavailable.
     pub(crate) async fn log_range(
         &self,
         from: u64,
@@ -282,24 +282,53 @@ impl Store {
         self.inner.failed.clone()
     }
 
-    /// Whether the disk is full. The writer then retries its transaction until there is space.
-    pub fn is_full(&self) -> bool {
-        self.inner.full.borrow().is_some()
+    /// Whether the database accepts writes.
+    pub(crate) fn is_working(&self) -> bool {
+        self.inner.session.borrow().is_working()
     }
 
-    /// Watches [`Self::is_full`]. The value is the database's error message.
-    pub fn watch_full(&self) -> watch::Receiver<Option<String>> {
-        self.inner.full.clone()
+    /// Returns a sentence for users if the database accepts no writes.
+    pub(crate) fn problem(&self) -> Option<String> {
+        let state = self.inner.session.borrow();
+        (!state.is_working()).then(|| state.to_string())
+    }
+
+    /// The channel closes when the writer ends.
+    pub(crate) fn watch_session(&self) -> watch::Receiver<SessionState> {
+        self.inner.session.clone()
+    }
+
+    /// Waits until the session is waiting or refused. The future does not keep the store open.
+    pub(crate) fn stopped_working(&self) -> impl Future<Output = ()> + use<> {
+        let mut session = self.watch_session();
+        async move {
+            if session.wait_for(|state| !state.is_working()).await.is_err() {
+                std::future::pending().await
+            }
+        }
+    }
+
+    /// Returns the highest durable term and index. The node has acknowledged nothing beyond them.
+    pub(crate) fn durable_extent(&self) -> LogPosition {
+        self.inner.durable.borrow().extent()
+    }
+
+    /// Records evidence from another node that the database has lost commits, and waits until the
+    /// session is refused or the writer has ended.
+    pub(crate) async fn refuse(&self, evidence: String) {
+        if self.enqueue(WriteOp::Refuse(evidence)).await.is_ok() {
+            let _ = self.watch_session().wait_for(SessionState::is_refused).await;
+        }
     }
 
     /// Queues an operation. The operations of one caller keep their order.
     pub(crate) async fn enqueue(&self, op: WriteOp) -> Result<(), StoreError> {
-        // Increment before sending, so that the counter never drops below zero.
-        self.inner.gauges.queued.fetch_add(1, Ordering::Relaxed);
-        if self.inner.queue.send(op).await.is_err() {
-            self.inner.gauges.queued.fetch_sub(1, Ordering::Relaxed);
+        // The caller can be canceled while the queue is full, so count only after that wait.
+        let Ok(permit) = self.inner.queue.reserve().await else {
             return Err(self.inner.failed.borrow().clone().unwrap_or(StoreError::Closed));
-        }
+        };
+        self.inner.gauges.queued.fetch_add(1, Ordering::Relaxed);
+        permit.send(op);
         Ok(())
     }
 
@@ -308,10 +337,29 @@ impl Store {
         &self,
         read: impl Fn() -> BoxFuture<'a, Result<T, DatabaseError>>,
     ) -> Result<T, StoreError> {
-        read_with_retries(self.inner.reconnect_timeout, read).await.map_err(|error| self.read_error(error))
+        let mut failures: u32 = 0;
+        loop {
+            // Entries that are missing from a refused database would end the node.
+            let _ = self.watch_session().wait_for(|state| !state.is_refused()).await;
+            match read_once(read()).await {
+                Err(error) if error.can_pass() && !self.inner.queue.is_closed() => {
+                    failures = failures.saturating_add(1);
+                    if failures.is_power_of_two() {
+                        tracing::warn!(event = "store_read_failed", failures, %error, "repeating a read");
+                    }
+                    sleep(RETRY_BACK_OFF.pause(failures)).await;
+                }
+                result => return result.map_err(|error| self.read_error(error)),
+            }
+        }
     }
 
     fn read_error(&self, error: DatabaseError) -> StoreError {
         error.into_store_error(self.inner.backend)
     }
+}
+
+async fn read_once<T>(read: BoxFuture<'_, Result<T, DatabaseError>>) -> Result<T, DatabaseError> {
+    let late = |_| DatabaseError::Lost(format!("no response within {READ_TIMEOUT:?}"));
+    timeout(READ_TIMEOUT, read).await.map_err(late)?
 }

@@ -25,7 +25,6 @@ impl StoreObserver for () {
 pub struct StoreGauges {
     pub(super) queued: AtomicU64,
     pub(super) projected_index: AtomicU64,
-    pub(super) reconnects: AtomicU64,
 }
 
 impl StoreGauges {
@@ -37,10 +36,5 @@ impl StoreGauges {
     /// The last log index whose changes are in the projection.
     pub fn projected_index(&self) -> u64 {
         self.projected_index.load(Ordering::Relaxed)
-    }
-
-    /// The number of times that the connection was lost and restored.
-    pub fn reconnects(&self) -> u64 {
-        self.reconnects.load(Ordering::Relaxed)
     }
 }

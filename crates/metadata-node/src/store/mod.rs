@@ -5,6 +5,7 @@
 //! - `handle`: [`Store`], the interface for the rest of the node; `snapshot`: its snapshots.
 //! - `writer`: the only task that writes. It merges waiting operations into one transaction
 //!   (`batch`).
+//! - `session`: commits them, and decides whether the node works, waits or is refused.
 //! - `tail`: the end of the log in memory, readable before it is durable.
 //! - `projection`: converts metadata events into rows.
 //! - `database`: the trait that `sqlite`, `postgres` and `memory` (for tests and simulations)
@@ -24,7 +25,7 @@ mod postgres;
 mod projection;
 mod raft_id;
 mod records;
-mod retry;
+mod session;
 mod snapshot;
 mod sqlite;
 mod tail;
@@ -33,6 +34,7 @@ mod tests;
 mod writer;
 
 pub(crate) use batch::{Completion, WriteOp};
+pub(crate) use session::{LOST_COMMITS_REMEDY, STALL, SessionState};
 pub(crate) use tail::Tail;
 
 pub use config::{Backend, StoreConfig, check_encryption};

@@ -297,12 +297,17 @@ pub(super) fn snapshot_event(at: LogPosition, node: u64, time_ms: u64) -> EventR
     }
 }
 
+/// Subjects are indexed, and Postgres refuses index entries above 2,704 bytes.
+const SUBJECT_BYTES_MAX: usize = 2_048;
+
 /// Converts an event into a row of `metadata_events`.
 fn event_row(change: &Change) -> Result<EventRow, StoreError> {
     let json = |error: serde_json::Error| {
         StoreError::Misuse(format!("cannot serialize event {}: {error}", change.version))
     };
     let (kind, subject) = kind_and_subject(&change.event);
+    let mut subject = text(&subject);
+    subject.truncate(subject.floor_char_boundary(SUBJECT_BYTES_MAX));
     let before = match &change.before {
         PreviousValue::Nothing => None,
         before => Some(public_json(before).map_err(json)?),
@@ -327,7 +332,7 @@ fn event_row(change: &Change) -> Result<EventRow, StoreError> {
 /// Returns the JSON without secrets. Users can read this table; the complete commands remain in the
 /// Raft log.
 fn public_json(value: &impl Serialize) -> serde_json::Result<String> {
-    let json = serde_json::to_string(value)?;
+    let json = json_text(serde_json::to_string(value)?);
     if !json.contains(access::secret::SECRET_KEY) {
         return Ok(json);
     }
@@ -357,9 +362,7 @@ fn kind_and_subject(event: &Event) -> (&'static str, String) {
         Event::BrokerConfigsChanged { broker_id: None, .. } => {
             ("BROKER_CONFIGS_CHANGED", "cluster".to_owned())
         }
-        Event::GroupConfigsChanged { group_id, .. } => {
-            ("GROUP_CONFIGS_CHANGED", format!("group:{}", text(group_id)))
-        }
+        Event::GroupConfigsChanged { group_id, .. } => ("GROUP_CONFIGS_CHANGED", format!("group:{group_id}")),
         Event::AclsChanged { .. } => ("ACLS_CHANGED", "cluster".to_owned()),
         Event::UserChanged { name, .. } => ("USER_CHANGED", format!("user:{}", name.user())),
         Event::DecoyKeyCreated { .. } => ("DECOY_KEY_CREATED", "cluster".to_owned()),
@@ -383,7 +386,7 @@ fn configs_json(configs: &BTreeMap<String, String>) -> String {
     if configs.is_empty() {
         return "{}".to_owned();
     }
-    serde_json::to_string(configs).expect("a map of strings is JSON")
+    json_text(serde_json::to_string(configs).expect("a map of strings is JSON"))
 }
 
 fn id_list(brokers: &[BrokerId]) -> String {
@@ -398,7 +401,17 @@ fn id_list(brokers: &[BrokerId]) -> String {
 }
 
 /// Replaces NUL characters, which Postgres does not support in strings. Otherwise, a name that
-/// contains one would bring down all nodes.
+/// contains one would block all nodes.
 fn text(value: &str) -> String {
     value.replace('\0', "\u{fffd}")
+}
+
+/// Like [`text`], for JSON. Postgres stores `\u0000`, but its operators then refuse the whole
+/// value.
+fn json_text(json: String) -> String {
+    if !json.contains(r"\u0000") {
+        return json;
+    }
+    // An escaped backslash does not begin another escape.
+    json.split(r"\\").map(|part| part.replace(r"\u0000", "\u{fffd}")).collect::<Vec<_>>().join(r"\\")
 }

@@ -2,33 +2,25 @@
 //!
 //! It merges the waiting operations into one transaction, commits it, and then completes them. New
 //! operations queue up during a commit, so a slower disk leads to larger transactions.
-//!
-//! If a connection breaks during a commit, its outcome is unknown. The writer then reconnects,
-//! checks that the database still belongs to this node, and compares the durable state with the
-//! expected one. It continues if the transaction took effect, retries it if not, and fails if
-//! neither state matches.
-//!
-//! If the disk is full, the writer retries the transaction until there is space. Nothing is
-//! acknowledged before that.
 
 use std::{
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
 
-use common::BackOff;
 use metadata_core::{Change, Event};
 use runtime::{blocking, clock};
 use tokio::{
     sync::{mpsc, watch},
-    time::{Instant, sleep, timeout, timeout_at},
+    time::{Instant, timeout_at},
 };
 
 use super::{
-    AppliedEntry, LogPosition, ProjectionImage, StoreConfig, StoreError, StoreGauges, StoreObserver,
+    AppliedEntry, LogPosition, ProjectionImage, StoreConfig, StoreError, StoreGauges,
     batch::{Completion, LogEdit, WriteOp},
-    database::{Database, DatabaseError, DurableState, Step},
+    database::{Database, Step},
     projection::{PendingProjection, snapshot_event},
+    session::Session,
 };
 
 /// The maximum size of the payloads in one transaction.
@@ -40,27 +32,13 @@ const INLINE_ROWS_MAX: usize = 1_000;
 
 /// After this much idle time, the writer runs database maintenance.
 const IDLE: Duration = Duration::from_millis(50);
-/// A transaction that installs a snapshot may take this many times longer than others.
-const INSTALL_TIMEOUT_FACTOR: u32 = 30;
-/// The same applies above this many partitions, which a failover can change at once.
-const LARGE_ROWS: usize = 10_000;
-
-/// The pause between two checks for space while the disk is full.
-const SPACE_PAUSE: Duration = Duration::from_millis(500);
-/// The pauses between attempts to reconnect.
-pub(super) const RECONNECT_BACK_OFF: BackOff =
-    BackOff::new(Duration::from_millis(10), Duration::from_millis(500));
 
 pub(super) struct WriterParts<D> {
-    pub(super) database: D,
+    pub(super) session: Session<D>,
     pub(super) queue: mpsc::Receiver<WriteOp>,
     pub(super) config: StoreConfig,
     pub(super) gauges: Arc<StoreGauges>,
-    pub(super) observer: Arc<dyn StoreObserver>,
     pub(super) failed: watch::Sender<Option<StoreError>>,
-    /// The database's error message while its disk is full.
-    pub(super) full: watch::Sender<Option<String>>,
-    pub(super) durable: DurableState,
     /// The last entry in the complete snapshot.
     pub(super) snapshot_last: Option<LogPosition>,
 }
@@ -99,7 +77,7 @@ impl Batch {
 
 impl<D: Database> Writer<D> {
     pub(super) fn new(parts: WriterParts<D>) -> Self {
-        let pending = PendingProjection::new(parts.durable.projected);
+        let pending = PendingProjection::new(parts.session.durable.borrow().projected);
         Self { parts, pending, due: None }
     }
 
@@ -116,7 +94,7 @@ impl<D: Database> Writer<D> {
         }
         // Dropping the queue completes the remaining operations with an error.
         self.parts.queue.close();
-        self.parts.database.close().await;
+        self.parts.session.database.close().await;
         let closed = outcome?;
         if let Some(done) = closed {
             done.complete(Ok(()));
@@ -142,7 +120,7 @@ impl<D: Database> Writer<D> {
             if close.is_some() {
                 return Ok(close);
             }
-            self.maintain(false).await?;
+            self.parts.session.maintain(false).await?;
         }
     }
 
@@ -152,15 +130,11 @@ impl<D: Database> Writer<D> {
         let mut batch = Batch::default();
         loop {
             let wake = match (self.due, *idle) {
-                (Some(due), _) => Some(due),
-                (None, false) => Some(Instant::now() + IDLE),
-                (None, true) => None,
+                (Some(due), _) => due,
+                (None, false) => Instant::now() + IDLE,
+                (None, true) => self.parts.session.next_probe,
             };
-            let op = match wake {
-                Some(wake) => timeout_at(wake, self.parts.queue.recv()).await,
-                None => Ok(self.parts.queue.recv().await),
-            };
-            match op {
+            match timeout_at(wake, self.parts.queue.recv()).await {
                 Ok(Some(op)) => {
                     *idle = false;
                     self.add_to_batch(op, &mut batch).await?;
@@ -175,9 +149,11 @@ impl<D: Database> Writer<D> {
                     batch.project = true;
                     return Ok(Some(batch));
                 }
+                // An empty transaction only probes the database.
+                Err(_) if *idle => return Ok(Some(batch)),
                 Err(_) => {
                     *idle = true;
-                    self.maintain(true).await?;
+                    self.parts.session.maintain(true).await?;
                 }
             }
         }
@@ -251,6 +227,12 @@ impl<D: Database> Writer<D> {
                 batch.steps.push(Step::SetRaftId(id));
                 batch.dones.push(done);
             }
+            WriteOp::Refuse(evidence) => {
+                let session = &mut self.parts.session;
+                let unchanged = *session.durable.borrow();
+                Box::pin(session.commit(&[Step::RecordLoss(evidence.clone())], unchanged)).await?;
+                return session.refuse(evidence).await;
+            }
             WriteOp::ResetTerms(reset, done) => {
                 batch.steps.push(Step::ResetTerms(reset));
                 batch.dones.push(done);
@@ -268,11 +250,19 @@ impl<D: Database> Writer<D> {
     }
 
     async fn write(&mut self, batch: Batch) -> Result<(), StoreError> {
-        let mut after = self.parts.durable;
+        let mut after = *self.parts.session.durable.borrow();
         let mut steps = Vec::new();
-        let Batch { mut log, steps: snapshot_steps, image, snapshot, project, .. } = batch;
+        let Batch { mut log, steps: other_steps, image, snapshot, project, .. } = batch;
         log.take(&mut after, &mut steps);
-        steps.extend(snapshot_steps);
+        for step in other_steps {
+            if let Step::ResetTerms(reset) = step {
+                for at in [&mut after.purged, &mut after.last_row, &mut after.projected].into_iter().flatten()
+                {
+                    at.term = reset.apply(at.term);
+                }
+            }
+            steps.push(step);
+        }
         let project = project
             || self.pending.entries() >= self.parts.config.projection_entries
             || self.due.is_some_and(|due| due <= Instant::now());
@@ -294,11 +284,11 @@ impl<D: Database> Writer<D> {
                 steps.push(Step::DropSnapshot(id));
             } else {
                 steps.push(Step::CompleteSnapshot(id));
+                steps.push(Step::TrimEvents { kept: self.parts.config.history_events });
                 after.snapshot_id = Some(id);
                 snapshot_last = last;
             }
         }
-        let installs_snapshot = image.is_some();
         if let Some((Some(at), image)) = image
             && after.projected.is_none_or(|projected| projected.index < at.index)
         {
@@ -308,179 +298,10 @@ impl<D: Database> Writer<D> {
             steps.push(Step::AdvanceProjection { from: self.pending.restart_at(Some(at)), to: at });
             after.projected = Some(at);
         }
-        if steps.is_empty() {
-            return Ok(());
-        }
-        // Writing an image of the whole metadata can take a long time.
-        let is_large =
-            steps.iter().any(|step| matches!(step, Step::PutPartitions(rows) if rows.len() > LARGE_ROWS));
-        let factor = if installs_snapshot || is_large { INSTALL_TIMEOUT_FACTOR } else { 1 };
-        self.commit(&steps, after, self.parts.config.commit_timeout.saturating_mul(factor)).await?;
-        self.parts.durable = after;
+        self.parts.session.commit(&steps, after).await?;
         self.parts.snapshot_last = snapshot_last;
         let projected = after.projected.map_or(0, |at| at.index);
         self.parts.gauges.projected_index.store(projected, Ordering::Relaxed);
         Ok(())
     }
-
-    /// Commits `steps`, which change the durable state to `after`. Reconnects as often as
-    /// necessary.
-    async fn commit(
-        &mut self,
-        steps: &[Step],
-        after: DurableState,
-        time_limit: Duration,
-    ) -> Result<(), StoreError> {
-        let backend = self.parts.database.backend();
-        let mut began = Instant::now();
-        let rows = loop {
-            let attempt = attempt(&mut self.parts.database, steps);
-            let reason = match timeout(time_limit, attempt).await {
-                Ok(Ok(rows)) => break rows,
-                Ok(Err(DatabaseError::Lost(reason))) => reason,
-                Ok(Err(DatabaseError::Full(reason))) => {
-                    self.parts.database.rollback().await;
-                    self.wait_for_space(reason).await;
-                    began = Instant::now();
-                    continue;
-                }
-                Ok(Err(error)) => {
-                    self.parts.database.rollback().await;
-                    return Err(error.into_store_error(backend));
-                }
-                Err(_) => format!("no response within {time_limit:?}"),
-            };
-            if began.elapsed() > time_limit.saturating_add(self.parts.config.reconnect_timeout) {
-                // Give up: reconnecting succeeds, but the connection keeps breaking.
-                return Err(StoreError::Lost { backend, waited_ms: began.elapsed().as_millis(), reason });
-            }
-            let found = self.reconnect(reason).await?;
-            if found == self.parts.durable {
-                // The transaction did not take effect, or it does not change the durable state.
-                // Either way, it is safe to retry.
-                continue;
-            }
-            if found == after {
-                break 0;
-            }
-            let own = self.parts.durable;
-            let holder =
-                format!("another process: expected {own:?} or {after:?} after reconnecting, found {found:?}");
-            return Err(StoreError::Fenced { backend, holder });
-        };
-        if self.parts.full.send_replace(None).is_some() {
-            tracing::info!(
-                event = "store_has_space",
-                backend = backend.name(),
-                "the database accepts writes again"
-            );
-        }
-        self.parts.observer.committed(began.elapsed(), rows);
-        Ok(())
-    }
-
-    /// Waits until there is space. The database has refused the whole transaction, so none of it is
-    /// durable and it can be retried. A failed fsync is a different, fatal error.
-    async fn wait_for_space(&mut self, reason: String) {
-        let backend = self.parts.database.backend();
-        if self.parts.full.borrow().is_none() {
-            tracing::error!(
-                event = "store_full",
-                backend = backend.name(),
-                reason,
-                "the disk is full; this node cannot write until space is available"
-            );
-        }
-        self.parts.full.send_replace(Some(reason));
-        loop {
-            sleep(SPACE_PAUSE).await;
-            if self.parts.database.has_space().await {
-                return;
-            }
-        }
-    }
-
-    /// Reconnects within the time limit, and returns the durable state.
-    async fn reconnect(&mut self, mut reason: String) -> Result<DurableState, StoreError> {
-        let backend = self.parts.database.backend();
-        tracing::warn!(
-            event = "store_connection_lost",
-            backend = backend.name(),
-            reason,
-            "the connection to the database was lost; reconnecting"
-        );
-        let began = Instant::now();
-        let deadline = began + self.parts.config.reconnect_timeout;
-        let mut failures = 0;
-        loop {
-            let database = &mut self.parts.database;
-            let attempt = async {
-                database.reconnect().await?;
-                database.durable_state().await
-            };
-            match timeout_at(deadline, attempt).await {
-                Ok(Ok(durable)) => {
-                    let took_ms = began.elapsed().as_millis();
-                    tracing::info!(
-                        event = "store_reconnected",
-                        backend = backend.name(),
-                        took_ms,
-                        "reconnected to the database"
-                    );
-                    self.parts.gauges.reconnects.fetch_add(1, Ordering::Relaxed);
-                    self.parts.observer.reconnected();
-                    return Ok(durable);
-                }
-                Ok(Err(DatabaseError::Lost(again))) => reason = again,
-                Ok(Err(error)) => return Err(error.into_store_error(backend)),
-                Err(_) => {}
-            }
-            failures += 1;
-            let pause = RECONNECT_BACK_OFF.pause(failures);
-            if Instant::now() + pause >= deadline {
-                return Err(StoreError::Lost { backend, waited_ms: began.elapsed().as_millis(), reason });
-            }
-            sleep(pause).await;
-        }
-    }
-
-    async fn maintain(&mut self, idle: bool) -> Result<(), StoreError> {
-        match self.parts.database.maintain(idle).await {
-            Ok(()) => Ok(()),
-            // No transaction was in progress. The next commit handles the error.
-            Err(DatabaseError::Lost(_) | DatabaseError::Full(_)) => Ok(()),
-            Err(error) => Err(error.into_store_error(self.parts.database.backend())),
-        }
-    }
-}
-
-/// Tries to execute a transaction once, and returns the number of written rows.
-async fn attempt<D: Database>(database: &mut D, steps: &[Step]) -> Result<usize, DatabaseError> {
-    if let [step] = steps {
-        let rows = database.run_alone(step).await?;
-        return check(step, rows);
-    }
-    database.begin().await?;
-    let mut total = 0;
-    for step in steps {
-        let rows = database.run(step).await?;
-        total += check(step, rows)?;
-    }
-    database.commit().await?;
-    Ok(total)
-}
-
-/// Checks that a step has changed exactly the expected rows.
-fn check(step: &Step, rows: u64) -> Result<usize, DatabaseError> {
-    let (expected, what) = match step {
-        Step::AppendLog(entries) => (entries.len() as u64, "appended entries"),
-        Step::Vote(_) => (1, "rows of raft_state"),
-        Step::AdvanceProjection { .. } => (1, "rows of metadata_applied at the expected position"),
-        Step::CompleteSnapshot(_) => (1, "staged snapshots"),
-        _ => return Ok(usize::try_from(rows).unwrap_or(usize::MAX)),
-    };
-    if rows == expected {
-        return Ok(usize::try_from(rows).unwrap_or(usize::MAX));
-    }
-    Err(DatabaseError::Fenced(format!("another process: {rows} {what} instead of {expected}")))
 }

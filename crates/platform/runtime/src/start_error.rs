@@ -12,9 +12,6 @@ pub enum StartError {
     /// uses them, or they belong to another cluster.
     #[error("{0}")]
     Refused(String),
-    /// The disk is full. The server can start once space has been freed.
-    #[error("{0}")]
-    DiskFull(String),
     /// Any other error.
     #[error("{0}")]
     Failed(String),
@@ -27,7 +24,7 @@ impl StartError {
         match self {
             Self::Configuration(_) => 2,
             Self::Refused(_) => 3,
-            Self::DiskFull(_) | Self::Failed(_) => 1,
+            Self::Failed(_) => 1,
         }
     }
 }

@@ -221,6 +221,6 @@ fn failure_of(error: StartError) -> Failure {
     match error {
         StartError::Configuration(message) => Failure::usage(message),
         StartError::Refused(message) => Failure::new(Exit::Refused, message),
-        StartError::DiskFull(message) | StartError::Failed(message) => Failure::failed(message),
+        StartError::Failed(message) => Failure::failed(message),
     }
 }

@@ -109,6 +109,16 @@ mod tests {
     }
 
     #[test]
+    fn all_hosts_of_a_url_are_kept() {
+        let url =
+            |name: &str| format!("postgres://me:pw@a:5432,b:5433/{name}?target_session_attrs=read-write");
+        let databases = Databases::new(&url("postgres"), &ClusterConfig::local(1, 0), false).unwrap();
+        let (_, of_node) = databases.variable(NodeId(1));
+        assert_eq!(of_node, url("dmq_local_metadata_1"));
+        assert_eq!(redact_url(&of_node), "postgres://me:***@a:5432,b:5433/dmq_local_metadata_1");
+    }
+
+    #[test]
     fn names_fit_postgres_limits_and_are_unique_for_ephemeral_clusters() {
         let mut config = ClusterConfig::local(1, 0);
         config.cluster_id.0 = "9".repeat(64);

@@ -7,9 +7,8 @@ use metadata_client::{HttpClient, api};
 /// The maximum number of changes that are read at once. This many fit into one batch.
 const CHANGES_MAX: u32 = 250;
 
-/// The event that marks a gap in the history, where the node received a snapshot instead of the
-/// individual changes.
-const GAP: &str = "SNAPSHOT_INSTALLED";
+/// The events that mark a gap in a node's history.
+const GAPS: [&str; 2] = ["SNAPSHOT_INSTALLED", "HISTORY_TRIMMED"];
 
 /// A client for the metadata history, which any metadata node can serve.
 #[derive(Debug, Clone)]
@@ -31,7 +30,7 @@ impl ChangeHistory {
             match call.send(&self.http, node).await {
                 // The node may be behind.
                 Ok(changes) if changes.is_empty() => {}
-                Ok(changes) if changes.iter().any(|change| change.kind == GAP) => {
+                Ok(changes) if changes.iter().any(|change| GAPS.contains(&change.kind.as_str())) => {
                     incomplete = incomplete.or(Some(changes));
                 }
                 Ok(changes) => return Some(whole_versions(changes)),

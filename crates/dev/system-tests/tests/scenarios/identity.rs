@@ -1,16 +1,14 @@
 //! Scenario 10: a node whose disk was wiped rejoins only after it is replaced. Scenario 11: the
 //! second node on a database refuses to start.
 
-use std::{
-    path::Path,
-    process::{Command, Output, Stdio},
-};
+use std::process::Stdio;
 
 use http_api::{RaftLogEntry, query::RaftLogQuery};
 use local_cluster::Observer;
 use metadata_client::api;
 use settings::services_json::{AuthorizationMode, SecurityMode};
 use testkit::{Cluster, DEADLINE, Storage, eventually, postgres::PostgresServer, wait_until};
+use tokio::process::Command;
 
 use crate::{
     dmq, on_both_databases,
@@ -20,11 +18,18 @@ use crate::{
 /// Exit code of a node that refuses to start.
 const REFUSED: i32 = 3;
 
-/// Runs a metadata node that should refuse to start.
-async fn metadata_node(services: &Path, args: &[&str]) -> Output {
-    let mut command = Command::new(dmq());
-    command.args(["metadata-node", "--services"]).arg(services).args(args).stdin(Stdio::null());
-    tokio::task::spawn_blocking(move || command.output().unwrap()).await.unwrap()
+/// Returns the exit code and the log of a node. Kills the node once it waits for this `reason`.
+pub(crate) async fn run_until_exit_or_wait(node: &mut Command, reason: &str) -> (Option<i32>, String) {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    node.stdin(Stdio::null()).stderr(file.reopen().unwrap()).kill_on_drop(true);
+    let mut child = node.spawn().unwrap();
+    eventually("the node exits or waits", DEADLINE, async || {
+        let code = child.try_wait().unwrap().map(|status| status.code().unwrap());
+        let log = std::fs::read_to_string(file.path()).unwrap();
+        let waits = log.lines().any(|line| line.contains("store_waiting") && line.contains(reason));
+        if code.is_some() || waits { Ok((code, log)) } else { Err(log) }
+    })
+    .await
 }
 
 fn records_databases(entry: &RaftLogEntry, count: usize) -> bool {
@@ -54,10 +59,11 @@ async fn second_node_on_one_database_refuses_to_start(storage: Storage) {
     let databases = cluster.databases();
     // The same node with another port, and another node with the same database.
     for (id, database) in [("1", &databases[0]), ("2", &databases[0])] {
-        let output = metadata_node(&services, &["--id", id, "--port", "0", "--database", database]).await;
-        let output_text =
-            format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-        assert_eq!(output.status.code(), Some(REFUSED), "{output_text}");
+        let mut node = Command::new(dmq());
+        node.args(["metadata-node", "--id", id, "--port", "0", "--database", database, "--services"]);
+        let (code, output_text) = run_until_exit_or_wait(node.arg(&services), "in use").await;
+        // On Postgres, the lock could belong to a dead session, so the node waits for it.
+        assert_eq!(code, (storage == Storage::Sqlite).then_some(REFUSED), "{output_text}");
         assert!(
             output_text.contains("metadata-1")
                 || output_text.contains("node 1")

@@ -46,7 +46,6 @@ struct Package {
     name: String,
     /// `None` for the crates of the workspace.
     source: Option<String>,
-    manifest_path: PathBuf,
     targets: Vec<Target>,
 }
 
@@ -75,8 +74,7 @@ impl Metadata {
     /// Cargo includes these settings in its hashes, so the optimized crates stay next to the
     /// incremental ones, and both use the same libraries.
     fn incremental_config(&self) -> String {
-        let is_patch = |package: &Package| package.manifest_path.iter().any(|part| part == "patches");
-        let own = self.packages.iter().filter(|package| package.source.is_none() && !is_patch(package));
+        let own = self.packages.iter().filter(|package| package.source.is_none());
         let settings = "{ opt-level = 0, incremental = true, codegen-units = 256 }";
         let lines = own.map(|package| format!("{} = {settings}\n", package.name));
         format!("[profile.release.package]\n{}", lines.collect::<String>())
@@ -188,7 +186,7 @@ mod tests {
 
     #[test]
     fn the_tests_of_one_crate_are_selected_by_name() {
-        let metadata = r#"{"target_directory": "target", "packages": [{"name": "sim", "manifest_path": "", "targets": [
+        let metadata = r#"{"target_directory": "target", "packages": [{"name": "sim", "targets": [
             {"name": "sim", "kind": ["lib"], "test": true},
             {"name": "replay", "kind": ["test"], "test": true},
             {"name": "speed", "kind": ["bench"], "test": false}

@@ -113,6 +113,12 @@ impl KvClient {
 
     /// Waits until the applied state meets the requirements of a read.
     pub(super) async fn wait_for_state(&self, required: ReadRequirements) -> ApiResult<()> {
+        // The other nodes continue without this one, so the client should read there.
+        if let Some(reason) = self.api.consensus.abstention()
+            && self.api.consensus.leader().leader.is_some()
+        {
+            return Err(ProblemResponse::from_code(ErrorCode::StorageUnavailable, reason));
+        }
         self.api.wait_for_consistency(Consistency::Local).await?;
         Ok(self.kv().wait_for_state(required).await?)
     }

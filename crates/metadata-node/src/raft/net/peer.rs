@@ -17,8 +17,8 @@ use openraft::{
     errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable},
     network::{RPCOption, RPCTypes, stream_append_sequential},
     raft::{
-        AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
-        TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+        AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest,
+        TransferLeaderResponse, VoteRequest, VoteResponse,
     },
 };
 use serde::{Serialize, de::DeserializeOwned};
@@ -257,7 +257,7 @@ impl PeerClient {
         let request = wire::VoteRequest {
             vote: rpc.vote.into(),
             last_log_id: rpc.last_log_id.map(Into::into),
-            leadership_transfer: rpc.leadership_transfer,
+            leadership_transfer: rpc.leadership_transfer_from.is_some(),
         };
         let answer: wire::VoteResponse = self
             .post(path, &request, timeout)
@@ -276,9 +276,10 @@ impl PeerClient {
     }
 }
 
-type ResponseStream<'s> = BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>>;
+type ResponseStream<'s> = BoxStream<'s, Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>>;
 
-/// Except for snapshots, the timeouts that openraft suggests are too short for a slow peer; see
+/// openraft never cancels an RPC that is late, so each one needs a timeout here. Except for
+/// snapshots, the timeouts that openraft suggests are too short for a slow peer; see
 /// [`Timings::rpc_timeout`](crate::raft::config::Timings::rpc_timeout).
 impl RaftNetworkV2<TypeConfig> for PeerClient {
     type SnapshotData = SnapshotData;
@@ -287,8 +288,9 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
         _option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
+    ) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
         let timeout = self.context.timers.rpc_timeout();
+        let last_log_id = rpc.entries.last().map(|entry| entry.log_id).or(rpc.prev_log_id);
         let entries: Result<Vec<_>, _> = rpc.entries.into_iter().map(WireEntry::from_entry).collect();
         let request = AppendEntries {
             vote: rpc.vote.into(),
@@ -307,12 +309,14 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
             })
             .map_err(|error| self.rpc_error(RPCTypes::AppendEntries, timeout, &error))?;
         Ok(match answer {
-            AppendResponse::Success => AppendEntriesResponse::Success,
-            AppendResponse::PartialSuccess { last_log_id } => {
-                AppendEntriesResponse::PartialSuccess(last_log_id.map(Into::into))
+            AppendResponse::Success => Ok(last_log_id),
+            AppendResponse::Conflict => {
+                let invalid =
+                    || NetworkError::from_string("the node reports a conflict before the first entry");
+                // Without a hint, the leader finds the end of the common log by binary search.
+                Err(AppendError::Conflict { log_id: rpc.prev_log_id.ok_or_else(invalid)?, hint: None })
             }
-            AppendResponse::Conflict => AppendEntriesResponse::Conflict,
-            AppendResponse::HigherVote { vote } => AppendEntriesResponse::HigherVote(vote.into()),
+            AppendResponse::HigherVote { vote } => Err(AppendError::HigherVote(vote.into())),
         })
     }
 

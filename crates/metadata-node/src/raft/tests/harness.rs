@@ -149,6 +149,9 @@ impl Quorum {
     pub(super) async fn stop(&mut self, id: u64) {
         let node = self.nodes.remove(&id).unwrap();
         node.admitted.abort();
+        if node.consensus.inner.store.watch_session().borrow().is_refused() {
+            node.writer.abort();
+        }
         node.consensus.shutdown().await;
         drop(node.consensus);
         node.tasks.drain(Duration::from_secs(5)).await;

@@ -76,24 +76,27 @@ async fn membership_changes_can_be_repeated() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn leader_completes_an_interrupted_removal() {
-    let quorum = Quorum::started(3).await;
+async fn interrupted_removal_leaves_no_joint_membership() {
+    for size in 2..=5 {
+        interrupt_removal(size).await;
+    }
+}
+
+async fn interrupt_removal(size: usize) {
+    let quorum = Quorum::started(size as u64).await;
     let leader = quorum.leader().await;
     let node = quorum.node(leader);
     let members = || node.inner.applied.read(|applied| applied.membership.clone());
-    // Recording a database would complete the change too.
-    let is_recorded = || members().nodes().filter(|(_, member)| member.starts.is_some()).count() == 3;
+    // Recording a database is a membership change too.
+    let is_recorded = || members().nodes().filter(|(_, member)| member.starts.is_some()).count() == size;
     quorum.eventually("all databases recorded", || is_recorded().then_some(())).await;
     let gone = RaftId((1..=3).find(|id| *id != leader).unwrap());
     {
         let _one_by_one = node.inner.membership_lock.lock().await;
         let change = ChangeMembers::RemoveVoters(BTreeSet::from([gone]));
-        // The request proposes the first entry, and is not polled again.
+        // The request proposes one entry, and is not polled again.
         let mut request = std::pin::pin!(node.inner.raft.change_membership(change, false));
         assert!(futures_util::poll!(&mut request).is_pending());
-        quorum
-            .eventually("a joint membership", || (members().get_joint_config().len() == 2).then_some(()))
-            .await;
     }
     quorum.eventually("the removal", || members().get_node(&gone).is_none().then_some(())).await;
     assert_eq!(members().get_joint_config().len(), 1);

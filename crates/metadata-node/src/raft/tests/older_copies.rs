@@ -31,6 +31,36 @@ async fn copy_that_lacks_acknowledged_entries_is_refused() {
     assert!(evidence.contains("acknowledged entry"), "{evidence}");
     quorum.stop(restored).await;
     quorum.write_many(1).await;
+
+    // Now no other node can provide the evidence.
+    for id in (1..=3).filter(|id| *id != restored) {
+        quorum.stop(id).await;
+    }
+    assert_eq!(refused(&mut quorum, restored).await, evidence);
+}
+
+/// A failover to an asynchronous standby.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leader_whose_database_goes_back_stops_voting_and_the_others_continue() {
+    let mut quorum = Quorum::started(3).await;
+    let restored = quorum.leader().await;
+    let copy = quorum.database(restored).copy();
+    quorum.write_many(10).await;
+    quorum.node(restored).inner.store.flush().await.unwrap();
+    quorum.database(restored).restore(&copy);
+    let is_lost = || quorum.node(restored).status().lost_databases.pop();
+    assert_eq!(quorum.eventually("the refusal", is_lost).await.0, restored);
+
+    let node = quorum.nodes.remove(&restored).unwrap();
+    quorum.write_many(10).await;
+    assert!(node.consensus.is_running() && node.consensus.status().last_log_index < quorum.converged().await);
+    quorum.nodes.insert(restored, node);
+    assert_ne!(quorum.leader().await, restored, "the node names its successor");
+    assert_eq!(quorum.node(restored).status().role, crate::raft::Role::Follower);
+    let read = quorum.node(restored).linearizable().await.unwrap_err().to_string();
+    assert!(read.contains("has lost commits"), "{read}");
+    quorum.stop(restored).await;
+    assert!(refused(&mut quorum, restored).await.contains("this node had reached entry"));
 }
 
 /// The other nodes have also restarted, so only the log has evidence.

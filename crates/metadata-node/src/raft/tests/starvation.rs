@@ -14,7 +14,7 @@ const SLOW_LATENCY: Duration = Duration::from_millis(400);
 /// The time that a quorum gets to adapt to a delay.
 const ADAPTATION: Duration = Duration::from_secs(15);
 
-/// The lease, the longest election timeout, a tick of openraft and the round trips of an election.
+/// The lease, the longest election timeout and the round trips of an election.
 const FAILOVER_MAX: Duration = Duration::from_millis(650);
 
 /// Fails unless all nodes know the same leader at all times for a minute, and all writes succeed.
@@ -195,6 +195,55 @@ fn failover_is_fast_again_after_the_delays_have_ended() {
         let failover = median_failover(&quorum, &network).await;
         assert!(failover <= FAILOVER_MAX, "{failover:?}");
     });
+}
+
+#[test]
+fn election_timer_follows_a_factor_that_falls() {
+    with_network(async |network| {
+        let quorum = Quorum::started(3).await;
+        for _ in 0..5 {
+            network.set_latency(SLOW_LATENCY);
+            sleep(ADAPTATION).await;
+            let old = quorum.leader().await;
+            network.set_latency(Network::LATENCY);
+            let is_fast = || (1..=3).all(|id| quorum.node(id).inner.timers.factor() == 1);
+            quorum.eventually("the configured timeouts", || is_fast().then_some(())).await;
+            for other in 1..=3 {
+                separate(&quorum, &network, old, other);
+            }
+            // This leaves time for split votes.
+            timeout(2 * FAILOVER_MAX, successor(&quorum, old)).await.unwrap();
+            network.heal();
+        }
+    });
+}
+
+#[test]
+fn restarted_quorum_does_not_wait_for_the_lease_of_its_last_leader() {
+    for (size, median_max_ms) in [(1, 50), (3, 350)] {
+        with_network(async |_| {
+            let mut quorum = Quorum::started(size).await;
+            let mut times = Vec::new();
+            for _ in 0..11 {
+                quorum.write(Uuid::new_v4()).await;
+                quorum.converged().await;
+                for id in 1..=size {
+                    quorum.node(id).shutdown().await;
+                }
+                for id in 1..=size {
+                    quorum.stop(id).await;
+                }
+                for id in 1..=size {
+                    quorum.start(id).await;
+                }
+                let started = Instant::now();
+                quorum.leader().await;
+                times.push(started.elapsed());
+            }
+            times.sort();
+            assert!(times[5] <= Duration::from_millis(median_max_ms), "{times:?} with {size} nodes");
+        });
+    }
 }
 
 #[test]

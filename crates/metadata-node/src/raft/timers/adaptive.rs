@@ -65,6 +65,12 @@ impl AdaptiveTimers {
         self.clock.now()
     }
 
+    /// Advances the clock of openraft by one lease. Call this only while elections are off, because
+    /// it does not wake openraft's timers.
+    pub(in crate::raft) fn skip_lease(&self) {
+        self.clock.advance(self.timings.election_max);
+    }
+
     /// The factor by which the timeouts are longer than configured. It is 1 in a healthy quorum.
     pub(in crate::raft) fn factor(&self) -> u32 {
         self.now().factor()
@@ -116,8 +122,8 @@ impl AdaptiveTimers {
         response.await
     }
 
-    /// Whether the leader is waiting for this node. It sends its next heartbeat only after the
-    /// response, so its silence does not indicate a failure.
+    /// Whether the leader is waiting for this node. A slow vote or truncation also delays the
+    /// response to a heartbeat, and the leader sends the next one only after that response.
     pub(in crate::raft) fn is_leader_waiting(&self) -> bool {
         self.overdue_responses.load(Ordering::Relaxed) > 0
     }

@@ -45,6 +45,10 @@ impl RaftClock {
         RaftInstant { slowed: rate.slowed_at(self.running.now()), real: Instant::now(), factor: rate.factor }
     }
 
+    pub(super) fn advance(&self, duration: Duration) {
+        abort_if_poisoned(self.rate.lock()).slowed += duration;
+    }
+
     /// Sets the factor from now on, and returns the previous one. `factor` must not be 0.
     pub(super) fn set_factor(&self, factor: u32) -> u32 {
         let mut rate = abort_if_poisoned(self.rate.lock());
@@ -81,6 +85,11 @@ impl RaftInstant {
     /// The factor at the time of the reading.
     pub(in crate::raft) fn factor(&self) -> u32 {
         self.factor
+    }
+
+    /// Applies `shift` to the slowed and the real time.
+    pub(in crate::raft) fn try_shift(self, shift: impl Fn(Instant) -> Option<Instant>) -> Option<Self> {
+        Some(Self { slowed: shift(self.slowed)?, real: shift(self.real)?, ..self })
     }
 
     /// Returns the real time until `deadline`, if the factor does not change.

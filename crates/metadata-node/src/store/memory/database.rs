@@ -15,7 +15,9 @@ use crate::store::{
     Backend, HistoryEntry, HistoryQuery, LogRow, OpenError, OpenedDatabase, Store, StoreConfig,
     StoreObserver, StoreWriter,
     common_sql::{NodeRow, check_extent, check_identity},
-    database::{Database, DatabaseError, DurableState, Reader, SnapshotHead, Step, open_error},
+    database::{
+        Database, DatabaseError, DurableState, Reader, SnapshotHead, Step, WriterActivity, open_error,
+    },
     handle::DatabaseParts,
 };
 
@@ -29,8 +31,12 @@ pub struct MemoryDatabase {
 struct Contents {
     /// The owner. `None` until the database is opened for the first time.
     node: Option<NodeRow>,
-    /// The committed rows.
+    /// The visible rows.
     tables: Tables,
+    /// The rows that survive a failover, if some visible ones would not.
+    replicated: Option<Tables>,
+    /// Whether the writer has to reconnect.
+    is_broken: bool,
     /// The `owner_epoch` of the open connection, if there is one.
     open: Option<i64>,
     commit_time: Duration,
@@ -43,9 +49,26 @@ pub enum MemoryFault {
     Full,
     /// Connections break and cannot be restored.
     Disconnected,
-    /// Commits never return.
+    /// Commits wait until the fault ends.
     Hung,
+    ReadOnly,
+    /// Commits become visible but not durable, and their connections break.
+    StandbyAway,
 }
+
+impl MemoryFault {
+    fn error(self) -> DatabaseError {
+        match self {
+            Self::Full => DatabaseError::Full("the simulated disk has no space".to_owned()),
+            Self::Disconnected | Self::Hung => DatabaseError::disconnected(),
+            Self::ReadOnly => DatabaseError::Lost("the server is read-only".to_owned()),
+            Self::StandbyAway => DatabaseError::Lost("no synchronous standby confirms commits".to_owned()),
+        }
+    }
+}
+
+/// How often a hung commit checks whether its fault has ended.
+const HUNG_PAUSE: Duration = Duration::from_millis(100);
 
 impl MemoryDatabase {
     /// Opens the database like [`Store::open`].
@@ -79,6 +102,28 @@ impl MemoryDatabase {
         self.lock().fault = fault;
     }
 
+    /// Breaks the writer's connection once. During a commit, the outcome is unknown.
+    pub fn break_connection(&self) {
+        self.lock().is_broken = true;
+    }
+
+    /// Promotes a synchronous standby, which has only the durable commits. This ends any fault.
+    pub fn fail_over(&self) {
+        let mut contents = self.lock();
+        if let Some(replicated) = contents.replicated.take() {
+            contents.tables = replicated;
+        }
+        contents.is_broken = true;
+        contents.fault = None;
+    }
+
+    /// Promotes an asynchronous standby, which has only the commits of `copy`.
+    pub fn restore(&self, copy: &Self) {
+        let tables = copy.lock().tables.clone();
+        self.lock().replicated = Some(tables);
+        self.fail_over();
+    }
+
     /// Opens the connections of a process.
     pub(in crate::store) fn connect(
         &self,
@@ -90,6 +135,12 @@ impl MemoryDatabase {
             let holder = format!("process {}", std::process::id());
             return Err(OpenError::InUse { url: url.to_owned(), holder });
         }
+        if let Some(fault) = contents.fault {
+            return Err(open_error(url, fault.error()));
+        }
+        // Taking ownership is a commit.
+        contents.replicated = None;
+        contents.is_broken = false;
         let is_new = contents.node.is_none();
         let node = contents.node.get_or_insert_with(|| NodeRow {
             cluster_id: config.cluster_id.0.clone(),
@@ -97,6 +148,7 @@ impl MemoryDatabase {
             storage_id: Uuid::new_v4().to_string(),
             schema_version: 0,
             owner_epoch: 0,
+            lost_commits: None,
         });
         check_identity(node, 0, config, url)?;
         node.owner_epoch += 1;
@@ -112,11 +164,13 @@ impl MemoryDatabase {
                 transaction: None,
                 copy: None,
             },
-            reader: Box::new(MemoryReader(self.clone())),
-            raft_id: tables.raft_id.unwrap_or_else(|| node.raft_id()),
-            storage_id: node.storage_id,
+            reader: Arc::new(MemoryReader(self.clone())),
+            node: NodeRow {
+                node_id: tables.raft_id.map_or(node.node_id, |id| id.0 as i64),
+                lost_commits: tables.lost_commits.clone(),
+                ..node
+            },
             is_new,
-            starts: node.owner_epoch,
             durable,
             first_index,
             snapshot_id_max: tables.snapshot_id_max(),
@@ -156,8 +210,8 @@ impl MemoryConnection {
         if contents.open != Some(self.owner_epoch) {
             return Err(DatabaseError::Other("this process has crashed".to_owned()));
         }
-        if contents.fault == Some(MemoryFault::Disconnected) {
-            return Err(DatabaseError::Lost("the connection is broken".to_owned()));
+        if contents.is_broken || contents.fault == Some(MemoryFault::Disconnected) {
+            return Err(DatabaseError::disconnected());
         }
         Ok(contents)
     }
@@ -165,7 +219,12 @@ impl MemoryConnection {
     /// Applies the steps of a transaction to the committed rows.
     fn apply(&self, steps: &[Step]) -> Result<(), DatabaseError> {
         let mut contents = self.contents()?;
-        steps.iter().try_for_each(|step| contents.tables.apply(step).map(drop))
+        let replicated = contents.replicated.take();
+        if contents.fault == Some(MemoryFault::StandbyAway) {
+            contents.replicated = Some(replicated.unwrap_or_else(|| contents.tables.clone()));
+        }
+        steps.iter().try_for_each(|step| contents.tables.apply(step).map(drop))?;
+        if contents.replicated.is_some() { Err(MemoryFault::StandbyAway.error()) } else { Ok(()) }
     }
 }
 
@@ -193,6 +252,9 @@ impl Database for MemoryConnection {
         self.transaction = None;
         let copy = self.copy.take();
         let contents = self.contents()?;
+        if let Some(fault @ MemoryFault::ReadOnly) = contents.fault {
+            return Err(fault.error());
+        }
         let tables = copy.unwrap_or_else(|| contents.tables.clone());
         drop(contents);
         self.transaction = Some(Transaction { tables, steps: Vec::new() });
@@ -201,21 +263,20 @@ impl Database for MemoryConnection {
 
     async fn run(&mut self, step: &Step) -> Result<u64, DatabaseError> {
         if self.contents()?.fault == Some(MemoryFault::Full) {
-            return Err(DatabaseError::Full("the simulated disk is full".to_owned()));
+            return Err(MemoryFault::Full.error());
         }
-        let transaction = self.transaction.as_mut().ok_or_else(no_transaction)?;
+        let Some(transaction) = &mut self.transaction else {
+            return self.apply(std::slice::from_ref(step)).map(|()| 1);
+        };
         transaction.steps.push(step.clone());
         transaction.tables.apply(step)
     }
 
     async fn commit(&mut self) -> Result<(), DatabaseError> {
-        let (time, fault) = {
-            let contents = self.contents()?;
-            (contents.commit_time, contents.fault)
-        };
-        if fault == Some(MemoryFault::Hung) {
-            std::future::pending::<()>().await;
+        while self.contents()?.fault == Some(MemoryFault::Hung) {
+            sleep(HUNG_PAUSE).await;
         }
+        let time = self.contents()?.commit_time;
         // The commit takes effect before its response arrives. After a crash or a broken connection
         // in between, the caller cannot know the outcome.
         let response_time = Duration::from_millis(clock::as_ms(time) / 2);
@@ -232,12 +293,14 @@ impl Database for MemoryConnection {
         self.transaction = None;
     }
 
-    async fn durable_state(&mut self) -> Result<DurableState, DatabaseError> {
+    async fn probe(&mut self) -> Result<DurableState, DatabaseError> {
         Ok(self.contents()?.tables.durable_state())
     }
 
     async fn reconnect(&mut self) -> Result<(), DatabaseError> {
         self.transaction = None;
+        self.copy = None;
+        self.database.lock().is_broken = false;
         self.contents().map(drop)
     }
 
@@ -259,24 +322,39 @@ fn no_transaction() -> DatabaseError {
 /// Reads the committed rows.
 struct MemoryReader(MemoryDatabase);
 
+impl MemoryReader {
+    fn read<T: Send + 'static>(
+        &self,
+        read: impl FnOnce(&Tables) -> Result<T, DatabaseError>,
+    ) -> BoxFuture<'static, Result<T, DatabaseError>> {
+        let contents = self.0.lock();
+        let is_away = contents.is_broken || contents.fault == Some(MemoryFault::Disconnected);
+        Box::pin(ready(if is_away { Err(DatabaseError::disconnected()) } else { read(&contents.tables) }))
+    }
+}
+
 impl Reader for MemoryReader {
     fn log(&self, from: u64, to: u64, limit: usize) -> BoxFuture<'_, Result<Vec<LogRow>, DatabaseError>> {
-        Box::pin(ready(Ok(self.0.lock().tables.log(from, to, limit))))
+        self.read(|tables| Ok(tables.log(from, to, limit)))
     }
 
     fn history<'a>(
         &'a self,
         query: &'a HistoryQuery,
     ) -> BoxFuture<'a, Result<Vec<HistoryEntry>, DatabaseError>> {
-        Box::pin(ready(self.0.lock().tables.history(query)))
+        self.read(|tables| tables.history(query))
     }
 
     fn snapshot(&self) -> BoxFuture<'_, Result<Option<SnapshotHead>, DatabaseError>> {
-        Box::pin(ready(Ok(self.0.lock().tables.complete_snapshot().cloned())))
+        self.read(|tables| Ok(tables.complete_snapshot().cloned()))
     }
 
     fn chunk(&self, id: i64, seq: i64) -> BoxFuture<'_, Result<Option<Vec<u8>>, DatabaseError>> {
-        Box::pin(ready(Ok(self.0.lock().tables.chunk(id, seq))))
+        self.read(|tables| Ok(tables.chunk(id, seq)))
+    }
+
+    fn inspect_writer(&self, _idle_max: Duration) -> BoxFuture<'_, WriterActivity> {
+        Box::pin(ready(WriterActivity::Busy))
     }
 
     fn close(&self) -> BoxFuture<'_, ()> {

@@ -16,6 +16,7 @@ use crate::store::{
 pub(super) struct Tables {
     /// The Raft id, if it has been changed.
     pub(super) raft_id: Option<RaftId>,
+    pub(super) lost_commits: Option<String>,
     vote: Option<VoteRecord>,
     purged: Option<LogPosition>,
     projected: Option<LogPosition>,
@@ -42,6 +43,10 @@ impl Tables {
             }
             Step::SetRaftId(id) => {
                 self.raft_id = Some(*id);
+                1
+            }
+            Step::RecordLoss(evidence) => {
+                self.lost_commits = Some(evidence.clone());
                 1
             }
             Step::TruncateLog(after) => {
@@ -94,6 +99,7 @@ impl Tables {
                 usize::from(is_expected)
             }
             Step::ClearMetadata
+            | Step::TrimEvents { .. }
             | Step::DropTopics(_)
             | Step::PutTopics(_)
             | Step::PutConfigs(_)

@@ -1,26 +1,31 @@
 //! [`PostgresDatabase`]: the write connection to a Postgres database.
 //!
 //! Rows are sent as one array per column (`UNNEST`), so the text and the plan of a statement do not
-//! depend on the number of rows. Each transaction reads `owner_epoch`. A process that takes over
-//! the database first locks that table, so a transaction of the previous owner has either ended, or
-//! sees the new epoch.
+//! depend on the number of rows.
 
-use sqlx::{Connection as _, Executor as _, PgConnection};
+use std::sync::{Arc, atomic::Ordering};
 
-use super::{classify, session::Session, sql};
+use sqlx::{AssertSqlSafe, Connection as _, Executor as _, PgConnection};
+
+use super::{classify, connector::Connector, sql, warnings::CommitWarnings};
 use crate::store::{
     Backend, LogRow,
-    common_sql::LOG_FORMAT,
+    common_sql::{LOG_FORMAT, NodeRow, check_owner},
     database::{
         BrokerRow, Database, DatabaseError, DurableState, EventRow, PartitionRow, Step, TopicRow, to_column,
     },
 };
 
+/// Each transaction locks this row, so it has either ended before a takeover, or sees the new
+/// epoch. The lock is also written to the WAL. So even the commit of a probe waits for the disk and
+/// for synchronous standbys, without leaving a dead row.
+pub(super) const OWNER_EPOCH: &str = "SELECT owner_epoch FROM raft_node FOR SHARE";
+
 const APPEND_LOG: &str = "
 INSERT INTO raft_log (idx, term, kind, fmt, payload)
 SELECT idx, term, kind, $5, payload FROM UNNEST($1::bigint[], $2::bigint[], $3::text[], $4::text[])
     AS rows (idx, term, kind, payload)
-WHERE (SELECT owner_epoch FROM raft_node) = $6";
+WHERE (SELECT owner_epoch FROM raft_node FOR SHARE) = $6";
 
 const PUT_TOPICS: &str = "
 INSERT INTO topics (topic_name, topic_id, replication_factor, configs)
@@ -69,23 +74,17 @@ const PIECE: usize = 4096;
 
 /// The write connection to a Postgres database.
 pub(in crate::store) struct PostgresDatabase {
-    pub(super) session: Session,
+    pub(super) connector: Arc<Connector>,
+    pub(super) warnings: CommitWarnings,
+    /// The row that this process wrote when it took ownership.
+    pub(super) node: NodeRow,
     /// `None` while disconnected.
     pub(super) connection: Option<PgConnection>,
 }
 
 impl PostgresDatabase {
     fn connection(&mut self) -> Result<&mut PgConnection, DatabaseError> {
-        self.connection.as_mut().ok_or_else(|| DatabaseError::Lost("not connected".to_owned()))
-    }
-
-    fn check_owner(&self, epoch: i64) -> Result<(), DatabaseError> {
-        let own = self.session.owner_epoch;
-        if epoch == own {
-            Ok(())
-        } else {
-            Err(DatabaseError::Fenced(format!("owner {epoch}; this process is owner {own}")))
-        }
+        self.connection.as_mut().ok_or_else(DatabaseError::disconnected)
     }
 }
 
@@ -95,13 +94,13 @@ impl Database for PostgresDatabase {
     }
 
     async fn begin(&mut self) -> Result<(), DatabaseError> {
-        let query = sqlx::raw_sql("BEGIN; SELECT owner_epoch FROM raft_node");
+        let query = sqlx::raw_sql(AssertSqlSafe(format!("BEGIN; {OWNER_EPOCH}")));
         let row = self.connection()?.fetch_one(query).await.map_err(classify)?;
-        self.check_owner(sqlx::Row::try_get(&row, 0).map_err(classify)?)
+        check_owner(sqlx::Row::try_get(&row, 0).map_err(classify)?, self.node.owner_epoch)
     }
 
     async fn run(&mut self, step: &Step) -> Result<u64, DatabaseError> {
-        let owner_epoch = self.session.owner_epoch;
+        let owner_epoch = self.node.owner_epoch;
         let connection = self.connection()?;
         let mut affected = 0;
         match step {
@@ -145,7 +144,8 @@ impl Database for PostgresDatabase {
     }
 
     async fn commit(&mut self) -> Result<(), DatabaseError> {
-        self.connection()?.execute(sqlx::raw_sql("COMMIT")).await.map_err(classify)?;
+        self.warnings.clone().check(execute(self.connection()?, sqlx::query("COMMIT"))).await?;
+        self.connector.is_verified.store(true, Ordering::SeqCst);
         Ok(())
     }
 
@@ -161,7 +161,7 @@ impl Database for PostgresDatabase {
         if let Step::AppendLog(rows) = step
             && rows.len() <= PIECE
         {
-            return self.run(step).await;
+            return self.warnings.clone().check(self.run(step)).await;
         }
         self.begin().await?;
         let rows = self.run(step).await?;
@@ -169,14 +169,32 @@ impl Database for PostgresDatabase {
         Ok(rows)
     }
 
-    async fn durable_state(&mut self) -> Result<DurableState, DatabaseError> {
-        sql::durable_state(self.connection()?).await
+    async fn probe(&mut self) -> Result<DurableState, DatabaseError> {
+        let connection = self.connection.as_mut().ok_or_else(DatabaseError::disconnected)?;
+        self.connector.check_server(connection).await?;
+        sql::durable_state(connection).await.map_err(|error| match error {
+            // Rows are missing while an administrator restores a dump.
+            DatabaseError::Damaged(reason) => DatabaseError::Rejected(reason),
+            error => error,
+        })
     }
 
     async fn reconnect(&mut self) -> Result<(), DatabaseError> {
-        // Drop the old connection first; nothing more is read from it.
+        // Closing the old connection usually releases its lock.
         self.connection = None;
-        self.connection = Some(self.session.reconnect().await?);
+        let mut connection = self.connector.connect_writer().await?;
+        let found = sql::node(&mut connection).await.map_err(classify)?;
+        let Some(found) = found.filter(|found| found.storage_id == self.node.storage_id) else {
+            return Err(DatabaseError::Rejected("its URL now leads to another database".to_owned()));
+        };
+        // A new owner keeps the lock, so `begin` would never notice it.
+        if found.owner_epoch > self.node.owner_epoch {
+            check_owner(found.owner_epoch, self.node.owner_epoch)?;
+        }
+        if let Some(holder) = self.connector.lock(&mut connection).await.map_err(classify)? {
+            return Err(DatabaseError::Lost(format!("it is already in use by {holder}")));
+        }
+        self.connection = Some(connection);
         Ok(())
     }
 

@@ -2,10 +2,10 @@
 
 use futures_util::future::BoxFuture;
 use settings::services_json::redact_url;
-use sqlx::{AssertSqlSafe, ConnectOptions as _, Connection as _, PgConnection, postgres::PgConnectOptions};
+use sqlx::{AssertSqlSafe, PgConnection, postgres::PgConnectOptions};
 use thiserror::Error;
 
-use super::{describe, parse_url};
+use super::{PostgresUrl, connector::find_primary, describe};
 
 /// An error that occurred while creating or dropping databases.
 #[derive(Debug, Error)]
@@ -59,7 +59,7 @@ fn advice(error: &sqlx::Error) -> &'static str {
 /// calling binary.
 #[derive(Debug)]
 pub struct PostgresServer {
-    options: PgConnectOptions,
+    url: PostgresUrl,
     /// The URL without secrets, for messages.
     shown: String,
 }
@@ -67,9 +67,7 @@ pub struct PostgresServer {
 impl PostgresServer {
     /// Parses the URL of a database on the server. Returns `None` if it is invalid.
     pub fn parse(url: &str) -> Option<Self> {
-        // The parser's error message may contain the password.
-        let options = parse_url(url).ok()?;
-        Some(Self { options, shown: redact_url(url) })
+        Some(Self { url: PostgresUrl::parse(url).ok()?, shown: redact_url(url) })
     }
 
     /// Creates missing databases. The names consist of letters, digits and `_`. Returns the names
@@ -107,7 +105,7 @@ impl PostgresServer {
             for name in names {
                 let fail = |source| PostgresServerError::Database { name: name.to_owned(), source };
                 if exists(&mut connection, name).await.map_err(fail)?
-                    && has_entries(self.options.clone().database(name)).await.map_err(fail)?
+                    && has_entries(&self.url, name).await.map_err(fail)?
                 {
                     return Ok(true);
                 }
@@ -135,9 +133,9 @@ impl PostgresServer {
     }
 
     async fn connect(&self) -> Result<PgConnection, PostgresServerError> {
-        let options = self.options.clone().disable_statement_logging();
-        PgConnection::connect_with(&options)
+        find_primary(&self.url, 0, &|options| options)
             .await
+            .map(|primary| primary.connection)
             .map_err(|source| PostgresServerError::Connect { url: self.shown.clone(), source })
     }
 }
@@ -147,8 +145,9 @@ async fn exists(connection: &mut PgConnection, database: &str) -> Result<bool, s
     query.bind(database).fetch_one(connection).await
 }
 
-async fn has_entries(database: PgConnectOptions) -> Result<bool, sqlx::Error> {
-    let mut connection = PgConnection::connect_with(&database.disable_statement_logging()).await?;
+async fn has_entries(url: &PostgresUrl, name: &str) -> Result<bool, sqlx::Error> {
+    let database = |options: PgConnectOptions| options.database(name);
+    let mut connection = find_primary(url, 0, &database).await?.connection;
     let has_tables = sqlx::query_scalar("SELECT to_regclass('raft_log') IS NOT NULL");
     let has_rows =
         sqlx::query_scalar("SELECT EXISTS (SELECT FROM raft_log) OR EXISTS (SELECT FROM raft_snapshot)");

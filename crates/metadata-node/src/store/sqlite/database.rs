@@ -12,7 +12,7 @@ use super::{
 };
 use crate::store::{
     Backend, LogRow,
-    common_sql::LOG_FORMAT,
+    common_sql::{LOG_FORMAT, check_owner},
     database::{Database, DatabaseError, DurableState, Step, to_column},
 };
 
@@ -21,8 +21,8 @@ use crate::store::{
 const CHECKPOINT_BUSY_BYTES: usize = 16 << 20;
 /// The checkpoint threshold while no operations are waiting.
 const CHECKPOINT_IDLE_BYTES: usize = 256 << 10;
-/// The size of a commit in the WAL without its payload. Each changed page is written in full.
-const COMMIT_BYTES: usize = 3 * 4096;
+/// The size of a step in the WAL without its payload. Each changed page is written in full.
+const STEP_BYTES: usize = 3 * 4096;
 
 /// The minimum free space at which a full disk counts as usable again. With less, the node would
 /// rejoin for only a few entries and trigger an election each time.
@@ -90,19 +90,13 @@ impl Database for SqliteDatabase {
     }
 
     async fn begin(&mut self) -> Result<(), DatabaseError> {
-        self.wal_bytes += COMMIT_BYTES;
         let query = sqlx::query_scalar("BEGIN IMMEDIATE; SELECT owner_epoch FROM raft_node");
         let epoch: i64 = query.fetch_one(&mut self.connection).await.map_err(classify)?;
-        if epoch != self.owner_epoch {
-            return Err(DatabaseError::Fenced(format!(
-                "owner {epoch}; this process is owner {}",
-                self.owner_epoch
-            )));
-        }
-        Ok(())
+        check_owner(epoch, self.owner_epoch)
     }
 
     async fn run(&mut self, step: &Step) -> Result<u64, DatabaseError> {
+        self.wal_bytes += STEP_BYTES;
         let connection = &mut self.connection;
         match step {
             Step::AppendLog(rows) => {
@@ -164,7 +158,6 @@ impl Database for SqliteDatabase {
         if let Step::AppendLog(rows) = step
             && bulk::LOG.is_one_statement(rows.len())
         {
-            self.wal_bytes += COMMIT_BYTES;
             return self.run(step).await;
         }
         self.begin().await?;
@@ -173,12 +166,13 @@ impl Database for SqliteDatabase {
         Ok(rows)
     }
 
-    async fn durable_state(&mut self) -> Result<DurableState, DatabaseError> {
+    async fn probe(&mut self) -> Result<DurableState, DatabaseError> {
         sql::durable_state(&mut self.connection).await
     }
 
     async fn reconnect(&mut self) -> Result<(), DatabaseError> {
-        Err(DatabaseError::Other("a SQLite database does not support reconnecting".to_owned()))
+        // The connection cannot break, and the failed transaction was rolled back.
+        Ok(())
     }
 
     async fn maintain(&mut self, idle: bool) -> Result<(), DatabaseError> {

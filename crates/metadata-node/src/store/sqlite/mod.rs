@@ -11,7 +11,7 @@ mod database;
 mod open;
 mod wal_space;
 
-use super::database::DatabaseError;
+use super::database::{DatabaseError, WriterActivity};
 
 #[cfg(test)]
 pub(super) use open::MIGRATIONS;
@@ -19,8 +19,26 @@ pub(super) use open::open;
 
 /// The statements that are the same on both databases.
 pub(super) mod sql {
-    use super::classify;
+    use super::{ReadPool, classify};
     crate::store::common_sql::common_sql!(sqlx::Sqlite);
+}
+
+/// A few connections that only read.
+pub(super) struct ReadPool(sqlx::SqlitePool);
+
+impl ReadPool {
+    async fn acquire(&self) -> Result<sqlx::pool::PoolConnection<sqlx::Sqlite>, DatabaseError> {
+        self.0.acquire().await.map_err(classify)
+    }
+
+    /// The connection to a file cannot break.
+    async fn inspect_writer(&self, _idle_max: std::time::Duration) -> WriterActivity {
+        WriterActivity::Busy
+    }
+
+    async fn close(&self) {
+        self.0.close().await;
+    }
 }
 
 /// `SQLITE_IOERR_SHMSIZE`.
@@ -34,6 +52,8 @@ fn classify(error: sqlx::Error) -> DatabaseError {
             match code & 0xff {
                 // The shared-memory file of the WAL cannot grow.
                 _ if code == IOERR_SHMSIZE => DatabaseError::Full(error.to_string()),
+                // Locked by another program, or read-only.
+                5 | 6 | 8 => DatabaseError::Lost(database.message().to_owned()),
                 13 => DatabaseError::Full(error.to_string()),
                 11 | 26 => DatabaseError::Damaged(error.to_string()),
                 _ => DatabaseError::Other(error.to_string()),

@@ -4,6 +4,7 @@ use std::{
     fs::{File, OpenOptions, TryLockError},
     io::{ErrorKind, Read as _, Seek as _, Write as _},
     path::{Path, PathBuf},
+    sync::Arc,
     time::Duration,
 };
 
@@ -13,6 +14,7 @@ use sqlx::{
 };
 
 use super::{
+    ReadPool,
     bulk::Bulk,
     classify,
     database::{CheckpointSchedule, SqliteDatabase},
@@ -23,7 +25,7 @@ use crate::store::{
     OpenError, StoreConfig,
     common_sql::{ExistingTables, Migration},
     config::SqliteUrl,
-    database::open_error,
+    database::{DatabaseError, open_error},
     handle::DatabaseParts,
 };
 
@@ -44,6 +46,7 @@ pub(in crate::store) const MIGRATIONS: &[Migration] = &[
         number: 7,
         sql: include_str!("../../../../../migrations/sqlite/0007_current_controller.sql"),
     },
+    Migration { number: 8, sql: include_str!("../../../../../migrations/sqlite/0008_lost_commits.sql") },
 ];
 
 /// The first version without the WAL-reset bug (<https://sqlite.org/wal.html>), which can lose
@@ -109,11 +112,9 @@ pub(in crate::store) async fn open(
             probe: path.with_added_extension("space"),
             _lock: lock,
         },
-        reader: Box::new(sql::PoolReader { raft: readers(), history: readers() }),
-        raft_id: node.raft_id(),
-        storage_id: node.storage_id,
+        reader: Arc::new(sql::PoolReader { raft: ReadPool(readers()), history: ReadPool(readers()) }),
+        node,
         is_new,
-        starts: node.owner_epoch,
         durable,
         first_index,
         snapshot_id_max,
@@ -127,11 +128,18 @@ async fn table_exists(connection: &mut SqliteConnection, name: &str) -> Result<b
 }
 
 fn io_error(url: &str, what: &str, error: &std::io::Error) -> OpenError {
-    let (url, reason) = (url.to_owned(), format!("{what}: {error}"));
-    if matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded) {
-        return OpenError::Full { url, reason };
-    }
-    OpenError::Database { url, reason }
+    let reason = format!("{what}: {error}");
+    let error = match error.kind() {
+        ErrorKind::StorageFull | ErrorKind::QuotaExceeded => DatabaseError::Full(reason),
+        _ => DatabaseError::Other(reason),
+    };
+    open_error(url, error)
+}
+
+fn unsafe_setting(url: &str, setting: &str, found: &str, expected: &str) -> OpenError {
+    let reason =
+        format!("{setting} is `{found}`, which can lose acknowledged commits; it must be {expected}");
+    OpenError::Unsuitable { url: url.to_owned(), reason }
 }
 
 fn connect_options(path: &Path) -> SqliteConnectOptions {
@@ -139,7 +147,8 @@ fn connect_options(path: &Path) -> SqliteConnectOptions {
         .filename(path)
         .create_if_missing(true)
         .journal_mode(SqliteJournalMode::Wal)
-        .busy_timeout(Duration::from_secs(10))
+        // After that, the session reports the lock and tries again.
+        .busy_timeout(Duration::from_secs(1))
         .foreign_keys(false)
         // On macOS, a plain `fsync` leaves the data in the cache of the disk.
         .pragma("fullfsync", "ON")
@@ -157,12 +166,7 @@ fn synchronous(value: &str, url: &str) -> Result<SqliteSynchronous, OpenError> {
     match value.to_ascii_lowercase().as_str() {
         "full" | "2" => Ok(SqliteSynchronous::Full),
         "extra" | "3" => Ok(SqliteSynchronous::Extra),
-        _ => Err(OpenError::UnsafeSetting {
-            url: url.to_owned(),
-            setting: "synchronous",
-            found: value.to_owned(),
-            expected: "`full` (the default) or `extra`",
-        }),
+        _ => Err(unsafe_setting(url, "synchronous", value, "`full` (the default) or `extra`")),
     }
 }
 
@@ -245,14 +249,12 @@ async fn check_settings(connection: &mut SqliteConnection, url: &str) -> Result<
         sqlx::query_scalar("PRAGMA synchronous").fetch_one(&mut *connection).await.map_err(failed)?;
     let journal: String =
         sqlx::query_scalar("PRAGMA journal_mode").fetch_one(&mut *connection).await.map_err(failed)?;
-    let unsafe_setting = |setting, found, expected| {
-        Err(OpenError::UnsafeSetting { url: url.to_owned(), setting, found, expected })
-    };
     if synchronous < 2 {
-        return unsafe_setting("synchronous", synchronous.to_string(), "2 (FULL) or 3 (EXTRA)");
+        return Err(unsafe_setting(url, "synchronous", &synchronous.to_string(), "2 (FULL) or 3 (EXTRA)"));
     }
     if journal != "wal" {
-        return unsafe_setting("journal_mode", journal, "wal; its file system must support shared memory");
+        let expected = "wal; its file system must support shared memory";
+        return Err(unsafe_setting(url, "journal_mode", &journal, expected));
     }
     Ok(())
 }
@@ -263,12 +265,7 @@ fn check_version(version: &str, url: &str) -> Result<(), OpenError> {
     if (next(), next(), next()) >= SQLITE_VERSION_MIN {
         return Ok(());
     }
-    Err(OpenError::UnsafeSetting {
-        url: url.to_owned(),
-        setting: "sqlite_version()",
-        found: version.to_owned(),
-        expected: "3.51.3 or later",
-    })
+    Err(unsafe_setting(url, "sqlite_version()", version, "3.51.3 or later"))
 }
 
 async fn check_pages(connection: &mut SqliteConnection, url: &str) -> Result<(), OpenError> {

@@ -2,7 +2,7 @@
 //! operations of a node. Afterwards, the acknowledged changes are durable, others took effect
 //! completely or not at all, and the projection matches its position.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::collections::BTreeMap;
 
 use super::{
     RunningStore, TestDatabase, at, created, in_memory, on_both_databases, rows, snapshot_at, topic,
@@ -83,8 +83,8 @@ impl<D: Database> Database for FaultyDatabase<D> {
             self.inner.rollback().await;
         }
     }
-    async fn durable_state(&mut self) -> Result<DurableState, DatabaseError> {
-        self.inner.durable_state().await
+    async fn probe(&mut self) -> Result<DurableState, DatabaseError> {
+        self.inner.probe().await
     }
     /// The server undoes the transaction when the connection breaks.
     async fn reconnect(&mut self) -> Result<(), DatabaseError> {
@@ -194,10 +194,8 @@ async fn start_faulty(database: &TestDatabase, fault: Fault) -> RunningStore {
         DatabaseParts {
             database: FaultyDatabase { inner: parts.database, fault, calls: 0, crashed: false },
             reader: parts.reader,
-            raft_id: parts.raft_id,
-            storage_id: parts.storage_id,
+            node: parts.node,
             is_new: parts.is_new,
-            starts: parts.starts,
             durable: parts.durable,
             first_index: parts.first_index,
             snapshot_id_max: parts.snapshot_id_max,
@@ -205,21 +203,21 @@ async fn start_faulty(database: &TestDatabase, fault: Fault) -> RunningStore {
         }
     }
     let mut config = database.config();
-    // The projection must not depend on time, so that the statements are always the same.
+    // The writer must not depend on time, so that the statements are always the same.
     config.projection_delay = std::time::Duration::from_secs(3600);
-    let events = Arc::new(());
+    config.probe_interval = config.projection_delay;
     if let Some(database) = &database.memory {
         let parts = wrap(database.connect(&config).unwrap(), fault);
-        return RunningStore::of(Store::start(parts, config, events).await.unwrap());
+        return RunningStore::start(|observer| Store::start(parts, config, observer)).await.unwrap();
     }
     match DatabaseUrl::parse(&config.database).unwrap() {
         DatabaseUrl::Sqlite(url) => {
             let parts = wrap(store::sqlite::open(&config, &url).await.unwrap(), fault);
-            RunningStore::of(Store::start(parts, config, events).await.unwrap())
+            RunningStore::start(|observer| Store::start(parts, config, observer)).await.unwrap()
         }
-        DatabaseUrl::Postgres(connect) => {
-            let parts = wrap(store::postgres::open(&config, *connect, "").await.unwrap(), fault);
-            RunningStore::of(Store::start(parts, config, events).await.unwrap())
+        DatabaseUrl::Postgres(url) => {
+            let parts = wrap(Box::pin(store::postgres::open(&config, url, "")).await.unwrap(), fault);
+            RunningStore::start(|observer| Store::start(parts, config, observer)).await.unwrap()
         }
     }
 }
@@ -322,11 +320,11 @@ async fn lost_connection_at_any_statement_loses_nothing(mut database: TestDataba
         for after in [false, true] {
             reset(&mut database).await;
             let running = start_faulty(&database, Fault { call, after, fatal: false }).await;
-            let losses = running.store.gauges().reconnects();
+            let losses = running.reconnects();
             for action in script() {
                 perform(&running.store, &action).await.unwrap();
             }
-            was_lost |= running.store.gauges().reconnects() > losses;
+            was_lost |= running.reconnects() > losses;
             running.close().await;
             let (found, projected) = reopened(&database).await;
             assert_eq!(expected, found, "call {call}, after {after}");

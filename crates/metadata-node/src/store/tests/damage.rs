@@ -10,6 +10,7 @@ on_both_databases!(
     damaged_snapshots_are_reported,
     damaged_events_are_reported,
     store_fails_after_a_skipped_entry,
+    lost_commits_are_remembered,
 );
 in_memory!(store_fails_after_a_skipped_entry);
 
@@ -78,4 +79,18 @@ async fn store_fails_after_a_skipped_entry(database: TestDatabase) {
     let failed = running.store.watch_failure();
     RunningStore::ended(running).await;
     assert!(failed.borrow().as_ref().unwrap().to_string().contains("7@1 does not follow 5@1"));
+}
+
+async fn lost_commits_are_remembered(database: TestDatabase) {
+    let running = database.open().await;
+    append(&running, 1, 1..=5).await;
+    database.sql("DELETE FROM raft_log WHERE idx > 3").await;
+    let evidence = "it ends at entry 3 in term 1, but this node had reached entry 5 in term 1";
+    assert!(running.wait_for_state(evidence).await.is_refused());
+    running.kill().await;
+    for _ in 0..2 {
+        let running = database.open().await;
+        assert_eq!(running.opened.lost_commits.as_deref(), Some(evidence));
+        running.close().await;
+    }
 }

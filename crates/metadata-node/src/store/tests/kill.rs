@@ -99,31 +99,26 @@ async fn writer_waits_for_space_on_a_full_disk() {
         StoreConfig { database: format!("{}?max_page_count=200", database.url), ..database.config() };
     let running = super::RunningStore::open(config).await.unwrap();
     let mut acknowledged = 0;
-    let mut full = running.store.watch_full();
     // Appends until the writer reports that it waits for space.
     loop {
         let batch = rows(1, acknowledged + 1..=acknowledged + 50);
         tokio::select! {
             appended = running.store.append(batch) => appended.unwrap(),
-            _ = full.wait_for(Option::is_some) => break,
+            _ = running.wait_for_state("the disk is full") => break,
         }
         acknowledged += 50;
     }
     assert!(acknowledged > 100);
-    assert!(running.store.is_full());
+    assert!(!running.store.is_working());
     // Durable entries can still be read.
     assert_eq!(acknowledged, running.store.log(1, usize::MAX).await.unwrap().len() as u64);
     running.store.history(crate::store::HistoryQuery::default()).await.unwrap();
 
     // After pages have become free, the writer continues, and the waiting entries become durable.
     database.sql("DELETE FROM raft_log WHERE idx < (SELECT max(idx) FROM raft_log)").await;
-    with_timeout(full.wait_for(Option::is_none)).await.unwrap();
+    running.wait_for_state("accepts writes").await;
     running.store.append(rows(1, acknowledged + 51..=acknowledged + 60)).await.unwrap();
     let last = running.store.log(acknowledged + 51, usize::MAX).await.unwrap().len();
     assert_eq!(last, 10);
     running.close().await;
-}
-
-async fn with_timeout<T>(change: impl Future<Output = T>) -> T {
-    tokio::time::timeout(std::time::Duration::from_secs(30), change).await.expect("there is space")
 }

@@ -3,6 +3,7 @@
 mod conformance;
 mod crash;
 mod damage;
+mod history;
 mod kill;
 mod projected;
 mod reconnect;
@@ -10,7 +11,14 @@ mod refusals;
 mod timing;
 mod wal;
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
+};
 
 use bytes::Bytes;
 use common::{BrokerId, ClusterId, MetadataVersion, NodeId, Partition, Topic, TopicName};
@@ -21,8 +29,8 @@ use tempfile::TempDir;
 use testkit::postgres::PostgresServer;
 
 use super::{
-    AppliedEntry, EntryKind, LogPosition, LogRow, OpenError, OpenedDatabase, SnapshotRecord, Store,
-    StoreConfig, StoreWriter, memory::MemoryDatabase,
+    AppliedEntry, EntryKind, LogPosition, LogRow, OpenError, OpenedDatabase, SessionState, SnapshotRecord,
+    Store, StoreConfig, StoreObserver, StoreWriter, memory::MemoryDatabase,
 };
 
 /// Defines two tests for each function `async fn body(database: TestDatabase)`: one per kind of
@@ -97,7 +105,7 @@ impl TestDatabase {
 
     pub(super) async fn open_with(&self, config: StoreConfig) -> Result<RunningStore, OpenError> {
         match &self.memory {
-            Some(database) => Ok(RunningStore::of(database.open(config, Arc::new(())).await?)),
+            Some(database) => RunningStore::start(|observer| database.open(config, observer)).await,
             None => RunningStore::open(config).await,
         }
     }
@@ -125,23 +133,60 @@ impl TestDatabase {
     }
 }
 
+/// Counts how often a store has reconnected.
+#[derive(Default)]
+pub(super) struct Reconnects(AtomicU64);
+
+impl StoreObserver for Reconnects {
+    fn committed(&self, _elapsed: Duration, _rows: usize) {}
+
+    fn reconnected(&self) {
+        self.0.fetch_add(1, Ordering::Relaxed);
+    }
+}
+
 /// An open store and its running writer.
 pub(super) struct RunningStore {
     pub(super) store: Store,
     pub(super) opened: OpenedDatabase,
+    reconnects: Arc<Reconnects>,
     tasks: Tasks,
     writer: TaskHandle,
 }
 
 impl RunningStore {
     pub(super) async fn open(config: StoreConfig) -> Result<Self, OpenError> {
-        Ok(Self::of(Store::open(config, Arc::new(())).await?))
+        Self::start(|observer| Store::open(config, observer)).await
     }
 
-    pub(super) fn of((store, writer, opened): (Store, StoreWriter, OpenedDatabase)) -> Self {
+    pub(super) async fn start<F>(open: impl FnOnce(Arc<dyn StoreObserver>) -> F) -> Result<Self, OpenError>
+    where
+        F: Future<Output = Result<(Store, StoreWriter, OpenedDatabase), OpenError>>,
+    {
+        let reconnects = Arc::new(Reconnects::default());
+        let (store, writer, opened) = open(reconnects.clone()).await?;
         let tasks = Tasks::new();
         let writer = tasks.spawn(TaskKind::Storage, "store.writer", |_| writer.run());
-        Self { store, opened, tasks, writer }
+        Ok(Self { store, opened, reconnects, tasks, writer })
+    }
+
+    pub(super) fn reconnects(&self) -> u64 {
+        self.reconnects.0.load(Ordering::Relaxed)
+    }
+
+    /// Waits until the description of the session contains `part`.
+    pub(super) async fn wait_for_state(&self, part: &str) -> SessionState {
+        let mut session = self.store.watch_session();
+        let reached = session.wait_for(|state| state.to_string().contains(part));
+        match tokio::time::timeout(Duration::from_secs(60), reached).await {
+            Ok(Ok(state)) => state.clone(),
+            _ => panic!("`{part}` is missing in {:?}", self.store.problem()),
+        }
+    }
+
+    /// Ends the writer like a killed process.
+    pub(super) async fn kill(self) {
+        self.tasks.drain(Duration::ZERO).await;
     }
 
     /// Closes the store and waits for its writer.

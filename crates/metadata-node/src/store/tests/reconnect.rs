@@ -1,4 +1,5 @@
-//! Broken Postgres connections, crashed servers, and previous owners of a database.
+//! Broken Postgres connections, crashed servers, actions of administrators, and previous owners of
+//! a database.
 
 use std::{
     sync::{
@@ -13,7 +14,7 @@ use runtime::{TaskKind, Tasks};
 use sqlx::{AssertSqlSafe, Connection as _, PgConnection};
 use testkit::{eventually, postgres::PostgresServer};
 
-use super::{RunningStore, TestDatabase, at, refusals::append, rows};
+use super::{RunningStore, TestDatabase, at, created, refusals::append, rows, snapshot_at};
 use crate::store::{HistoryQuery, StoreConfig, StoreError, WriteOp};
 
 const END_WRITERS: &str =
@@ -44,8 +45,7 @@ async fn broken_connections_under_load_lose_nothing() {
         let before = acknowledged.load(Ordering::Relaxed);
         // psql is another process and takes about 20 ms. The load continues in the meantime.
         tokio::task::block_in_place(|| database.cut_writers());
-        while acknowledged.load(Ordering::Relaxed) < before + 10 || running.store.gauges().reconnects() < cut
-        {
+        while acknowledged.load(Ordering::Relaxed) < before + 10 || running.reconnects() < cut {
             tokio::task::yield_now().await;
         }
     }
@@ -75,7 +75,7 @@ async fn store_continues_after_the_server_has_restarted() {
     append(&running, 1, 1..=5).await;
     tokio::task::block_in_place(|| server.crash_and_restart().unwrap());
     append(&running, 1, 6..=9).await;
-    assert_eq!(1, running.store.gauges().reconnects());
+    assert_eq!(1, running.reconnects());
     assert_eq!(9, running.store.log(1, 100).await.unwrap().len());
     running.close().await;
 }
@@ -101,7 +101,7 @@ async fn a_read_of_the_log_survives_a_broken_connection() {
     let running = database.open().await;
     append(&running, 1, 1..=5).await;
     let lock = lock_table(&database, "raft_log").await;
-    let (read, ()) = tokio::join!(running.store.log(1, 100), async {
+    let (read, ()) = tokio::join!(running.store.log_range(1, 100, 100), async {
         wait_for_blocked_readers(&database, "1").await;
         database.sql(&format!("SELECT pg_terminate_backend(pid, 30000) {BLOCKED_READERS}")).await;
         lock.close().await.unwrap();
@@ -118,7 +118,7 @@ async fn slow_queries_of_the_history_do_not_delay_reads_of_the_log() {
     let lock = lock_table(&database, "metadata_events").await;
     let history = || running.store.history(HistoryQuery { limit: 1, ..HistoryQuery::default() });
     let (first, second, ()) = tokio::join!(history(), history(), async {
-        wait_for_blocked_readers(&database, "2").await;
+        wait_for_blocked_readers(&database, "1").await;
         assert_eq!(running.store.log(1, 100).await.unwrap().len(), 5);
         lock.close().await.unwrap();
     });
@@ -127,19 +127,116 @@ async fn slow_queries_of_the_history_do_not_delay_reads_of_the_log() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn store_fails_if_the_server_does_not_return() {
-    let server = PostgresServer::start().unwrap();
-    let mut config = StoreConfig::new(server.tcp_url("postgres"), ClusterId("test".into()), NodeId(1));
-    config.reconnect_timeout = Duration::from_millis(300);
-    let running = RunningStore::open(config).await.unwrap();
-    append(&running, 1, 1..=5).await;
+async fn store_names_each_obstacle_and_continues_without_it() {
+    let (server, running) = on_own_server().await;
+    for (index, (setting, value, reason)) in (1..).zip([
+        ("fsync", "off", "fsync is `off`"),
+        ("default_transaction_read_only", "on", "read-only"),
+        ("synchronous_standby_names", "absent", "synchronous standby"),
+    ]) {
+        reload(&server, &format!("SET {setting} = {value}"));
+        running.wait_for_state(reason).await;
+        reload(&server, &format!("RESET {setting}"));
+        append(&running, 1, index..=index).await;
+    }
     tokio::task::block_in_place(|| drop(server));
-    let error = running.store.append(rows(1, 6..=6)).await.unwrap_err();
-    assert!(matches!(error, StoreError::Lost { .. }), "{error}");
-    let failed = running.store.watch_failure();
-    assert!(running.store.append(rows(1, 7..=7)).await.is_err(), "a failed store does not recover");
-    assert!(failed.borrow().is_some());
-    running.ended().await;
+    running.wait_for_state("Connection refused").await;
+    running.kill().await;
+}
+
+/// The URL lists a host without a server first.
+async fn on_own_server() -> (PostgresServer, RunningStore) {
+    let server = PostgresServer::start().unwrap();
+    let url = server.tcp_url("postgres").replace('@', "@127.0.0.1:1,");
+    let config = StoreConfig::new(url, ClusterId("test".into()), NodeId(1));
+    (server, RunningStore::open(config).await.unwrap())
+}
+
+fn reload(server: &PostgresServer, change: &str) {
+    server.sql("postgres", &format!("ALTER SYSTEM {change}")).unwrap();
+    server.sql("postgres", "SELECT pg_reload_conf()").unwrap();
+}
+
+/// Each way to interrupt the wait for a standby makes the commit visible.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn nothing_is_acknowledged_without_the_synchronous_standby() {
+    let (server, running) = on_own_server().await;
+    // The session must keep its own value.
+    reload(&server, "SET synchronous_commit = off");
+    reload(&server, "SET synchronous_standby_names = absent");
+    running.wait_for_state("synchronous standby").await;
+    let interruptions = async {
+        for function in ["pg_cancel_backend", "pg_terminate_backend"].repeat(3) {
+            let sql = format!("SELECT {function}(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep'");
+            eventually("a commit waits for the standby", Duration::from_secs(30), async || {
+                let found = server.sql("postgres", &sql).unwrap();
+                if found == "t" { Ok(()) } else { Err(found) }
+            })
+            .await;
+        }
+    };
+    let mut appended = Box::pin(running.store.append(rows(1, 1..=3)));
+    tokio::select! {
+        biased;
+        result = &mut appended => panic!("the append has returned {result:?}"),
+        () = interruptions => assert!(!running.store.is_working()),
+    }
+    reload(&server, "RESET synchronous_standby_names");
+    appended.await.unwrap();
+    running.close().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn store_waits_for_maintenance_and_starts_during_a_dump() {
+    let database = TestDatabase::postgres();
+    database.open().await.close().await;
+    let _dump =
+        lock_table(&database, "raft_node, raft_state, raft_snapshot_chunk IN ACCESS SHARE MODE").await;
+    let running = database.open().await;
+    let maintenance = lock_table(&database, "raft_log").await;
+    running.wait_for_state("locked by backend").await;
+    maintenance.close().await.unwrap();
+    append(&running, 1, 1..=5).await;
+    running.close().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn all_tables_can_be_published() {
+    let database = TestDatabase::postgres();
+    database.sql("CREATE PUBLICATION everything FOR ALL TABLES").await;
+    let running = database.open().await;
+    let without_key = "SELECT relname FROM pg_stat_user_tables \
+                       WHERE relid NOT IN (SELECT indrelid FROM pg_index WHERE indisprimary)";
+    assert_eq!(database.sql(without_key).await, "");
+    running.store.project(vec![created(1, 0)]).await.unwrap();
+    let (record, data) = snapshot_at(at(1, 0), 100);
+    running.store.save_snapshot(record, data).await.unwrap();
+    running.close().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_schema_does_not_hide_the_tables() {
+    let database = TestDatabase::postgres();
+    database.open().await.close().await;
+    database.sql("CREATE SCHEMA AUTHORIZATION CURRENT_USER").await;
+    let running = database.open().await;
+    assert!(!running.opened.is_new);
+    running.close().await;
+    let other = database.open_with(StoreConfig { node_id: NodeId(2), ..database.config() }).await.unwrap();
+    assert!(other.opened.is_new);
+    other.close().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn neither_of_two_primaries_is_used() {
+    let servers = [PostgresServer::start().unwrap(), PostgresServer::start().unwrap()];
+    let open = |first: &PostgresServer| {
+        let url = servers[0].tcp_url("postgres").replace('@', &format!("@127.0.0.1:{},", first.port()));
+        RunningStore::open(StoreConfig::new(url, ClusterId("test".into()), NodeId(1)))
+    };
+    open(&servers[0]).await.unwrap().close().await;
+    let error = open(&servers[1]).await.err().unwrap().to_string();
+    assert!(error.contains("stop the old primary"), "{error}");
 }
 
 /// The connection was lost, which released the lock, and another process acquired it. The previous
@@ -147,7 +244,9 @@ async fn store_fails_if_the_server_does_not_return() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn previous_owner_stops_after_a_takeover() {
     let database = TestDatabase::postgres();
-    let first = database.open().await;
+    // A probe would take the lock back before the second process gets it.
+    let config = StoreConfig { probe_interval: Duration::from_secs(3600), ..database.config() };
+    let first = database.open_with(config).await.unwrap();
     append(&first, 1, 1..=5).await;
     tokio::task::block_in_place(|| database.cut_writers());
     let second = database.open().await;

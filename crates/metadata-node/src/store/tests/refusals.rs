@@ -1,7 +1,5 @@
 //! Databases that are refused. The message names the database, the value, and how to correct it.
 
-use std::time::Duration;
-
 use common::{ClusterId, NodeId};
 use testkit::postgres::PostgresServer;
 
@@ -199,8 +197,8 @@ async fn sqlite_without_sync_is_refused() {
         let config =
             StoreConfig { database: format!("{}?synchronous={value}", database.url), ..database.config() };
         let (error, text) = refusal(config).await;
-        assert!(matches!(error, OpenError::UnsafeSetting { setting: "synchronous", .. }), "{text}");
-        assert_names(&text, &[value, "`full`"]);
+        assert!(matches!(error, OpenError::Unsuitable { .. }), "{text}");
+        assert_names(&text, &["synchronous", value, "`full`"]);
     }
     let config = StoreConfig { database: format!("{}?synchronous=extra", database.url), ..database.config() };
     RunningStore::open(config).await.unwrap().close().await;
@@ -240,15 +238,17 @@ async fn database_in_use_is_refused_through_a_link() {
 }
 
 #[tokio::test]
-async fn postgres_with_asynchronous_commits_is_refused() {
+async fn postgres_with_another_encoding_or_an_unlogged_log_is_refused() {
     let database = TestDatabase::postgres();
-    let name = database.postgres_name.clone().unwrap();
-    database.sql(&format!("ALTER DATABASE {name} SET synchronous_commit = off")).await;
-    let (error, text) = refusal(database.config()).await;
-    assert!(matches!(error, OpenError::UnsafeSetting { setting: "synchronous_commit", .. }), "{text}");
-    assert_names(&text, &["`off`", "must be on"]);
-    database.sql(&format!("ALTER DATABASE {name} SET synchronous_commit = remote_write")).await;
     database.open().await.close().await;
+    database.sql("ALTER TABLE raft_log SET UNLOGGED").await;
+    assert_names(&refusal(database.config()).await.1, &["ALTER TABLE raft_log SET LOGGED"]);
+
+    database.sql("CREATE DATABASE latin ENCODING LATIN1 TEMPLATE template0").await;
+    let config = StoreConfig { database: PostgresServer::shared().url("latin"), ..database.config() };
+    let (error, text) = refusal(config).await;
+    assert!(matches!(error, OpenError::Unsuitable { .. }), "{text}");
+    assert_names(&text, &["server_encoding", "LATIN1", "UTF8"]);
 }
 
 /// These settings apply to a whole server, so this test needs its own.
@@ -262,10 +262,7 @@ async fn postgres_without_sync_is_refused() {
         // A session that starts shortly after the reload may still have the old value.
         while server.sql("postgres", &format!("SHOW {setting}")).unwrap() == "on" {}
         let (error, text) = refusal(config.clone()).await;
-        assert!(
-            matches!(&error, OpenError::UnsafeSetting { setting: found, .. } if *found == setting),
-            "{text}"
-        );
+        assert!(matches!(error, OpenError::Unsuitable { .. }) && text.contains(setting), "{text}");
         server.sql("postgres", &format!("ALTER SYSTEM RESET {setting}")).unwrap();
         server.sql("postgres", "SELECT pg_reload_conf()").unwrap();
         while server.sql("postgres", &format!("SHOW {setting}")).unwrap() == "off" {}
@@ -279,12 +276,11 @@ async fn postgres_without_sync_is_refused() {
 async fn missing_postgres_server_is_reported() {
     let free = std::net::TcpListener::bind(("127.0.0.1", 0)).unwrap().local_addr().unwrap().port();
     let url = format!("postgres://u:secret@127.0.0.1:{free}/d");
-    let mut config = StoreConfig::new(url, ClusterId("test".into()), NodeId(1));
-    config.connect_timeout = Duration::from_millis(200);
+    let config = StoreConfig::new(url, ClusterId("test".into()), NodeId(1));
     let (error, text) = refusal(config).await;
-    assert!(matches!(error, OpenError::Unreachable { .. }), "{text}");
+    assert!(matches!(error, OpenError::Unavailable { .. }), "{text}");
     assert!(!text.contains("secret"), "{text}");
-    assert_names(&text, &[&free.to_string(), "within"]);
+    assert_names(&text, &[&free.to_string(), "refused"]);
 
     let mut config = TestDatabase::postgres().config();
     config.database = PostgresServer::shared().url("missing");

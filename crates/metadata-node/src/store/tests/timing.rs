@@ -6,19 +6,10 @@ use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
 
 use super::{TestDatabase, created, rows};
-use crate::store::{StoreError, memory::MemoryFault};
+use crate::store::memory::MemoryFault;
 
-/// Returns the error of an append, and the time until then.
-async fn failed_append(fault: MemoryFault) -> (StoreError, Duration) {
-    let database = TestDatabase::memory();
-    let running = database.open().await;
-    database.memory.as_ref().unwrap().set_fault(Some(fault));
-    let start = Instant::now();
-    let error = running.store.append(rows(1, 1..=1)).await.unwrap_err();
-    let elapsed = start.elapsed();
-    running.ended().await;
-    (error, elapsed)
-}
+const OUTAGES: [MemoryFault; 4] =
+    [MemoryFault::Disconnected, MemoryFault::Hung, MemoryFault::ReadOnly, MemoryFault::StandbyAway];
 
 #[tokio::test(start_paused = true)]
 async fn projection_is_written_after_its_delay() {
@@ -53,44 +44,67 @@ async fn operations_during_a_commit_share_the_next_one() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn writer_continues_soon_after_a_full_disk_has_space() {
+async fn writer_continues_soon_after_a_long_outage() {
+    for fault in OUTAGES.into_iter().chain([MemoryFault::Full]) {
+        let database = TestDatabase::memory();
+        let memory = database.memory.as_ref().unwrap();
+        let running = database.open().await;
+        memory.set_fault(Some(fault));
+        let end = Instant::now() + Duration::from_secs(3600);
+        let repaired = async {
+            tokio::time::sleep_until(end).await;
+            assert!(!running.store.is_working(), "{fault:?}");
+            memory.set_fault(None);
+        };
+        let appended = async { running.store.append(rows(1, 1..=1)).await.map(|()| Instant::now()) };
+        let (appended, ()) = tokio::join!(appended, repaired);
+        assert!((end..=end + Duration::from_secs(1)).contains(&appended.unwrap()), "{fault:?}");
+        assert!(running.store.is_working());
+        running.close().await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_idle_store_notices_an_outage_and_its_end() {
     let database = TestDatabase::memory();
     let memory = database.memory.as_ref().unwrap();
     let running = database.open().await;
-    memory.set_fault(Some(MemoryFault::Full));
-    let start = Instant::now();
-    let hour = Duration::from_secs(3600);
-    let cleaned_up = async {
-        sleep(hour).await;
-        assert!(running.store.is_full());
+    for fault in OUTAGES {
+        memory.set_fault(Some(fault));
+        sleep(Duration::from_millis(3100)).await;
+        assert!(!running.store.is_working(), "{fault:?}");
         memory.set_fault(None);
-    };
-    let (appended, ()) = tokio::join!(running.store.append(rows(1, 1..=1)), cleaned_up);
-    appended.unwrap();
-    assert!(start.elapsed() <= hour + Duration::from_secs(1), "{:?}", start.elapsed());
-    assert!(!running.store.is_full());
+        sleep(Duration::from_secs(2)).await;
+        assert!(running.store.is_working(), "{fault:?}");
+    }
     running.close().await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn writer_reconnects_until_its_time_limit() {
+async fn a_steadily_slow_database_keeps_working() {
+    let database = TestDatabase::memory();
+    let running = database.open().await;
+    database.memory.as_ref().unwrap().set_commit_time(Duration::from_secs(3));
+    running.store.append(rows(1, 1..=1)).await.unwrap();
+    assert!(tokio::time::timeout(Duration::from_secs(60), running.store.stopped_working()).await.is_err());
+    running.close().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_visible_commit_that_a_failover_loses_is_repeated() {
     let database = TestDatabase::memory();
     let memory = database.memory.as_ref().unwrap();
     let running = database.open().await;
-    memory.set_fault(Some(MemoryFault::Disconnected));
-    let limit = database.config().reconnect_timeout;
-    let restored = async {
-        sleep(limit / 2).await;
-        memory.set_fault(None);
+    memory.set_fault(Some(MemoryFault::StandbyAway));
+    let failover = async {
+        sleep(Duration::from_secs(30)).await;
+        assert_eq!(running.store.log(1, 9).await.unwrap().len(), 3, "the entries are visible");
+        memory.fail_over();
     };
-    let (appended, ()) = tokio::join!(running.store.append(rows(1, 1..=1)), restored);
+    let (appended, ()) = tokio::join!(running.store.append(rows(1, 1..=3)), failover);
     appended.unwrap();
-    assert_eq!(running.store.gauges().reconnects(), 1);
+    assert_eq!(running.store.log(1, 9).await.unwrap().len(), 3);
     running.close().await;
-
-    let (error, elapsed) = failed_append(MemoryFault::Disconnected).await;
-    assert!(matches!(error, StoreError::Lost { .. }), "{error}");
-    assert!(elapsed > limit / 2 && elapsed <= limit, "{elapsed:?}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -107,16 +121,7 @@ async fn an_append_succeeds_if_the_response_to_its_commit_is_lost() {
     };
     let (appended, ()) = tokio::join!(running.store.append(rows(1, 1..=3)), interrupted);
     appended.unwrap();
-    assert_eq!(running.store.gauges().reconnects(), 1);
+    assert_eq!(running.reconnects(), 1);
     running.store.append(rows(1, 4..=4)).await.unwrap();
     running.close().await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn store_fails_if_commits_never_return() {
-    let config = TestDatabase::memory().config();
-    let (error, elapsed) = failed_append(MemoryFault::Hung).await;
-    assert!(matches!(error, StoreError::Lost { .. }), "{error}");
-    let limit = config.commit_timeout + config.reconnect_timeout;
-    assert!(elapsed > limit && elapsed < limit + 2 * config.commit_timeout, "{elapsed:?}");
 }

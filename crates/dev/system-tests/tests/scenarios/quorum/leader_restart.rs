@@ -1,8 +1,7 @@
-//! Regression tests for the most dangerous default of openraft 0.10.0-alpha.37: a restarted leader
-//! must not continue to lead in its old term. Followers persist and commit entries that the leader
-//! itself has not flushed. After a crash, the leader may lack these entries and would reuse their
-//! log ids for others: the logs would diverge, and acknowledged writes would be lost. With the
-//! default, eight of eight runs failed.
+//! A restarted leader must not continue to lead in its old term. Followers persist and commit
+//! entries that the leader itself has not flushed. After a crash, the leader may lack these entries
+//! and would reuse their log ids for others: the logs would diverge, and acknowledged writes would
+//! be lost.
 
 use super::support::{Quorum, Workload};
 

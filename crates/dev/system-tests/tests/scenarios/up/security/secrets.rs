@@ -214,8 +214,6 @@ async fn plant(cluster: &SecureCluster, findings: &mut Findings) -> String {
 async fn plant_database_password(cluster: &SecureCluster, findings: &mut Findings, password: &str) {
     let password_file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&password_file, format!("*:*:*:{password}\n")).unwrap();
-    let variable = format!("PGPASSFILE={}", password_file.path().display());
-    let dmq = testkit::dmq().display().to_string();
     let url = format!("postgres://dmq:{password}@127.0.0.1:1/dmq?sslpassword={password}&password={password}");
     let without_password = "postgres://dmq@127.0.0.1:1/dmq";
     let databases = [
@@ -226,16 +224,16 @@ async fn plant_database_password(cluster: &SecureCluster, findings: &mut Finding
         format!("{without_password}&password={password}"),
         without_password.to_owned(),
     ];
-    let node = [&variable, &dmq, "metadata-node", "--id", "1", "--port", "0"];
-    // Each node waits for its database before it gives up, so they run at the same time.
     let nodes = databases.iter().map(async |database| {
-        let args =
-            [&node[..], &["--services", "data/services.running.json", "--database", database]].concat();
-        cluster.run("env", &args, "").await
+        let mut node = tokio::process::Command::new(testkit::dmq());
+        node.args(["metadata-node", "--id", "1", "--port", "0", "--database", database]);
+        node.args(["--services", "data/services.running.json"]).current_dir(cluster.directory.path());
+        node.env("PGPASSFILE", password_file.path());
+        crate::identity::run_until_exit_or_wait(&mut node, "refused").await
     });
-    for output in join_all(nodes).await {
-        assert!(!output.status.success());
-        findings.add("error about a database", stderr(&output));
+    for (code, log) in join_all(nodes).await {
+        assert_ne!(code, Some(0));
+        findings.add("error about a database", log);
     }
 }
 
