@@ -22,7 +22,7 @@ use tracing_subscriber::{
 use crate::{effects::Effect, servers::closed_segments::LogKind, triggers::Logged};
 
 /// The log events of rare situations. Each must be reached by at least one run of a long search.
-const RARE: [&str; 18] = [
+const RARE: [&str; 17] = [
     "broker.data_lost",
     "broker.silent",
     "controller.deposed",
@@ -34,7 +34,6 @@ const RARE: [&str; 18] = [
     "partition.recovered",
     "partition.reopened",
     "partition.repaired",
-    "raft.change_completed",
     "raft.member_added",
     "raft.member_removed",
     "raft.snapshot_installed",

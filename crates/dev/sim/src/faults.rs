@@ -63,6 +63,16 @@ pub(crate) enum Fault {
     LostSegment { seed: u32, for_ms: u64 },
     /// The connection to the database breaks and cannot be restored.
     LostDatabase { for_ms: u64 },
+    /// The connection to the database breaks once. A commit in progress has an unknown outcome.
+    ResetDatabaseConnection,
+    /// The database does not respond.
+    HungDatabase { for_ms: u64 },
+    /// The database refuses writes.
+    ReadOnlyDatabase { for_ms: u64 },
+    /// The synchronous standby of the database is away. Commits become visible, but not durable.
+    LostStandby { for_ms: u64 },
+    /// The standby replaces the database. It lacks the commits that were not durable.
+    DatabaseFailover,
     /// The wall clock jumps.
     MoveClock { by_ms: i64 },
     /// A metadata node starts with an empty database, and later with its own one again.
@@ -152,7 +162,16 @@ pub(crate) fn duration(random: &mut Rng, range: RangeInclusive<u64>) -> u64 {
 impl Fault {
     /// Whether this is a database fault, which only metadata nodes can have.
     pub(crate) fn is_of_database(self) -> bool {
-        matches!(self, Self::SlowDisk { .. } | Self::LostDatabase { .. })
+        matches!(
+            self,
+            Self::SlowDisk { .. }
+                | Self::LostDatabase { .. }
+                | Self::ResetDatabaseConnection
+                | Self::HungDatabase { .. }
+                | Self::ReadOnlyDatabase { .. }
+                | Self::LostStandby { .. }
+                | Self::DatabaseFailover
+        )
     }
 
     /// Whether this is a fault of the logs, which only brokers can have.
@@ -193,6 +212,9 @@ impl Fault {
             | Self::SlowDisk { for_ms, .. }
             | Self::FullDisk { for_ms }
             | Self::LostDatabase { for_ms }
+            | Self::HungDatabase { for_ms }
+            | Self::ReadOnlyDatabase { for_ms }
+            | Self::LostStandby { for_ms }
             | Self::EmptyDatabase { for_ms }
             | Self::LostDisk { for_ms }
             | Self::LostSegment { for_ms, .. }
@@ -200,6 +222,8 @@ impl Fault {
             | Self::OldDisk { for_ms } => for_ms,
             Self::Restart
             | Self::ResetConnections
+            | Self::ResetDatabaseConnection
+            | Self::DatabaseFailover
             | Self::BitRot
             | Self::BitRotAtEnd
             | Self::SegmentRot { .. }

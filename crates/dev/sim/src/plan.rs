@@ -237,7 +237,41 @@ impl Plan {
         if brokers > 0 {
             plan.add_features();
         }
+        plan.add_database_faults();
         plan
+    }
+
+    /// In some plans, adds a series of database faults. Each affects one node, or all nodes as if
+    /// they shared a server.
+    fn add_database_faults(&mut self) {
+        let random = &mut stream(self.seed, 68);
+        if random.u8(0..4) > 0 || self.steady_brokers().next().is_some() {
+            return;
+        }
+        let mut at_ms = random.u64(5_000..8_000);
+        while at_ms < self.duration_ms {
+            let node = random.u16(1..=self.nodes);
+            let nodes = if random.bool() { node..=node } else { 1..=self.nodes };
+            let longest_ms = if random.u8(0..6) == 0 { 15_000 } else { 3_000 };
+            let for_ms = random.u64(10..=longest_ms).min(self.duration_ms - 1 - at_ms);
+            let mut add = |at_ms, fault| {
+                self.faults.extend(nodes.clone().map(|server| PlannedFault { at_ms, server, fault }));
+            };
+            match random.u8(0..7) {
+                // Only some of these interrupt a commit.
+                0 => (0..8).for_each(|_| add(at_ms + random.u64(0..=for_ms), Fault::ResetDatabaseConnection)),
+                1 => add(at_ms, Fault::LostDatabase { for_ms }),
+                2 => add(at_ms, Fault::HungDatabase { for_ms }),
+                3 => add(at_ms, Fault::ReadOnlyDatabase { for_ms }),
+                4 => add(at_ms, Fault::LostStandby { for_ms }),
+                _ => {
+                    add(at_ms, Fault::LostStandby { for_ms });
+                    add(at_ms + for_ms, Fault::DatabaseFailover);
+                }
+            }
+            at_ms += for_ms + random.u64(1..=3_000);
+        }
+        self.faults.sort_by_key(|planned| planned.at_ms);
     }
 
     /// Adds faults of only a few kinds. With every kind in each run, the cluster would never be

@@ -9,7 +9,7 @@ use std::{
 
 use commit_log::disk::sim::Fault as DiskFault;
 use fastrand::Rng;
-use metadata_node::simulation::NodeState;
+use metadata_node::simulation::{MemoryDatabase, MemoryFault, NodeState};
 
 use crate::{
     clients,
@@ -262,6 +262,7 @@ impl<'a> Simulation<'a> {
         };
         let data_dirs: Vec<_> = self.plan.broker_ids().map(|id| data_dir(self.directory, id)).collect();
         self.effective_faults += usize::from(machine.host.is_running());
+        let end_ms = now_ms + planned.fault.duration_ms();
         match planned.fault {
             Fault::Crash { for_ms } => machine.crash(now_ms, for_ms),
             Fault::PowerCut { for_ms } => machine.cut_power(now_ms, for_ms),
@@ -301,7 +302,12 @@ impl<'a> Simulation<'a> {
                     broker.closed_segments(&data_dirs)?.lose_one(&mut Rng::with_seed(seed.into()))?;
                 }
             }
-            Fault::LostDatabase { for_ms } => machine.server.disconnect_database(now_ms + for_ms),
+            Fault::LostDatabase { .. } => machine.server.fail_database(MemoryFault::Disconnected, end_ms),
+            Fault::HungDatabase { .. } => machine.server.fail_database(MemoryFault::Hung, end_ms),
+            Fault::ReadOnlyDatabase { .. } => machine.server.fail_database(MemoryFault::ReadOnly, end_ms),
+            Fault::LostStandby { .. } => machine.server.fail_database(MemoryFault::StandbyAway, end_ms),
+            Fault::ResetDatabaseConnection => machine.server.with_database(MemoryDatabase::break_connection),
+            Fault::DatabaseFailover => machine.server.with_database(MemoryDatabase::fail_over),
             Fault::MoveClock { by_ms } => machine.host.move_clock(by_ms),
             Fault::EmptyDatabase { for_ms } => machine.replace_database(now_ms, now_ms + for_ms),
             Fault::LostDisk { for_ms } => machine.replace_disk(now_ms, for_ms, DiskContent::Empty)?,

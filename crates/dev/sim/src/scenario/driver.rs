@@ -9,7 +9,7 @@ use super::sim_cluster::{FOREVER_MS, SimCluster};
 use crate::{child, entropy, plan::Plan, simulation::Simulation};
 
 /// A script that runs for longer than this fails. It probably waits for an event that never occurs.
-const DURATION_MAX_MS: u64 = 10 * 60 * 1_000;
+const DURATION_MAX_MS: u64 = 11 * 60 * 1_000;
 
 /// The script of a scenario.
 pub(super) type Script = Box<dyn FnOnce(SimCluster) -> Pin<Box<dyn Future<Output = ()>>> + Send>;

@@ -12,6 +12,7 @@ use std::{
 use broker::Settings;
 use kafka_client::Address;
 use metadata_client::{Call, HttpClient, HttpRequest, MetadataClient, MetadataClientOptions, api};
+use metadata_node::simulation::{MemoryDatabase, MemoryFault};
 use settings::services_json::ClusterConfig;
 use tokio::sync::oneshot;
 
@@ -21,7 +22,7 @@ use crate::{
     invariants::Invariants,
     machine::Machine,
     plan::Plan,
-    servers::{BrokerServer, Server, broker::load_settings},
+    servers::{BrokerServer, MetadataServer, Server, broker::load_settings},
     simulation::Simulation,
 };
 
@@ -207,6 +208,23 @@ impl SimCluster {
         self.start(node).await;
     }
 
+    /// Returns a copy of a metadata node's database.
+    pub async fn copy_database(&self, node: u16) -> MemoryDatabase {
+        self.change(move |simulation| metadata_node(simulation, node).database().copy()).await
+    }
+
+    /// Kills the only metadata node, and starts it with a copy of its database. From then on, it
+    /// takes a snapshot every `snapshot_entries` entries.
+    pub async fn restore_database(&self, node: u16, copy: MemoryDatabase, snapshot_entries: u64) {
+        self.crash(node).await;
+        self.fault(format!("the database of {node} is restored"), move |simulation| {
+            simulation.invariants = Invariants::new(simulation.plan.steady_brokers());
+            metadata_node(simulation, node).restore_database(copy, snapshot_entries);
+        })
+        .await;
+        self.start(node).await;
+    }
+
     /// Pauses the process of a server, as SIGSTOP does. Does not wait until it resumes.
     pub async fn pause(&self, server: u16, for_ms: u64) {
         self.fault(format!("{server} pauses for {for_ms} ms"), move |simulation| {
@@ -280,6 +298,27 @@ impl SimCluster {
         .await;
     }
 
+    /// Begins a fault of the databases of these metadata nodes. `None` ends it.
+    pub async fn set_database_fault(&self, nodes: &[u16], fault: Option<MemoryFault>) {
+        self.change_databases(nodes, &format!("have the fault {fault:?}"), move |it| it.set_fault(fault))
+            .await;
+    }
+
+    /// Promotes the standbys of these nodes' databases, which have only the durable commits.
+    pub async fn fail_over_databases(&self, nodes: &[u16]) {
+        self.change_databases(nodes, "fail over", MemoryDatabase::fail_over).await;
+    }
+
+    async fn change_databases(&self, nodes: &[u16], event: &str, change: impl Fn(&MemoryDatabase) + 'static) {
+        let nodes = nodes.to_vec();
+        self.fault(format!("the databases of {nodes:?} {event}"), move |simulation| {
+            for node in nodes {
+                machine(simulation, node).server.with_database(&change);
+            }
+        })
+        .await;
+    }
+
     /// Applies a change, and adds it to the events that a failed scenario prints.
     async fn fault(&self, event: String, apply: impl FnOnce(&mut Simulation<'_>) + 'static) {
         self.change(move |simulation| {
@@ -312,6 +351,13 @@ fn broker<'a>(simulation: &'a mut Simulation<'_>, id: u16) -> &'a mut BrokerServ
     match &mut machine(simulation, id).server {
         Server::Broker(broker) => broker,
         Server::Metadata(_) => panic!("{id} is a metadata node; expected a broker"),
+    }
+}
+
+fn metadata_node<'a>(simulation: &'a mut Simulation<'_>, id: u16) -> &'a mut MetadataServer {
+    match &mut machine(simulation, id).server {
+        Server::Metadata(node) => node,
+        Server::Broker(_) => panic!("{id} is a broker; expected a metadata node"),
     }
 }
 

@@ -6,7 +6,7 @@ use common::NodeId;
 use metadata_node::simulation::{MemoryDatabase, MemoryFault, SimulatedNode};
 use settings::services_json::ClusterConfig;
 
-use super::ServerMain;
+use super::{Server, ServerMain};
 use crate::{machine::Process, plan::Plan};
 
 /// A metadata node.
@@ -20,8 +20,6 @@ pub(crate) struct MetadataServer {
     own_database: Option<MemoryDatabase>,
     /// Whether the node is removed from the quorum during the run, after which it refuses to start.
     is_replaced: bool,
-    /// Whether the database has had a fault since the process started.
-    may_fail: bool,
 }
 
 impl MetadataServer {
@@ -42,12 +40,10 @@ impl MetadataServer {
             failed_until_ms: None,
             own_database: None,
             is_replaced: plan.replaced_node == Some(id),
-            may_fail: false,
         }
     }
 
     pub(super) fn start(&mut self, process: Process) -> ServerMain {
-        self.may_fail = self.failed_until_ms.is_some();
         let tasks = process.tasks.clone();
         self.options.clone().run(tasks, move |probe| process.observe(probe))
     }
@@ -56,8 +52,20 @@ impl MetadataServer {
         self.options.database.crash();
     }
 
+    pub(crate) fn database(&self) -> &MemoryDatabase {
+        &self.options.database
+    }
+
+    /// No fault of its database may end a node.
     pub(super) fn may_fail(&self) -> bool {
-        self.may_fail || self.is_replaced
+        self.is_replaced
+    }
+
+    /// Uses this database and this interval of snapshots from the next start on.
+    pub(crate) fn restore_database(&mut self, copy: MemoryDatabase, snapshot_entries: u64) {
+        copy.set_commit_time(self.commit_time);
+        self.options.database = copy;
+        self.options.snapshot_entries = snapshot_entries;
     }
 
     pub(super) fn replace_database(&mut self) {
@@ -90,7 +98,37 @@ impl MetadataServer {
 
     pub(super) fn fail_database(&mut self, fault: MemoryFault, until_ms: u64) {
         self.failed_until_ms = Some(until_ms);
-        self.may_fail = true;
         self.options.database.set_fault(Some(fault));
+    }
+}
+
+/// The faults of databases. They do not affect brokers.
+impl Server {
+    /// Gives a stopped metadata node an empty database.
+    pub(crate) fn replace_database(&mut self) {
+        if let Self::Metadata(server) = self {
+            server.replace_database();
+        }
+    }
+
+    /// Gives a stopped metadata node its own database back.
+    pub(crate) fn return_database(&mut self) {
+        if let Self::Metadata(server) = self {
+            server.return_database();
+        }
+    }
+
+    /// Calls `change` with the database of a metadata node.
+    pub(crate) fn with_database(&self, change: impl FnOnce(&MemoryDatabase)) {
+        if let Self::Metadata(server) = self {
+            change(server.database());
+        }
+    }
+
+    /// Makes the database of a metadata node unusable for a while.
+    pub(crate) fn fail_database(&mut self, fault: MemoryFault, until_ms: u64) {
+        if let Self::Metadata(server) = self {
+            server.fail_database(fault, until_ms);
+        }
     }
 }

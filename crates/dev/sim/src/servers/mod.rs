@@ -51,7 +51,7 @@ impl Server {
         }
     }
 
-    /// Whether a disk fault may legitimately end the current process.
+    /// Whether the current process may end with an error.
     pub(crate) fn may_fail(&self) -> bool {
         match self {
             Self::Metadata(server) => server.may_fail(),
@@ -124,27 +124,6 @@ impl Server {
             // Plans replace only the disks of brokers.
             Self::Metadata(_) => Ok(()),
             Self::Broker(server) => server.replace_disk(content),
-        }
-    }
-
-    /// Gives a stopped metadata node an empty database.
-    pub(crate) fn replace_database(&mut self) {
-        if let Self::Metadata(server) = self {
-            server.replace_database();
-        }
-    }
-
-    /// Gives a stopped metadata node its own database back.
-    pub(crate) fn return_database(&mut self) {
-        if let Self::Metadata(server) = self {
-            server.return_database();
-        }
-    }
-
-    /// Breaks the connection between a metadata node and its database.
-    pub(crate) fn disconnect_database(&mut self, until_ms: u64) {
-        if let Self::Metadata(server) = self {
-            server.fail_database(MemoryFault::Disconnected, until_ms);
         }
     }
 }

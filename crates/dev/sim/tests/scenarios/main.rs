@@ -11,6 +11,7 @@ mod bit_rot;
 mod consumer_groups;
 mod controllers;
 mod cut_off;
+mod databases;
 mod dead_letters;
 mod group_reading;
 mod groups;
