@@ -26,6 +26,8 @@ pub enum Part {
     S3,
     /// 200 power cuts under the log engine; needs root
     PowerCut,
+    /// Outages, failovers, poolers and maintenance on two versions of Postgres; needs root
+    Postgres,
     /// Ten minutes of fuzzing
     Fuzz,
     /// All known bugs that the simulation must find
@@ -109,6 +111,7 @@ fn run_part(part: Part, summary: &Summary, nextest: &Nextest, unmet: &[Unmet]) {
             let cuts = std::env::var_os("DMQ_POWER_CUTS").unwrap_or_else(|| "500".into());
             command.arg("--no-capture").env("DMQ_POWER_CUTS", cuts)
         }),
+        Part::Postgres => test_on_postgres(summary, build),
         Part::Fuzz => program("fuzzing", "fuzz", "--seconds 600"),
         Part::Mutants => program("mutants", "sim", "--mutants --first-seed 1"),
         Part::Sim => program("simulation", "sim", "--first-seed 1 --seeds 3000 --keep-going"),
@@ -151,6 +154,36 @@ pub(super) fn test_on_s3(summary: &Summary, nextest: &Nextest, tests: &str, unme
     nextest.run(summary, "tiers and backups on S3", tests, &unmet, |command| {
         // Without a server, all tests are skipped.
         command.env("DMQ_TEST_STORAGE", "s3").args(unmet.first().map(|_| "--no-tests=pass"))
+    });
+}
+
+/// Runs all situations on Debian's Postgres, and then on the newest one.
+fn test_on_postgres(summary: &Summary, build: &Build) {
+    const SCRIPT: &str = "scripts/postgres/run.py";
+    if !debian::is_root() {
+        summary.add_skipped("root", vec![SCRIPT.to_owned()]);
+        return;
+    }
+    let situations = |logs: &str| {
+        let mut script = process::command(SCRIPT);
+        script.args(["all", "--jobs", "3", "--logs", logs]).env("DMQ", build.directory.join("dmq"));
+        script
+    };
+    summary.check("Debian's Postgres", || {
+        let missing = requirements::missing(&[
+            ("pgbouncer", Program("pgbouncer")),
+            ("iproute2", Program("tc")),
+            ("openssl", Program("openssl")),
+            ("procps", Program("ps")),
+        ]);
+        if !missing.is_empty() {
+            debian::install(&missing)?;
+        }
+        process::run(situations("target/postgres/debian").env_remove("PGBIN"))
+    });
+    summary.check("the newest Postgres", || {
+        tools::POSTGRES.install()?;
+        process::run(situations("target/postgres/newest").env("PGBIN", tools::POSTGRES.directory()))
     });
 }
 

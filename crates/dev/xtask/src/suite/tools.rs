@@ -28,6 +28,9 @@ pub(super) const MDBOOK: Tool = Tool::of_crate("mdbook", "0.5.2");
 /// The S3 server. `testkit` knows its directory.
 pub(super) const MINIO: Tool = Tool::of_conda("minio", "minio-server", "2025.01.20.14.49.07");
 
+/// The newest release. The long tier tests it in addition to Debian's.
+pub(super) const POSTGRES: Tool = Tool::of_conda("postgres", "postgresql", "18");
+
 /// Debian's version is too old for franz-go.
 pub(super) const GO: Tool = Tool::of_conda("go", "go-nocgo", "1.26");
 
