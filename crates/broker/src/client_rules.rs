@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use auth::{AccessRules, Authorizer, QuotaLimiter};
 use metadata_cache::image::SharedImage;
-use replica_manager::partition::Partitions;
+use replica_manager::Partitions;
 use runtime::{StartError, TaskKind, Tasks};
 use settings::services_json::{AuthorizationMode, SecurityConfig};
 

@@ -13,15 +13,13 @@ use prometheus_client::registry::Registry;
 use queue_service::QueueService;
 use record_service::RecordService;
 use replica_manager::{
+    JournalCollector, PartitionCollector, PartitionReconciler, Partitions, TieredStorage, UnsureReplicaTask,
     data_dirs::DataDirs,
     directories::{
         DirectoryMonitor, DirectoryReconciler, DiskCheck, LogDir, LogDirs, ReplicaDirs, ReplicaMover,
     },
-    partition::{
-        JournalCollector, PartitionCollector, PartitionReconciler, Partitions, TieredStorage,
-        UnsureReplicaTask,
-    },
-    replication::{self, Replication, ReplicationMetrics},
+    replication,
+    replication::{Replication, ReplicationMetrics},
 };
 use runtime::{
     Shutdown, StartError, TaskKind, Tasks, blocking,

@@ -15,7 +15,7 @@ use metadata_cache::{
 use metadata_client::{HttpClient, MetadataClient};
 use queue_service::{JobOwnerRules, QueueService};
 use record_service::{Peers, RecordService};
-use replica_manager::partition::Partitions;
+use replica_manager::Partitions;
 use runtime::{StartError, Tasks, budget::Budget};
 use schema_service::{ClusterSource, SchemaCache, SchemaService};
 use share_manager::{DeadLetterTopics, OwnerRules, ShareManager, ShareServices};

@@ -16,9 +16,7 @@ use http_api::RegisterBrokerRequest;
 use http_server::KnownHosts;
 use kafka_server::{KafkaLimits, KafkaSettings};
 use metadata_cache::broker_config::{BrokerConfig, InvalidBrokerConfig};
-use replica_manager::{
-    directories::DirectoryOptions, partition::PartitionSettings, replication::ReplicationOptions,
-};
+use replica_manager::{PartitionSettings, directories::DirectoryOptions, replication::ReplicationOptions};
 use runtime::{
     budget::{machine_memory, memory_headroom, memory_limit},
     open_files::{self, FileShares},

@@ -11,7 +11,7 @@ use kafka_wire::ErrorCode;
 use metadata_cache::producer_ids::ProducerIdError;
 use metadata_client::CallError;
 use metadata_core::Rejection;
-use replica_manager::partition::PartitionError;
+use replica_manager::PartitionError;
 use share::StateError;
 
 /// Returns the code for a coordinator that cannot process requests.

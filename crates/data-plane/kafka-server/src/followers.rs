@@ -25,7 +25,7 @@ use kafka_wire::{ErrorCode, messages::FetchRequest};
 use metadata_cache::{controller_handle::ControllerHandle, image::SharedImage};
 use metadata_core::State;
 use replica_manager::{
-    partition::{Partition, Services},
+    Partition, Services,
     replication::{FollowerHandshake, LeaderHost, serve_follower},
 };
 use runtime::{

@@ -15,7 +15,7 @@ use metadata_cache::{
 use metadata_client::{Call, CallError, ControllerDiscovery, HttpClient, MetadataClient};
 use prometheus_client::registry::Registry;
 use record_service::ClientActivity;
-use replica_manager::partition::{Partitions, RecordValidator};
+use replica_manager::{Partitions, RecordValidator};
 use runtime::{
     budget::{Budget, LongWork, PoolCollector},
     connections::{ConnectionLimits, ConnectionPool},

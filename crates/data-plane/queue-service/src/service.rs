@@ -7,7 +7,7 @@ use common::BrokerId;
 use coordinator_runtime::JobQueues;
 use metadata_cache::{image::SharedImage, inherited_denials::InheritedDenials};
 use record_service::RecordService;
-use replica_manager::partition::Partitions;
+use replica_manager::Partitions;
 use runtime::Tasks;
 use share_manager::ShareManager;
 

@@ -3,7 +3,7 @@
 use std::sync::atomic::AtomicBool;
 
 use common::Offset;
-use replica_manager::partition::{Partition, PartitionError};
+use replica_manager::{Partition, PartitionError};
 use runtime::connections::ConnectionPool;
 
 use crate::{

@@ -27,7 +27,7 @@ use kafka_wire::messages::{
 };
 use metadata_cache::wall_clock::WallClock;
 use record_batch::{BatchBuilder, Compression, ProducerId, ProducerStamp};
-use replica_manager::partition::RequestKind;
+use replica_manager::RequestKind;
 use runtime::connections::current_client;
 use tokio::time::{Instant, timeout_at};
 use uuid::Uuid;

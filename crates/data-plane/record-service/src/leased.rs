@@ -7,7 +7,7 @@ use http_api::{
     records::{ReadRecord, RequestedFormat},
 };
 use record_batch::BatchError;
-use replica_manager::partition::{DecompressionBusy, DecompressionJob, Partition, ReservedMemory};
+use replica_manager::{DecompressionBusy, DecompressionJob, Partition, ReservedMemory};
 use runtime::budget::Turn;
 
 use crate::{RecordService, convert, decoding::PageDecoder, local_read::convert_on_thread, problems};

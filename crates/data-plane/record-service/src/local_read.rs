@@ -9,7 +9,7 @@ use http_api::{
     records::{Isolation, PAGE_RECORDS, ReadRecordsQuery, RecordPage, StartOffset},
 };
 use record_batch::Batch;
-use replica_manager::partition::{
+use replica_manager::{
     Decompression, DecompressionBusy, DecompressionJob, OffsetLookup, OffsetSpec, Partition, PartitionError,
     PartitionEvent, PartitionOffsets, ReadRecords, Reader, ReservedMemory,
 };

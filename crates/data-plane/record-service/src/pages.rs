@@ -19,7 +19,7 @@ use kafka_wire::messages::{
 };
 use record_batch::{BatchError, ProducerId};
 use replica::Isolation;
-use replica_manager::partition::{DecompressionJob, Partition, PartitionError, PartitionEvent, TopicRef};
+use replica_manager::{DecompressionJob, Partition, PartitionError, PartitionEvent, TopicRef};
 use runtime::budget::Turn;
 use tokio::{
     sync::Notify,

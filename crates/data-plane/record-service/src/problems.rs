@@ -5,7 +5,7 @@ use http_api::{ErrorCode, Problem};
 use kafka_client::{ClusterError, ErrorCode as KafkaCode, ProduceError};
 use metadata_client::HttpError;
 use record_batch::BatchError;
-use replica_manager::partition::{DecompressionBusy, PartitionError};
+use replica_manager::{DecompressionBusy, PartitionError};
 
 use crate::convert::UnreadableRecord;
 

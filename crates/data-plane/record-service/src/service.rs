@@ -21,7 +21,7 @@ use kafka_client::{
 };
 use metadata_cache::{image::SharedImage, wall_clock::WallClock};
 use metadata_client::HttpClient;
-use replica_manager::partition::Partitions;
+use replica_manager::Partitions;
 use runtime::{
     Shutdown,
     budget::{Budget, PoolCollector, Turn, Turns, memory_headroom, memory_limit},

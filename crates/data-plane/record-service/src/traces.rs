@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use common::{LeaderEpoch, Offset, PartitionId, TopicId};
-use replica_manager::partition::{PartitionHistory, PartitionName, ProducedBatch};
+use replica_manager::{PartitionHistory, PartitionName, ProducedBatch};
 use runtime::clock::{self, MonotonicClock};
 use tokio::time::Instant;
 

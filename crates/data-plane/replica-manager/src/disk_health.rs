@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use http_api::Check;
 
-use crate::{data_dir::DiskSpace, directories::LogDir, partition::Partitions};
+use crate::{Partitions, data_dir::DiskSpace, directories::LogDir};
 
 /// How long to wait for the file system. A failed disk may not respond at all.
 const DISK_TIMEOUT: Duration = Duration::from_millis(500);

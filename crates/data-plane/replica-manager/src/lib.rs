@@ -3,12 +3,56 @@
 //! - [`data_dir`] locks the data directory and checks that it belongs to this broker.
 //! - [`data_dirs`] does so for all data directories, and starts without those that have failed.
 //! - [`directories`] creates and removes the directories of replicas to match the cluster metadata.
-//! - [`partition`] is one replica: produce, fetch, durability and maintenance.
+//! - [`Partition`] is one replica: produce, fetch, durability and maintenance.
 //! - [`replication`] fetches from partition leaders and sends ISR changes to the controllers.
 
+mod cleanup;
 pub mod data_dir;
 pub mod data_dirs;
 pub mod directories;
 pub mod disk_health;
-pub mod partition;
+mod durability;
+mod maintenance;
+mod manager;
+mod metrics;
+mod partition;
+mod reconciler;
+mod recovery;
 pub mod replication;
+mod serve;
+pub mod testing;
+#[cfg(test)]
+mod tests;
+mod tier;
+
+pub use cleanup::{
+    compaction_pauses::CompactionPauses,
+    holds::{CleanupHolds, ExpiredRecords},
+};
+pub use durability::journal_metrics::JournalCollector;
+pub use manager::Partitions;
+pub use metrics::PartitionCollector;
+pub use partition::{
+    AckResult, COMPACTED_TIMESTAMP, ChangedPartitions, EventMark, FIRST_BATCH_BYTES, IntegrityMetrics,
+    LeaderHint, Partition, PartitionError, PartitionEvent, PartitionHistory, PartitionName, PartitionQueue,
+    PartitionSettings, PartitionTable, PendingAck, ProducerPools, ROLE_WAIT, RequestKind, Services,
+    THIS_REPLICA, TopicRef, Watch,
+};
+pub use reconciler::PartitionReconciler;
+pub use recovery::unsure::UnsureReplicaTask;
+pub use serve::{
+    confirmations::ReplicationTimes,
+    decompression::{Decompression, DecompressionBusy, DecompressionJob, ReservedMemory},
+    fetch::{PartitionOffsets, PlannedRead, ReadRecords, Reader},
+    follow::{FetchOutcome, NextFetch},
+    leadership::LeadershipCheck,
+    offsets::{FoundOffset, LogStats, OffsetLookup, OffsetSpec},
+    prepare::PreparedBatch,
+    produce::ProducedBatch,
+    schemas::{
+        BatchValidation, INVALID_RECORDS_MAX, InvalidRecord, RecordValidator, SchemaCheck,
+        ValidationAllowance, ValidationEffort, ValidationVerdict,
+    },
+    throttle::{Quota, Throttles},
+};
+pub use tier::{TierSize, TieredStorage};

@@ -8,7 +8,7 @@ use coordinator_runtime::{AuditLog, Groups, Transactions};
 use metadata_cache::{controller_handle::ControllerHandle, image::SharedImage, startup_sync::StartupSync};
 use queue_service::QueueService;
 use record_service::{ClientActivity, RecordService};
-use replica_manager::{directories::DirectoryMonitor, partition::Partitions};
+use replica_manager::{Partitions, directories::DirectoryMonitor};
 use runtime::{
     Tasks,
     budget::{Budget, LongWork},

@@ -24,9 +24,9 @@ use coordinator_runtime::{Groups, JobQueues, MemoryUsage, ShareGroupStates, Tran
 use http_api::{Check, Readiness};
 use metadata_cache::{controller_handle::LinkStatus, startup_sync::SyncProgress, wall_clock::ClockState};
 use replica_manager::{
+    Partition, Partitions,
     directories::{DirectoryStatus, LogDir},
     disk_health::{check_disks, total_space},
-    partition::{Partition, Partitions},
 };
 use runtime::{clock, metrics};
 use schema_service::SchemaService;

@@ -10,7 +10,7 @@ use http_api::{
     broker_configs::StartupSettings,
     storage::{FollowedController, HeartbeatStatus, ReplicaRole, ReplicaStatus, TierStatus},
 };
-use replica_manager::partition::{Partitions, TierSize};
+use replica_manager::{Partitions, TierSize};
 use runtime::clock;
 
 use super::context::Context;

@@ -15,7 +15,7 @@ use coordinator_runtime::ShareStateClient;
 use kafka_wire::ErrorCode;
 use metadata_cache::{broker_config::LiveConfig, image::SharedImage};
 use replica::Isolation;
-use replica_manager::partition::{OffsetLookup, OffsetSpec, Partition, PartitionEvent, Partitions};
+use replica_manager::{OffsetLookup, OffsetSpec, Partition, PartitionEvent, Partitions};
 use runtime::{RunningClock, lock::abort_if_poisoned};
 use share::{
     AcknowledgeError, AcknowledgeKind, AcknowledgedRange, AcquiredRange, OffsetRange, Owner, SharePartition,

@@ -11,7 +11,7 @@ use common::{
 };
 use kafka_wire::ErrorCode;
 use replica::Isolation;
-use replica_manager::partition::{OffsetLookup, OffsetSpec, Partition, PartitionError};
+use replica_manager::{OffsetLookup, OffsetSpec, Partition, PartitionError};
 use runtime::{TaskKind, Tasks, clock, lock::abort_if_poisoned};
 use settings::OffsetReset;
 use share::{InitializeState, Owner, ReadState, ShareState, StateKey, WriteState};
@@ -372,7 +372,7 @@ mod tests {
     use commit_log::disk::sim::SimDisk;
     use common::BrokerId;
     use replica::FollowerFetch;
-    use replica_manager::partition::testing::{self, EPOCH, ME};
+    use replica_manager::testing::{self, EPOCH, ME};
     use settings::Configs;
 
     use super::*;

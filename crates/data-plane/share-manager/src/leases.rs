@@ -7,7 +7,7 @@ use bytes::Bytes;
 use common::{Offset, PartitionId, TopicId};
 use kafka_wire::ErrorCode;
 use replica::Isolation;
-use replica_manager::partition::{Partition, PartitionError, ReadRecords, TopicRef};
+use replica_manager::{Partition, PartitionError, ReadRecords, TopicRef};
 use runtime::budget::{Account, Reservation};
 use share::{
     AcknowledgedRange, AcquiredRange, LeaseAcknowledgement, LeaseReply, OffsetRange, Owner, StateBatch,

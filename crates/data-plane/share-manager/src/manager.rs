@@ -7,7 +7,7 @@ use std::sync::{
 
 use coordinator_runtime::{Groups, ShareGroupStates, ShareStateClient};
 use metadata_cache::{broker_config::LiveConfig, image::SharedImage};
-use replica_manager::partition::{Partition, Partitions};
+use replica_manager::{Partition, Partitions};
 use runtime::{
     TaskKind, Tasks,
     budget::{Budget, Class, PoolCollector},

@@ -8,7 +8,7 @@ use commit_log::AbortedTransaction;
 use common::Offset;
 use record_batch::{BatchError, BatchHeader};
 use replica::Isolation;
-use replica_manager::partition::{FIRST_BATCH_BYTES, PartitionError, PlannedRead, ReadRecords, Reader};
+use replica_manager::{FIRST_BATCH_BYTES, PartitionError, PlannedRead, ReadRecords, Reader};
 use runtime::{
     blocking,
     budget::{Account, Reservation},

@@ -13,7 +13,7 @@ use kafka_wire::{
         initialize_share_group_state as initialize,
     },
 };
-use replica_manager::partition::TopicRef;
+use replica_manager::TopicRef;
 use share::{InitializeState, ReadState, ShareState, StateKey, StateSummary};
 use tokio::time::{Instant, sleep_until};
 

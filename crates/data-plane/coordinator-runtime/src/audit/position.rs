@@ -5,7 +5,7 @@ use std::sync::Arc;
 use common::{LeaderEpoch, MetadataVersion, Offset};
 use record_batch::Batch;
 use replica::Isolation;
-use replica_manager::partition::{Partition, PartitionError, PartitionEvent, Reader};
+use replica_manager::{Partition, PartitionError, PartitionEvent, Reader};
 use runtime::blocking;
 use tokio::sync::Notify;
 
@@ -69,7 +69,7 @@ fn parse_key(key: &[u8]) -> Option<MetadataVersion> {
 mod tests {
     use commit_log::disk::sim::SimDisk;
     use record_batch::BatchBuilder;
-    use replica_manager::partition::testing::{ME, partition};
+    use replica_manager::testing::{ME, partition};
 
     use super::*;
 

@@ -10,7 +10,7 @@ use http_api::{HistoryEntry, audit::AuditEntry};
 use metadata_cache::{controller_handle::ControllerHandle, image::SharedImage};
 use metadata_client::MetadataClient;
 use record_batch::{BatchBuilder, BuildError};
-use replica_manager::partition::{Partition, PartitionError, Partitions};
+use replica_manager::{Partition, PartitionError, Partitions};
 use runtime::{StopSignal, clock};
 use serde_json::Value;
 use thiserror::Error;

@@ -14,7 +14,7 @@ use coordinator::{
 use futures_util::future::join_all;
 use metadata_cache::{broker_config::LiveConfig, changes::Changes, image::SharedImage};
 use record_batch::{ProducerId, ProducerStamp};
-use replica_manager::partition::{PartitionError, Partitions};
+use replica_manager::{PartitionError, Partitions};
 use runtime::{
     Tasks, blocking,
     budget::{PoolCollector, Turns},
@@ -172,7 +172,7 @@ impl Groups {
     ///
     /// # Errors
     /// Returns the same errors as
-    /// [`Partition::write_marker`](replica_manager::partition::Partition::write_marker).
+    /// [`Partition::write_marker`](replica_manager::Partition::write_marker).
     pub async fn end_transaction(
         &self,
         partition: PartitionId,

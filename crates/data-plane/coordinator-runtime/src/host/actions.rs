@@ -58,7 +58,7 @@ mod tests {
             TransactionMemory, TransactionPartition, Verdict,
         },
     };
-    use replica_manager::partition::testing::{ME, partition};
+    use replica_manager::testing::{ME, partition};
     use runtime::Tasks;
     use tokio::sync::{mpsc, oneshot, watch};
 

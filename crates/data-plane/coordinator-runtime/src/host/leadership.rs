@@ -9,7 +9,7 @@ use metadata_cache::{
     image::SharedImage,
 };
 use metadata_core::State;
-use replica_manager::partition::{Partition, Partitions};
+use replica_manager::{Partition, Partitions};
 use runtime::{StopSignal, TaskKind, lock::abort_if_poisoned};
 use settings::topic_config::is_read_only;
 use tokio::sync::{mpsc, watch};

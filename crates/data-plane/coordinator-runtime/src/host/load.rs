@@ -11,7 +11,7 @@ use common::{LeaderEpoch, Offset};
 use coordinator::ProducerId;
 use record_batch::{Batch, BatchError, ControlRecord, TransactionResult};
 use replica::Isolation;
-use replica_manager::partition::{Partition, PartitionError, PartitionEvent, Reader};
+use replica_manager::{Partition, PartitionError, PartitionEvent, Reader};
 use runtime::blocking;
 use thiserror::Error;
 use tokio::sync::Notify;

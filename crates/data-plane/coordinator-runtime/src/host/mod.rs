@@ -25,7 +25,7 @@ use std::{
 
 use commit_log::ProducerError;
 use common::{CollectTree, LeaderEpoch, PartitionId, pool};
-use replica_manager::partition::Partition;
+use replica_manager::Partition;
 use runtime::{RunningClock, TaskHandle, Tasks, budget::KeyedSemaphore, lock::abort_if_poisoned};
 use thiserror::Error;
 use tokio::sync::{mpsc, watch};

@@ -6,7 +6,7 @@ use std::{sync::Arc, time::Duration};
 
 use commit_log::{TransactionGuard, TransactionMarker};
 use common::{BackOff, LeaderEpoch};
-use replica_manager::partition::{Partition, PartitionError};
+use replica_manager::{Partition, PartitionError};
 use runtime::{RunningClock, StopSignal};
 use tokio::{
     sync::{OwnedSemaphorePermit, mpsc, oneshot, watch},

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use commit_log::{TransactionGuard, TransactionMarker};
 use common::{CollectTree, PartitionId, pool};
-use replica_manager::partition::{LeadershipCheck, Partition, PartitionError};
+use replica_manager::{LeadershipCheck, Partition, PartitionError};
 use runtime::TaskKind;
 use tokio::{
     sync::{
@@ -229,7 +229,7 @@ mod tests {
     use futures_util::FutureExt as _;
     use metadata_cache::{controller_handle::ControllerHandle, image::MetadataImage};
     use metadata_client::{HttpClient, MetadataClient, MetadataClientOptions};
-    use replica_manager::partition::testing::{ME, partition};
+    use replica_manager::testing::{ME, partition};
     use runtime::Tasks;
     use tokio::time::timeout;
 

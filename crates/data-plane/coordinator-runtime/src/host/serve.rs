@@ -22,7 +22,7 @@ use commit_log::{ProducerError, TransactionGuard, TransactionMarker};
 use coordinator::{Now, ProducerId, Token};
 use kafka_wire::EncodeError;
 use record_batch::{BuildError, TransactionResult};
-use replica_manager::partition::{AckResult, PartitionError, PendingAck};
+use replica_manager::{AckResult, PartitionError, PendingAck};
 use runtime::blocking;
 use thiserror::Error;
 use tokio::sync::oneshot::error::TryRecvError;

@@ -11,7 +11,7 @@ use common::{LeaderEpoch, Offset};
 use coordinator::jobs::{BodyChunk, StoredBody};
 use record_batch::{Batch, BatchBuilder};
 use replica::Isolation;
-use replica_manager::partition::{Partition, PendingAck, Reader};
+use replica_manager::{Partition, PendingAck, Reader};
 use runtime::blocking;
 use uuid::Uuid;
 
@@ -133,7 +133,7 @@ pub(super) fn read_chunk(
 #[cfg(test)]
 mod tests {
     use commit_log::disk::sim::SimDisk;
-    use replica_manager::partition::testing::{ME, partition};
+    use replica_manager::testing::{ME, partition};
 
     use super::*;
 

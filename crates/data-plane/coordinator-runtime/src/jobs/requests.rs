@@ -7,7 +7,7 @@ use bytes::Bytes;
 use common::{PartitionId, pool::Pool};
 use coordinator::jobs::{BeginUpload, Call, JobBody, OwnerRules, StoredBody};
 use metadata_cache::{broker_config::LiveConfig, image::SharedImage};
-use replica_manager::partition::Partitions;
+use replica_manager::Partitions;
 use runtime::{Tasks, blocking, budget::PoolCollector, connections::current_client};
 use uuid::Uuid;
 

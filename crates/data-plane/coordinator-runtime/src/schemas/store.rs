@@ -11,7 +11,7 @@ use coordinator::schemas::{Decided, Registry, RegistryUsage};
 use futures_util::future::BoxFuture;
 use http_api::schemas::RegistryError;
 use metadata_cache::image::SharedImage;
-use replica_manager::partition::Partitions;
+use replica_manager::Partitions;
 use runtime::{Tasks, connections::current_client, lock::abort_if_poisoned};
 
 use super::machine::{Access, Operation, Reply, Request, SchemaMachine};

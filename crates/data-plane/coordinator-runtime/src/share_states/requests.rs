@@ -9,7 +9,7 @@ use common::{
 use coordinator::Topics;
 use futures_util::future::join_all;
 use metadata_cache::{broker_config::LiveConfig, changes::Changes, image::SharedImage};
-use replica_manager::partition::Partitions;
+use replica_manager::Partitions;
 use runtime::{Tasks, budget::PoolCollector, connections::current_client};
 use share::{InitializeState, ReadState, ShareState, StateError, StateKey, StateSummary, WriteState};
 

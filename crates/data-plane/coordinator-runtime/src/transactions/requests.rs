@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use common::{LeaderEpoch, PartitionId, pool::Owner, topic_name::TRANSACTION_STATE_TOPIC};
 use coordinator::transactions::{Call, TransactionConfig, TransactionMemory};
 use metadata_cache::{broker_config::LiveConfig, image::SharedImage};
-use replica_manager::partition::Partitions;
+use replica_manager::Partitions;
 use runtime::{Tasks, budget::PoolCollector, clock};
 use settings::broker_config;
 

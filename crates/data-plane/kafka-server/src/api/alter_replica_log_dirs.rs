@@ -14,7 +14,7 @@ use kafka_wire::{
         alter_replica_log_dirs::{AlterReplicaLogDirPartitionResult, AlterReplicaLogDirTopicResult},
     },
 };
-use replica_manager::partition::TopicRef;
+use replica_manager::TopicRef;
 
 use super::shared::RequestContext;
 

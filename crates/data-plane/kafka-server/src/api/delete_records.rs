@@ -12,7 +12,7 @@ use kafka_wire::{
         delete_records::{DeleteRecordsPartition, DeleteRecordsPartitionResult, DeleteRecordsTopicResult},
     },
 };
-use replica_manager::partition::{Partition, PartitionError, PartitionEvent, TopicRef};
+use replica_manager::{Partition, PartitionError, PartitionEvent, TopicRef};
 use runtime::blocking;
 use tokio::{
     sync::Notify,

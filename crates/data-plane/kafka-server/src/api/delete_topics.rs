@@ -12,7 +12,7 @@ use kafka_wire::{
     },
 };
 use metadata_client::api;
-use replica_manager::partition::TopicRef;
+use replica_manager::TopicRef;
 use tokio::time::{error::Elapsed, timeout_at};
 
 use super::shared::{

@@ -13,7 +13,7 @@ use kafka_wire::{
         describe_producers::{PartitionResponse, ProducerState, TopicResponse},
     },
 };
-use replica_manager::partition::TopicRef;
+use replica_manager::TopicRef;
 
 use super::shared::RequestContext;
 

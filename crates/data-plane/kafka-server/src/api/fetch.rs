@@ -42,11 +42,8 @@ use kafka_wire::{
 use metadata_core::State;
 use replica::Isolation;
 use replica_manager::{
-    partition::{
-        EventMark, FIRST_BATCH_BYTES, Partition, PartitionError, PartitionEvent, PlannedRead, ROLE_WAIT,
-        ReadRecords, Reader, TopicRef, Watch,
-    },
-    replication::FollowerHandshake,
+    EventMark, FIRST_BATCH_BYTES, Partition, PartitionError, PartitionEvent, PlannedRead, ROLE_WAIT,
+    ReadRecords, Reader, TopicRef, Watch, replication::FollowerHandshake,
 };
 use runtime::{
     blocking,

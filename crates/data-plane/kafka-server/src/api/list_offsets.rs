@@ -25,9 +25,7 @@ use kafka_wire::{
     },
 };
 use replica::Isolation;
-use replica_manager::partition::{
-    COMPACTED_TIMESTAMP, FoundOffset, OffsetSpec, PartitionError, THIS_REPLICA, TopicRef,
-};
+use replica_manager::{COMPACTED_TIMESTAMP, FoundOffset, OffsetSpec, PartitionError, THIS_REPLICA, TopicRef};
 use tokio::time::{Instant, timeout_at};
 
 use super::shared::{

@@ -28,7 +28,7 @@ use kafka_wire::{
         },
     },
 };
-use replica_manager::partition::TopicRef;
+use replica_manager::TopicRef;
 use tokio::time::timeout_at;
 
 use super::shared::RequestContext;

@@ -11,7 +11,7 @@ use kafka_wire::{
         offset_for_leader_epoch::{EpochEndOffset, OffsetForLeaderPartition, OffsetForLeaderTopicResult},
     },
 };
-use replica_manager::partition::TopicRef;
+use replica_manager::TopicRef;
 
 use super::shared::{RequestContext, fields::known_epoch};
 

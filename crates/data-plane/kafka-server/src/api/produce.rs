@@ -38,9 +38,7 @@ use kafka_wire::{
 };
 use record_batch::{BatchHeader, Compression, InvalidBatch, ProducerId};
 use replica::Acks;
-use replica_manager::partition::{
-    Partition, PartitionError, PendingAck, ProducedBatch, TopicRef, ValidationAllowance,
-};
+use replica_manager::{Partition, PartitionError, PendingAck, ProducedBatch, TopicRef, ValidationAllowance};
 use runtime::{
     blocking, cpu,
     spans::{self, Span},

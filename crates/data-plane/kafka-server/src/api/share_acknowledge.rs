@@ -10,7 +10,7 @@ use kafka_wire::{
         share_acknowledge::{LeaderIdAndEpoch, NodeEndpoint, PartitionData, ShareAcknowledgeTopicResponse},
     },
 };
-use replica_manager::partition::{ROLE_WAIT, TopicRef};
+use replica_manager::{ROLE_WAIT, TopicRef};
 use share_manager::{
     PendingAcknowledgement, RequestedBatch,
     sessions::{CLOSE, OPEN},

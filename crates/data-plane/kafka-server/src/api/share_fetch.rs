@@ -24,7 +24,7 @@ use kafka_wire::{
         },
     },
 };
-use replica_manager::partition::{ROLE_WAIT, TopicRef};
+use replica_manager::{ROLE_WAIT, TopicRef};
 use runtime::{budget::Reservation, cpu};
 use settings::broker_config;
 use share::StateError;

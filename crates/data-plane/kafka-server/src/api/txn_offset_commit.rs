@@ -25,7 +25,7 @@ use kafka_wire::{
         },
     },
 };
-use replica_manager::partition::TopicRef;
+use replica_manager::TopicRef;
 use tokio::time::{Instant, timeout_at};
 
 use super::shared::RequestContext;

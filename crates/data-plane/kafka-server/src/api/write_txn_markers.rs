@@ -25,7 +25,7 @@ use kafka_wire::{
     },
 };
 use record_batch::{ProducerId, TransactionResult};
-use replica_manager::partition::{Partition, PartitionError, TopicRef};
+use replica_manager::{Partition, PartitionError, TopicRef};
 use tokio::time::{Instant, timeout_at};
 
 use super::shared::RequestContext;

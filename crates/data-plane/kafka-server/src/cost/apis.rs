@@ -6,7 +6,7 @@ use kafka_wire::{
     messages as wire,
     messages::{describe_configs::DescribeConfigsResource, metadata::MetadataRequestTopic},
 };
-use replica_manager::partition::TopicRef;
+use replica_manager::TopicRef;
 use settings::broker_config::OFFSET_METADATA_MAX_BYTES;
 
 use super::{

@@ -14,7 +14,7 @@ use kafka_wire::{
         fetch::{FetchPartition, FetchTopic, FetchableTopicResponse, PartitionData},
     },
 };
-use replica_manager::partition::{ChangedPartitions, EventMark, Watch};
+use replica_manager::{ChangedPartitions, EventMark, Watch};
 use runtime::lock::abort_if_poisoned;
 use tokio::time::Instant;
 use uuid::Uuid;
@@ -380,7 +380,7 @@ mod tests {
     use futures_util::FutureExt as _;
     use record_batch::BatchBuilder;
     use replica::Acks;
-    use replica_manager::partition::testing::{self, ME};
+    use replica_manager::testing::{self, ME};
 
     use super::*;
 

@@ -4,7 +4,7 @@ use access::{Allowed, ResourceType, gate::Resource, operations::TypedOperation};
 use common::{TopicId, TopicName};
 use kafka_wire::ErrorCode;
 use metadata_core::State;
-use replica_manager::partition::TopicRef;
+use replica_manager::TopicRef;
 
 use crate::api::RequestContext;
 

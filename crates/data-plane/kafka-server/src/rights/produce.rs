@@ -2,7 +2,7 @@
 
 use access::{Allowed, Operation, ResourceType, operations::Write};
 use kafka_wire::ErrorCode;
-use replica_manager::partition::TopicRef;
+use replica_manager::TopicRef;
 
 use super::NamedTopic;
 use crate::api::RequestContext;

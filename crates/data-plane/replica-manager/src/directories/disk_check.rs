@@ -17,8 +17,8 @@ use runtime::{
 use tokio::time::{Instant, timeout_at};
 
 use crate::{
+    Partitions,
     data_dir::{DataDirError, check_disk},
-    partition::Partitions,
 };
 
 const INTERVAL: Duration = Duration::from_secs(2);

@@ -34,7 +34,7 @@ use super::{
     replica_dirs::{ReplicaDirs, is_in_any, is_moved},
     unused_logs::replay_unused,
 };
-use crate::{data_dir::DiskSpace, data_dirs::KnownDirs, partition::Partitions};
+use crate::{Partitions, data_dir::DiskSpace, data_dirs::KnownDirs};
 
 /// The back-off after disk errors.
 const BACK_OFF: BackOff = BackOff::new(Duration::from_secs(2), Duration::from_secs(30));

@@ -11,7 +11,7 @@ use common::{Offset, PartitionId, TopicId, TopicName};
 use metadata_core::StoredLog;
 
 use super::ReplicaDirs;
-use crate::partition::{Partitions, read_high_watermarks};
+use crate::{Partitions, durability::high_watermarks::read_high_watermarks};
 
 /// The logs on a disk.
 #[derive(Debug, Default, PartialEq, Eq)]

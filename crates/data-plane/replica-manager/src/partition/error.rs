@@ -7,7 +7,7 @@ use common::{LeaderEpoch, Offset};
 use replica::{FetchError, NotEnoughReplicas, OffsetNotAvailable, ProduceError, WrongEpoch};
 use thiserror::Error;
 
-use super::InvalidRecord;
+use crate::serve::schemas::InvalidRecord;
 
 /// The reason why an operation on a partition failed. `kafka_server::errors` maps each variant to
 /// one Kafka error code.
@@ -81,7 +81,7 @@ pub enum PartitionError {
 
 impl PartitionError {
     /// Returns the error to report if the failure occurred before the batch was appended.
-    pub(super) fn before_append(self) -> Self {
+    pub(crate) fn before_append(self) -> Self {
         match self {
             Self::Storage(why) => Self::NothingAppended(why),
             other => other,

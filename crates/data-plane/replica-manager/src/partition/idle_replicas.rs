@@ -1,4 +1,4 @@
-//! Summarizes the replicas that are not [active](super::maintenance::activity), so that a scrape of
+//! Summarizes the replicas that are not [active](crate::partition::activity), so that a scrape of
 //! the metrics does not visit them all. A replica leaves the summary before it changes.
 
 use std::{
@@ -10,7 +10,7 @@ use crate::directories::ReplicaId;
 
 /// How an idle replica contributes to the metrics, apart from its size.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum IdleKind {
+pub(crate) enum IdleKind {
     Ordinary,
     AtMinIsr,
     UnderMinIsr,
@@ -19,34 +19,34 @@ pub(super) enum IdleKind {
 }
 
 #[derive(Debug, Clone, Copy)]
-pub(super) struct IdleReplica {
-    pub(super) kind: IdleKind,
-    pub(super) size_bytes: i64,
+pub(crate) struct IdleReplica {
+    pub(crate) kind: IdleKind,
+    pub(crate) size_bytes: i64,
 }
 
 /// Sums over the replicas that a scrape does not visit.
 #[derive(Debug, Default)]
-pub(super) struct SkippedReplicas {
-    pub(super) count: usize,
-    pub(super) at_min_isr: usize,
-    pub(super) under_min_isr: usize,
-    pub(super) size_bytes: i64,
+pub(crate) struct SkippedReplicas {
+    pub(crate) count: usize,
+    pub(crate) at_min_isr: usize,
+    pub(crate) under_min_isr: usize,
+    pub(crate) size_bytes: i64,
 }
 
 #[derive(Debug, Default)]
-pub(super) struct IdleReplicas {
+pub(crate) struct IdleReplicas {
     by_size: BTreeMap<IdleKind, BTreeSet<(Reverse<i64>, ReplicaId)>>,
     size_bytes: i64,
 }
 
 impl IdleReplicas {
-    pub(super) fn insert(&mut self, id: ReplicaId, IdleReplica { kind, size_bytes }: IdleReplica) {
+    pub(crate) fn insert(&mut self, id: ReplicaId, IdleReplica { kind, size_bytes }: IdleReplica) {
         if self.by_size.entry(kind).or_default().insert((Reverse(size_bytes), id)) {
             self.size_bytes += size_bytes;
         }
     }
 
-    pub(super) fn remove(&mut self, id: ReplicaId, IdleReplica { kind, size_bytes }: IdleReplica) {
+    pub(crate) fn remove(&mut self, id: ReplicaId, IdleReplica { kind, size_bytes }: IdleReplica) {
         if self.by_size.entry(kind).or_default().remove(&(Reverse(size_bytes), id)) {
             self.size_bytes -= size_bytes;
         }
@@ -54,7 +54,7 @@ impl IdleReplicas {
 
     /// Returns the replicas that may get one of `series_max` time series, which are the largest of
     /// each kind, and the sums over all others.
-    pub(super) fn select(&self, series_max: usize) -> (Vec<ReplicaId>, SkippedReplicas) {
+    pub(crate) fn select(&self, series_max: usize) -> (Vec<ReplicaId>, SkippedReplicas) {
         let mut selected = Vec::new();
         let mut skipped = SkippedReplicas { size_bytes: self.size_bytes, ..SkippedReplicas::default() };
         for (kind, replicas) in &self.by_size {

@@ -8,7 +8,7 @@ use metadata_core::State;
 use tokio::time::{Instant, timeout_at};
 use uuid::Uuid;
 
-use super::{Partition, PartitionError, Partitions};
+use super::{Partition, PartitionError, PartitionTable};
 
 /// How long a request waits for a partition to take the role that the metadata assigns to it.
 pub const ROLE_WAIT: Duration = Duration::from_secs(1);
@@ -49,7 +49,7 @@ pub struct LeaderHint {
     pub leader_epoch: i32,
 }
 
-impl Partitions {
+impl PartitionTable {
     /// Returns this broker's replica of a partition.
     pub fn requested(&self, topic: TopicRef<'_>, index: i32) -> Result<Arc<Partition>, ErrorCode> {
         let id = PartitionId(index);

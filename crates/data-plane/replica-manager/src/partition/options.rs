@@ -6,7 +6,7 @@ use settings::topic_config::{self, TimestampType, TopicConfig};
 
 /// The maximum number of segments deleted per lock acquisition. Appends are blocked during the
 /// deletion.
-pub(super) const SEGMENTS_PER_PASS: usize = 2;
+pub(crate) const SEGMENTS_PER_PASS: usize = 2;
 
 /// The maximum decompressed size of a batch whose records are checked or converted, as a multiple
 /// of `max.message.bytes`. This limits the processing time per batch, not the memory. Producers do
@@ -18,7 +18,7 @@ const REWRITTEN_BYTES_MIN: usize = 64 << 20;
 const CHECKED_BYTES_MIN: usize = 256 << 20;
 
 /// Returns the options of a log whose topic has these settings.
-pub(super) fn log_options(config: &TopicConfig, tail_bytes: usize) -> LogOptions {
+pub(crate) fn log_options(config: &TopicConfig, tail_bytes: usize) -> LogOptions {
     let timestamp_type = match config.message_timestamp_type {
         TimestampType::CreateTime => record_batch::TimestampType::CreateTime,
         TimestampType::LogAppendTime => record_batch::TimestampType::LogAppendTime,
@@ -64,7 +64,7 @@ fn decompressed_bytes_max(config: &TopicConfig, batch_bytes_max: usize) -> usize
 }
 
 /// Returns the parts of a client's batch that the topic's settings make the leader validate.
-pub(super) fn record_check(config: &TopicConfig) -> RecordCheck {
+pub(crate) fn record_check(config: &TopicConfig) -> RecordCheck {
     if config.cleanup_policy.compact {
         RecordCheck::Keys
     } else if config.validates_records
@@ -90,13 +90,13 @@ fn segment_ms(config: &TopicConfig) -> i64 {
 }
 
 /// Returns how many records may remain unsynced. `None` means no limit.
-pub(super) fn unsynced_records_max(config: &TopicConfig) -> Option<i64> {
+pub(crate) fn unsynced_records_max(config: &TopicConfig) -> Option<i64> {
     (config.flush_policy == topic_config::FlushPolicy::Interval).then_some(config.flush_messages)
 }
 
 /// Returns the retention limits for local disks. `None` means that nothing is deleted by age or
 /// size.
-pub(super) fn retention(config: &TopicConfig) -> Option<RetentionOptions> {
+pub(crate) fn retention(config: &TopicConfig) -> Option<RetentionOptions> {
     let total = total_retention(config)?;
     let (max_age_ms, max_bytes) = (config.local_retention_ms, config.local_retention_bytes);
     Some(if config.remote_storage_enable {
@@ -108,12 +108,12 @@ pub(super) fn retention(config: &TopicConfig) -> Option<RetentionOptions> {
 
 /// Returns the retention limits for all records of a partition, on local disks and in object
 /// storage.
-pub(super) fn total_retention(config: &TopicConfig) -> Option<RetentionOptions> {
+pub(crate) fn total_retention(config: &TopicConfig) -> Option<RetentionOptions> {
     retention_limits(config).filter(|_| !config.read_only)
 }
 
 /// Returns the limits of [`total_retention`], also for a read-only topic.
-pub(super) fn retention_limits(config: &TopicConfig) -> Option<RetentionOptions> {
+pub(crate) fn retention_limits(config: &TopicConfig) -> Option<RetentionOptions> {
     (config.cleanup_policy.delete && !config.is_cleanup_paused).then_some(RetentionOptions {
         max_age_ms: config.retention_ms,
         max_bytes: config.retention_bytes,

@@ -16,16 +16,16 @@ use tokio::{
 
 use super::{
     PartitionError, Services,
-    durability::clean_mark::CleanMark,
-    maintenance::{full_or_failed_disk::ReopenSchedule, unsure::role_metadata},
+    acks::{AckCondition, AckQueue},
     options::{log_options, retention, unsynced_records_max},
-    serve::{
-        acks::{AckCondition, AckQueue},
-        prepare::RequiredWork,
-        producer_memory::ProducerMemory,
-        watchers::{ChangedPartitions, EventMark, Watch, Watchers},
-    },
+    producer_memory::ProducerMemory,
     state::{DesiredState, LogView, PartitionState, Running, Stage},
+    watchers::{ChangedPartitions, EventMark, Watch, Watchers},
+};
+use crate::{
+    durability::clean_mark::CleanMark,
+    recovery::{full_or_failed_disk::ReopenSchedule, unsure::role_metadata},
+    serve::prepare::RequiredWork,
     tier::{copy::TierProgress, guard::DeletionGuard, range::TierRange},
 };
 
@@ -44,7 +44,7 @@ pub struct PartitionName {
 }
 
 impl PartitionName {
-    pub(super) fn id(&self) -> (TopicId, PartitionId) {
+    pub(crate) fn id(&self) -> (TopicId, PartitionId) {
         (self.topic_id, self.partition)
     }
 }
@@ -59,20 +59,20 @@ impl fmt::Display for PartitionName {
 #[derive(Debug)]
 pub struct Partition {
     name: PartitionName,
-    pub(super) services: Arc<Services>,
+    pub(crate) services: Arc<Services>,
     state: Mutex<PartitionState>,
-    pub(super) work: RequiredWork,
+    pub(crate) work: RequiredWork,
     /// The decompression threads that batches of this partition may use, so that one partition
     /// cannot occupy all of them.
-    pub(super) decompressing: OnceLock<Arc<Semaphore>>,
-    pub(super) clean_mark: CleanMark,
+    pub(crate) decompressing: OnceLock<Arc<Semaphore>>,
+    pub(crate) clean_mark: CleanMark,
     /// Held while the log is opened, so that its files are not deleted meanwhile.
     opening: Mutex<()>,
     /// Held while records are copied to object storage or deleted there. Most partitions never
     /// need it.
-    pub(super) tier_progress: OnceLock<Box<tokio::sync::Mutex<TierProgress>>>,
+    pub(crate) tier_progress: OnceLock<Box<tokio::sync::Mutex<TierProgress>>>,
     /// The latest time at which this leader provably had no successor. Held during a check.
-    pub(super) leadership_proof: tokio::sync::Mutex<Option<(LeaderEpoch, Instant)>>,
+    pub(crate) leadership_proof: tokio::sync::Mutex<Option<(LeaderEpoch, Instant)>>,
     /// Readers that wait for committed records.
     committed: Watchers,
     /// Followers and fetchers that wait for appended records and new positions.
@@ -90,7 +90,7 @@ pub enum PartitionEvent {
 
 impl Partition {
     /// Creates a partition whose log is not open yet.
-    pub(super) fn new(name: PartitionName, desired: DesiredState, services: Arc<Services>) -> Self {
+    pub(crate) fn new(name: PartitionName, desired: DesiredState, services: Arc<Services>) -> Self {
         let work = RequiredWork::new(&desired.config);
         let state = PartitionState {
             stage: Stage::Opening,
@@ -155,7 +155,7 @@ impl Partition {
     /// log is opened for reads. The directory must exist.
     ///
     /// Blocks. After a crash, the log is scanned from its recovery point.
-    pub(super) fn open(self: &Arc<Self>, dir: &Path, high_watermark: Offset) {
+    pub(crate) fn open(self: &Arc<Self>, dir: &Path, high_watermark: Offset) {
         let opening = self.opening();
         if matches!(self.lock().stage, Stage::Running(_) | Stage::Removed) {
             return;
@@ -242,13 +242,13 @@ impl Partition {
     }
 
     /// Applies a new desired state.
-    pub(super) fn assign(self: &Arc<Self>, desired: DesiredState) {
+    pub(crate) fn assign(self: &Arc<Self>, desired: DesiredState) {
         let change = self.update_role(&mut self.lock(), desired);
         self.announce_role(change);
     }
 
     /// Like [`assign`](Self::assign), but the caller [announces](Self::announce_role) the result.
-    pub(super) fn update_role(
+    pub(crate) fn update_role(
         self: &Arc<Self>,
         state: &mut PartitionState,
         mut desired: DesiredState,
@@ -301,7 +301,7 @@ impl Partition {
     }
 
     /// Wakes the tasks that depend on the role or the ISR.
-    pub(super) fn announce_role(self: &Arc<Self>, change: RoleChange) {
+    pub(crate) fn announce_role(self: &Arc<Self>, change: RoleChange) {
         if change != RoleChange::None {
             self.services.role_changes.add(self);
             self.notify_role_change();
@@ -314,14 +314,14 @@ impl Partition {
 
     /// Closes the replica permanently, because its files will be deleted. Nothing uses the files
     /// afterwards.
-    pub(super) fn close_removed(self: &Arc<Self>) {
+    pub(crate) fn close_removed(self: &Arc<Self>) {
         let opening = self.opening();
         self.remove_log(self.lock());
         drop(opening);
     }
 
     /// Closes the log permanently. The caller holds [`opening`](Self::opening).
-    pub(super) fn remove_log(self: &Arc<Self>, mut state: MutexGuard<'_, PartitionState>) {
+    pub(crate) fn remove_log(self: &Arc<Self>, mut state: MutexGuard<'_, PartitionState>) {
         state.stage = Stage::Removed;
         state.acks.fail(&PartitionError::Unknown);
         drop(state);
@@ -333,12 +333,12 @@ impl Partition {
     /// Syncs the log and marks it as cleanly closed, so that the next start need not scan it.
     /// Blocks.
     #[cfg(test)]
-    pub(super) fn close(self: &Arc<Self>) -> Result<(), LogError> {
+    pub(crate) fn close(self: &Arc<Self>) -> Result<(), LogError> {
         self.take_log().map_or(Ok(()), Log::close)
     }
 
     /// Stops serving requests, and returns the log if it is open.
-    pub(super) fn take_log(self: &Arc<Self>) -> Option<Log> {
+    pub(crate) fn take_log(self: &Arc<Self>) -> Option<Log> {
         let mut state = self.lock();
         let stage = std::mem::replace(&mut state.stage, Stage::Opening);
         state.acks.fail(&PartitionError::NotLeader);
@@ -399,7 +399,7 @@ impl Partition {
 
     /// Handles appended records: queues a sync if one is due, updates the role, and wakes
     /// followers.
-    pub(super) fn handle_append(self: &Arc<Self>, state: &mut PartitionState) {
+    pub(crate) fn handle_append(self: &Arc<Self>, state: &mut PartitionState) {
         let now_ms = self.services.monotonic_ms();
         let queued = state.flush_queued;
         let Ok(running) = state.running() else { return };
@@ -413,7 +413,7 @@ impl Partition {
     }
 
     /// Handles a change to the log's durable end or start offset.
-    pub(super) fn handle_log_change(self: &Arc<Self>, state: &mut PartitionState) {
+    pub(crate) fn handle_log_change(self: &Arc<Self>, state: &mut PartitionState) {
         let now_ms = self.services.monotonic_ms();
         let Ok(running) = state.running() else { return };
         running.apply_heartbeats();
@@ -435,7 +435,7 @@ impl Partition {
     }
 
     /// Applies the effects that the replica's role returned.
-    pub(super) fn apply_effects(self: &Arc<Self>, state: &mut PartitionState, effects: Effects) {
+    pub(crate) fn apply_effects(self: &Arc<Self>, state: &mut PartitionState, effects: Effects) {
         if let Some(high_watermark) = effects.high_watermark {
             state.acks.complete(AckCondition::HighWatermark, high_watermark);
             self.services.confirmations.add(&self.name, None, high_watermark);
@@ -451,25 +451,25 @@ impl Partition {
         }
     }
 
-    pub(super) fn wake_readers(&self) {
+    pub(crate) fn wake_readers(&self) {
         self.committed.wake();
         self.appended.wake();
     }
 
-    pub(super) fn notify_role_change(&self) {
+    pub(crate) fn notify_role_change(&self) {
         self.services.role_changed.notify_waiters();
         if self.name.topic.is_internal() {
             self.services.internal_role_changed.notify_waiters();
         }
     }
 
-    pub(super) fn opening(&self) -> MutexGuard<'_, ()> {
+    pub(crate) fn opening(&self) -> MutexGuard<'_, ()> {
         self.opening.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Like [`opening`](Self::opening), but returns `None` while the log is being opened. A failed
     /// disk may not respond.
-    pub(super) fn try_opening(&self) -> Option<MutexGuard<'_, ()>> {
+    pub(crate) fn try_opening(&self) -> Option<MutexGuard<'_, ()>> {
         match self.opening.try_lock() {
             Ok(opening) => Some(opening),
             Err(TryLockError::Poisoned(poisoned)) => Some(poisoned.into_inner()),
@@ -479,21 +479,21 @@ impl Partition {
 
     /// Whether the lock is free.
     #[cfg(test)]
-    pub(super) fn state_is_free(&self) -> bool {
+    pub(crate) fn state_is_free(&self) -> bool {
         self.state.try_lock().is_ok()
     }
 
     /// Locks the state. If a thread panicked while it changed the state, the partition is closed
-    /// first, see [`after_panic`](super::maintenance::after_panic).
-    pub(super) fn lock(&self) -> MutexGuard<'_, PartitionState> {
+    /// first, see [`after_panic`](crate::partition::after_panic).
+    pub(crate) fn lock(&self) -> MutexGuard<'_, PartitionState> {
         let mut state = self.peek();
         self.activate(&mut state);
         state
     }
 
-    /// Locks the state without [activating](super::maintenance::activity) the partition. For code
+    /// Locks the state without [activating](crate::partition::activity) the partition. For code
     /// that reads many partitions.
-    pub(super) fn peek(&self) -> MutexGuard<'_, PartitionState> {
+    pub(crate) fn peek(&self) -> MutexGuard<'_, PartitionState> {
         self.state.lock().unwrap_or_else(|poisoned| {
             self.state.clear_poison();
             let mut state = self.close_after_panic(poisoned.into_inner());
@@ -504,7 +504,7 @@ impl Partition {
 
     /// Like [`lock`](Self::lock), but returns `None` if a thread holds the lock or has panicked.
     /// Threads can hold it while a disk hangs.
-    pub(super) fn try_lock(&self) -> Option<MutexGuard<'_, PartitionState>> {
+    pub(crate) fn try_lock(&self) -> Option<MutexGuard<'_, PartitionState>> {
         self.state.try_lock().ok()
     }
 

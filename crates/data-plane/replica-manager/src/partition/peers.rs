@@ -24,7 +24,7 @@ pub const THIS_REPLICA: i32 = -2;
 pub const COMPACTED_TIMESTAMP: i64 = -1000;
 
 /// The timestamp with which ListOffsets returns the end of a log.
-pub(super) const LATEST_TIMESTAMP: i64 = -1;
+pub(crate) const LATEST_TIMESTAMP: i64 = -1;
 
 /// Sends the queries. Callers limit the time that they wait.
 #[derive(Debug)]
@@ -44,7 +44,7 @@ impl Peers {
 
     /// Looks up an offset in the replica on `broker`. Returns `None` if the replica does not
     /// respond, or if it is in another leader epoch.
-    pub(super) async fn offset(
+    pub(crate) async fn offset(
         &self,
         broker: BrokerId,
         name: &PartitionName,
@@ -72,7 +72,7 @@ impl Peers {
 
     /// Returns the metadata of a partition, with all changes that were committed before `since`.
     /// Returns `None` without a quorum, or if the partition no longer exists.
-    pub(super) async fn latest_metadata(
+    pub(crate) async fn latest_metadata(
         &self,
         name: &PartitionName,
         since: Instant,

@@ -27,16 +27,15 @@ use tiered_storage::TierReader;
 use tokio::{sync::Notify, time::Instant};
 
 use super::{
-    CleanupHolds, CompactionPauses, Decompression, IntegrityMetrics, Partition, Peers, ProducerPools,
-    Throttles,
-    durability::{journals::Journals, sync_threads::SyncThreads},
-    idle_replicas::IdleReplicas,
-    maintenance::{activity::PartitionSet, segment_limit::SegmentPool, unsure::UnsureReplicas},
-    serve::confirmations::Confirmations,
+    IntegrityMetrics, Partition, Peers, ProducerPools, activity::PartitionSet, idle_replicas::IdleReplicas,
 };
 use crate::{
+    cleanup::{compaction_pauses::CompactionPauses, holds::CleanupHolds, segment_limit::SegmentPool},
     data_dir::{DiskSpace, MIN_FREE_BYTES_DEFAULT},
     directories::LogDirs,
+    durability::{journals::Journals, sync_threads::SyncThreads},
+    recovery::unsure::UnsureReplicas,
+    serve::{confirmations::Confirmations, decompression::Decompression, throttle::Throttles},
 };
 
 /// Settings that apply to all partitions on a broker.
@@ -80,49 +79,49 @@ impl PartitionSettings {
 /// Everything that the partitions of a broker share.
 #[derive(Debug)]
 pub struct Services {
-    pub(super) settings: PartitionSettings,
-    pub(super) config: LiveConfig,
-    pub(super) throttles: Throttles,
-    pub(super) decompression: Decompression,
-    pub(super) producers: ProducerPools,
+    pub(crate) settings: PartitionSettings,
+    pub(crate) config: LiveConfig,
+    pub(crate) throttles: Throttles,
+    pub(crate) decompression: Decompression,
+    pub(crate) producers: ProducerPools,
     pub(crate) files: Arc<OpenFiles>,
     pub(crate) journals: Journals,
-    pub(super) flush: SyncThreads,
-    pub(super) checkpoints: SyncThreads,
-    pub(super) isr_proposals: PartitionQueue,
-    pub(super) role_changes: PartitionQueue,
-    pub(super) repairs: PartitionQueue,
+    pub(crate) flush: SyncThreads,
+    pub(crate) checkpoints: SyncThreads,
+    pub(crate) isr_proposals: PartitionQueue,
+    pub(crate) role_changes: PartitionQueue,
+    pub(crate) repairs: PartitionQueue,
     /// Followers that need a read from their leader before they can empty their log.
     pub(crate) rebuild_checks: PartitionQueue,
     /// Followers that still have records which their leader has deleted.
     pub(crate) follower_deletions: PartitionQueue,
-    pub(super) age_checks: PartitionQueue,
+    pub(crate) age_checks: PartitionQueue,
     /// Whether the replicas that were on disk at the start have been added to the table.
     pub(crate) has_all_partitions: AtomicBool,
-    pub(super) active: PartitionSet,
+    pub(crate) active: PartitionSet,
     /// All other partitions. Lock it while holding `active`, so that each is in one of the two.
-    pub(super) idle: Mutex<IdleReplicas>,
+    pub(crate) idle: Mutex<IdleReplicas>,
     /// The partitions that have used compaction or object storage in this process.
-    pub(super) compacted_or_tiered: PartitionSet,
-    pub(super) segments: SegmentPool,
-    pub(super) unsure: UnsureReplicas,
+    pub(crate) compacted_or_tiered: PartitionSet,
+    pub(crate) segments: SegmentPool,
+    pub(crate) unsure: UnsureReplicas,
     /// Partitions whose records in object storage have to be deleted.
-    pub(super) tier_requests: PartitionQueue,
+    pub(crate) tier_requests: PartitionQueue,
     /// Partitions whose objects have to be confirmed before local records are deleted.
-    pub(super) tier_confirmations: PartitionQueue,
+    pub(crate) tier_confirmations: PartitionQueue,
     /// Why the last check of the object store's identity failed.
-    pub(super) tier_store_error: Mutex<Option<String>>,
+    pub(crate) tier_store_error: Mutex<Option<String>>,
     /// Unset if object storage is not configured.
-    pub(super) tier_reader: OnceLock<TierReader>,
-    pub(super) integrity: IntegrityMetrics,
-    pub(super) confirmations: Confirmations,
+    pub(crate) tier_reader: OnceLock<TierReader>,
+    pub(crate) integrity: IntegrityMetrics,
+    pub(crate) confirmations: Confirmations,
     compaction_pauses: CompactionPauses,
     cleanup_holds: CleanupHolds,
     log_dirs: LogDirs,
     /// Notified when a partition changes its role.
-    pub(super) role_changed: Notify,
+    pub(crate) role_changed: Notify,
     /// The same for partitions of internal topics only.
-    pub(super) internal_role_changed: Notify,
+    pub(crate) internal_role_changed: Notify,
     /// When the session with the controllers expires, on the monotonic clock.
     session_ends_ms: AtomicI64,
     /// When the applied settings count as outdated, on the monotonic clock.
@@ -136,11 +135,11 @@ pub struct Services {
 
 /// The current time on both clocks.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Now {
+pub(crate) struct Now {
     /// The wall clock, for records and retention.
-    pub(super) wall: WallTime,
+    pub(crate) wall: WallTime,
     /// The monotonic clock, in ms since the start of the process. For timeouts.
-    pub(super) monotonic_ms: i64,
+    pub(crate) monotonic_ms: i64,
 }
 
 impl Services {
@@ -152,7 +151,7 @@ impl Services {
     }
 
     /// Creates the services with these files. Tests use a simulated disk.
-    pub(super) fn on(settings: PartitionSettings, config: LiveConfig, files: OpenFiles) -> Self {
+    pub(crate) fn on(settings: PartitionSettings, config: LiveConfig, files: OpenFiles) -> Self {
         let clock = MonotonicClock::start();
         Self {
             settings,
@@ -197,7 +196,7 @@ impl Services {
     }
 
     /// Returns the settings that the `replica` crate applies to a partition.
-    pub(super) fn replica_settings(
+    pub(crate) fn replica_settings(
         &self,
         config: &TopicConfig,
         metadata: &PartitionMetadata,
@@ -273,7 +272,7 @@ impl Services {
     }
 
     /// Returns the reader for object storage. `None` if `remote.storage.url` is not set.
-    pub(super) fn tier_reader(&self) -> Option<&TierReader> {
+    pub(crate) fn tier_reader(&self) -> Option<&TierReader> {
         self.tier_reader.get()
     }
 
@@ -287,7 +286,7 @@ impl Services {
         MetadataVersion(self.metadata_version.load(Ordering::Acquire))
     }
 
-    pub(super) fn set_metadata_version(&self, version: MetadataVersion) {
+    pub(crate) fn set_metadata_version(&self, version: MetadataVersion) {
         self.metadata_version.fetch_max(version.0, Ordering::Release);
     }
 
@@ -323,7 +322,7 @@ impl Services {
         self.peers.get_or_init(|| peers);
     }
 
-    pub(super) fn peers(&self) -> Option<&Peers> {
+    pub(crate) fn peers(&self) -> Option<&Peers> {
         self.peers.get()
     }
 
@@ -332,12 +331,12 @@ impl Services {
         &self.wall_clock
     }
 
-    pub(super) fn now(&self) -> Now {
+    pub(crate) fn now(&self) -> Now {
         Now { wall: self.wall_clock.now(), monotonic_ms: self.monotonic_ms() }
     }
 
     /// Like [`now`](Self::now), but reads only the monotonic clock.
-    pub(super) fn monotonic_ms(&self) -> i64 {
+    pub(crate) fn monotonic_ms(&self) -> i64 {
         i64::try_from(self.clock.now_ms()).unwrap_or(i64::MAX)
     }
 }
@@ -350,7 +349,7 @@ pub struct PartitionQueue {
 }
 
 impl PartitionQueue {
-    pub(super) fn add(&self, partition: &Arc<Partition>) {
+    pub(crate) fn add(&self, partition: &Arc<Partition>) {
         let name = partition.name();
         self.lock().insert((name.topic_id, name.partition), Arc::clone(partition));
         self.wake.notify_one();
@@ -377,7 +376,7 @@ mod tests {
     use commit_log::disk::sim::SimDisk;
 
     use super::*;
-    use crate::partition::testing::leader;
+    use crate::testing::leader;
 
     #[test]
     fn a_session_ends_on_time_even_if_its_end_is_set_late() {

@@ -10,62 +10,63 @@ use settings::topic_config::TopicConfig;
 use tiered_storage::TierError;
 
 use super::{
-    PartitionError, Services,
-    idle_replicas::IdleReplica,
-    maintenance::{
+    PartitionError, Services, acks::AckQueue, idle_replicas::IdleReplica, producer_memory::ProducerMemory,
+    services::Now,
+};
+use crate::{
+    maintenance::open_transactions::OldestTransaction,
+    recovery::{
         full_or_failed_disk::{OpenFailure, ReopenSchedule},
-        open_transactions::OldestTransaction,
         rebuild_check::RebuildCheck,
     },
-    serve::{acks::AckQueue, lead::FollowerSession, producer_memory::ProducerMemory},
-    services::Now,
+    serve::lead::FollowerSession,
     tier::guard::DeletionGuard,
 };
 
 /// The state that the cluster metadata specifies for a replica.
 #[derive(Debug, Clone)]
-pub(super) struct DesiredState {
+pub(crate) struct DesiredState {
     /// Leader, ISR and epochs of the partition, and the brokers that are online.
     pub metadata: PartitionMetadata,
     pub config: Arc<TopicConfig>,
 }
 
-/// The state guarded by a [`Partition`](super::Partition)'s lock.
+/// The state guarded by a [`Partition`](crate::partition::Partition)'s lock.
 #[derive(Debug)]
-pub(super) struct PartitionState {
-    pub(super) stage: Stage,
+pub(crate) struct PartitionState {
+    pub(crate) stage: Stage,
     /// The latest desired state. It is kept up to date while the log is not open.
-    pub(super) desired: DesiredState,
-    pub(super) acks: AckQueue,
+    pub(crate) desired: DesiredState,
+    pub(crate) acks: AckQueue,
     /// Whether the partition is in the queue of the flush threads or a journal, or being flushed.
-    pub(super) flush_queued: bool,
+    pub(crate) flush_queued: bool,
     /// Like `flush_queued`, for the checkpoint threads.
-    pub(super) checkpoint_queued: bool,
-    /// Whether the next round of [maintenance](super::maintenance::activity) visits the partition.
-    pub(super) is_active: bool,
+    pub(crate) checkpoint_queued: bool,
+    /// Whether the next round of [maintenance](crate::partition::activity) visits the partition.
+    pub(crate) is_active: bool,
     /// The values for the metrics of the partition while it is not active.
-    pub(super) idle: Option<IdleReplica>,
+    pub(crate) idle: Option<IdleReplica>,
     /// The number of the last retention check that included the partition.
-    pub(super) retention_check: u32,
+    pub(crate) retention_check: u32,
     /// Valid only for the first attempt to open the log.
-    pub(super) files: LogFiles,
+    pub(crate) files: LogFiles,
     /// The schedule for reopening the log after a disk failure.
-    pub(super) retry: ReopenSchedule,
+    pub(crate) retry: ReopenSchedule,
     /// Whether the partition was just closed after a panic. Its fetcher must be notified that it
     /// has no role.
-    pub(super) closed_by_panic: bool,
+    pub(crate) closed_by_panic: bool,
     /// Why the data directory failed, if it has. The replica will be recreated in another
     /// directory.
-    pub(super) data_dir_failure: Option<String>,
+    pub(crate) data_dir_failure: Option<String>,
     /// The leader epoch of the last fetch that was sent.
-    pub(super) fetched_in: Option<LeaderEpoch>,
+    pub(crate) fetched_in: Option<LeaderEpoch>,
     /// The offset up to which each replica has confirmed records. Used only on the leader.
-    pub(super) confirmed: Vec<(BrokerId, Offset)>,
+    pub(crate) confirmed: Vec<(BrokerId, Offset)>,
 }
 
 /// A replica's lifecycle stage.
 #[derive(Debug)]
-pub(super) enum Stage {
+pub(crate) enum Stage {
     /// The log is being opened.
     Opening,
     /// The log is open and the replica has a role.
@@ -78,58 +79,58 @@ pub(super) enum Stage {
 
 /// An open log and its role in the cluster.
 #[derive(Debug)]
-pub(super) struct Running {
-    pub(super) log: Log,
-    pub(super) replica: Replica,
-    pub(super) producers: ProducerMemory,
-    pub(super) retention: Option<RetentionOptions>,
+pub(crate) struct Running {
+    pub(crate) log: Log,
+    pub(crate) replica: Replica,
+    pub(crate) producers: ProducerMemory,
+    pub(crate) retention: Option<RetentionOptions>,
     /// The maximum number of unsynced records (`flush.messages`).
-    pub(super) unsynced_records_max: Option<i64>,
+    pub(crate) unsynced_records_max: Option<i64>,
     /// The error that persists after reopening the log.
-    pub(super) disk_error: Option<String>,
+    pub(crate) disk_error: Option<String>,
     /// The time at which the replica got its role, on the monotonic clock.
-    pub(super) in_role_since_ms: i64,
+    pub(crate) in_role_since_ms: i64,
     /// Why the last attempt to restore missing records failed.
-    pub(super) repair_error: Option<Box<str>>,
+    pub(crate) repair_error: Option<Box<str>>,
     /// Whether the log lacks committed records although the controllers rely on it, see
-    /// [`older_copy`](super::maintenance::older_copy).
-    pub(super) is_older_copy: bool,
-    /// Set while the log may lack committed records, see [`unsure`](super::maintenance::unsure).
-    pub(super) unsure: Option<Box<UnsureReplica>>,
+    /// [`older_copy`](crate::recovery::older_copy).
+    pub(crate) is_older_copy: bool,
+    /// Set while the log may lack committed records, see [`unsure`](crate::recovery::unsure).
+    pub(crate) unsure: Option<Box<UnsureReplica>>,
     /// Whether the log had records when it was opened, and has not caught up with a leader since.
     /// Its files may then come from a snapshot of any age.
-    pub(super) may_be_restored: bool,
+    pub(crate) may_be_restored: bool,
     /// The latest check that the leader can replace such a log.
-    pub(super) rebuild_check: Option<Box<RebuildCheck>>,
+    pub(crate) rebuild_check: Option<Box<RebuildCheck>>,
     /// Whether a consumer has read from this follower since its last checkpoint (KIP-392).
-    pub(super) has_served_consumers: bool,
-    pub(super) oldest_transaction: Option<OldestTransaction>,
+    pub(crate) has_served_consumers: bool,
+    pub(crate) oldest_transaction: Option<OldestTransaction>,
     /// The offset below which a client has asked to delete the records of a tiered log.
-    pub(super) delete_before: Option<Offset>,
+    pub(crate) delete_before: Option<Offset>,
     /// The size of the partition's records in object storage. Known to the leader after its first
     /// check.
-    pub(super) copied_bytes: Option<u64>,
+    pub(crate) copied_bytes: Option<u64>,
     /// Why the leader's last check of the object store failed.
-    pub(super) copy_error: Option<Box<TierError>>,
-    pub(super) deletion_guard: DeletionGuard,
+    pub(crate) copy_error: Option<Box<TierError>>,
+    pub(crate) deletion_guard: DeletionGuard,
     /// The start of the leader's log in a leader epoch, if this follower still has older records.
-    pub(super) leader_log_start: Option<(LeaderEpoch, Offset)>,
+    pub(crate) leader_log_start: Option<(LeaderEpoch, Offset)>,
     /// The log start that this follower reports while it writes a later one to disk.
-    pub(super) stored_log_start: Option<Offset>,
+    pub(crate) stored_log_start: Option<Offset>,
     /// The session of each follower, and the id of its subscription to this partition.
-    pub(super) follower_sessions: Vec<(Arc<FollowerSession>, u64)>,
+    pub(crate) follower_sessions: Vec<(Arc<FollowerSession>, u64)>,
 }
 
 impl Running {
     /// Whether a sync is due. `now_ms` is a time on the monotonic clock.
-    pub(super) fn is_sync_due(&mut self, now_ms: i64) -> bool {
+    pub(crate) fn is_sync_due(&mut self, now_ms: i64) -> bool {
         let unsynced = self.log.log_end() - self.log.durable().offset();
         self.log.flush_due(now_ms) || self.unsynced_records_max.is_some_and(|max| unsynced >= max)
     }
 
     /// Returns the log and its leader role, to serve clients. Returns [`PartitionError::NotLeader`]
     /// if another leader may have been elected.
-    pub(super) fn serving_leader(
+    pub(crate) fn serving_leader(
         &mut self,
         services: &Services,
         now: Now,
@@ -153,13 +154,13 @@ impl Running {
 
 impl PartitionState {
     /// Whether the topic is compacted, or the log may have records from a time at which it was.
-    pub(super) fn is_compacted(&self) -> bool {
+    pub(crate) fn is_compacted(&self) -> bool {
         self.desired.config.cleanup_policy.compact
             || matches!(&self.stage, Stage::Running(it) if it.log.was_ever_compacted())
     }
 
     /// Returns the log and its role, if the log is open.
-    pub(super) fn running(&mut self) -> Result<&mut Running, PartitionError> {
+    pub(crate) fn running(&mut self) -> Result<&mut Running, PartitionError> {
         match &mut self.stage {
             Stage::Running(running) => Ok(running),
             Stage::Opening => Err(PartitionError::NotLeader),
@@ -171,7 +172,7 @@ impl PartitionState {
 
 /// The log as the `replica` crate sees it.
 #[derive(Debug)]
-pub(super) struct LogView<'a>(pub(super) &'a Log);
+pub(crate) struct LogView<'a>(pub(crate) &'a Log);
 
 impl ReplicaLog for LogView<'_> {
     fn log_start(&self) -> Offset {

@@ -14,14 +14,12 @@ use runtime::{budget::memory_headroom, lock::abort_if_poisoned};
 use settings::TopicConfig;
 use tokio::sync::Notify;
 
-use super::{
-    Partition, PartitionName, PartitionSettings, Services, idle_replicas::SkippedReplicas, reconciler,
-};
-use crate::directories::ReplicaId;
+use super::{Partition, PartitionName, PartitionSettings, Services, idle_replicas::SkippedReplicas};
+use crate::{directories::ReplicaId, reconciler};
 
 /// The replicas of this broker. Clones share them.
 #[derive(Debug, Clone)]
-pub struct Partitions {
+pub struct PartitionTable {
     shared: Arc<Shared>,
 }
 
@@ -50,9 +48,9 @@ impl Table {
 
 /// Partitions whose logs have to be opened, with their directories. `None` means that the directory
 /// is missing, and only the role has to be updated.
-pub(super) type LogsToOpen = Vec<(Arc<Partition>, Option<PathBuf>)>;
+pub(crate) type LogsToOpen = Vec<(Arc<Partition>, Option<PathBuf>)>;
 
-impl Partitions {
+impl PartitionTable {
     /// Creates an empty table, and fits the decompression of this process to its memory limit.
     pub fn new(settings: PartitionSettings, config: LiveConfig, disk: Arc<dyn Disk>) -> Self {
         record_batch::limit_buffers(memory_headroom() / 32);
@@ -95,13 +93,13 @@ impl Partitions {
     }
 
     /// Returns the partitions that may need compaction or object storage.
-    pub(super) fn compacted_or_tiered(&self) -> Vec<Arc<Partition>> {
+    pub(crate) fn compacted_or_tiered(&self) -> Vec<Arc<Partition>> {
         let ids = self.services().compacted_or_tiered.lock().clone();
         self.resolve(&ids)
     }
 
     /// Returns the partitions that a scrape of the metrics visits, and the sums over all others.
-    pub(super) fn select_for_metrics(&self, series_max: usize) -> (Vec<Arc<Partition>>, SkippedReplicas) {
+    pub(crate) fn select_for_metrics(&self, series_max: usize) -> (Vec<Arc<Partition>>, SkippedReplicas) {
         let active = self.services().active.lock();
         let (mut ids, skipped) = abort_if_poisoned(self.services().idle.lock()).select(series_max);
         ids.extend(active.iter());
@@ -114,7 +112,7 @@ impl Partitions {
         ids.iter().filter_map(|id| table.by_id.get(id)).cloned().collect()
     }
 
-    pub(super) fn count(&self) -> usize {
+    pub(crate) fn count(&self) -> usize {
         self.read().by_id.len()
     }
 
@@ -142,7 +140,7 @@ impl Partitions {
     }
 
     /// Returns the ids of all partitions, in order.
-    pub(super) fn ids(&self) -> Vec<ReplicaId> {
+    pub(crate) fn ids(&self) -> Vec<ReplicaId> {
         self.read().by_id.keys().copied().collect()
     }
 
@@ -207,7 +205,7 @@ impl Partitions {
     }
 
     /// Asks the reconciler to open a log.
-    pub(super) fn schedule_open(&self, partition: &Arc<Partition>, dir: PathBuf) {
+    pub(crate) fn schedule_open(&self, partition: &Arc<Partition>, dir: PathBuf) {
         self.lock_to_open().push((Arc::clone(partition), Some(dir)));
         self.shared.wake.notify_one();
     }
@@ -233,7 +231,7 @@ impl Partitions {
     }
 
     /// Waits until logs have to be opened, and returns them.
-    pub(super) async fn next_logs_to_open(&self) -> LogsToOpen {
+    pub(crate) async fn next_logs_to_open(&self) -> LogsToOpen {
         self.shared.wake.notified().await;
         std::mem::take(&mut *self.lock_to_open())
     }
@@ -257,7 +255,7 @@ mod tests {
     use futures_util::FutureExt as _;
 
     use super::*;
-    use crate::partition::testing::leader;
+    use crate::testing::leader;
 
     /// Whether `event` ends a wait for the end of a partition's leadership.
     fn ends_the_wait(event: impl FnOnce(&Arc<Partition>)) -> bool {
@@ -265,7 +263,7 @@ mod tests {
         let services = Arc::clone(&partition.services);
         let shared =
             Shared { services, table: RwLock::default(), to_open: Mutex::default(), wake: Notify::new() };
-        let partitions = Partitions { shared: Arc::new(shared) };
+        let partitions = PartitionTable { shared: Arc::new(shared) };
         let mut ended = pin!(partitions.wait_for(|| partition.leader_epoch().is_none().then_some(())));
         assert!(ended.as_mut().now_or_never().is_none());
         event(&partition);

@@ -30,7 +30,7 @@ use super::{
     messages::{FollowerMessage, LeaderMessage},
     receiver::Receiver,
 };
-use crate::partition::{Quota, Services};
+use crate::{partition::Services, serve::throttle::Quota};
 
 /// The back-off after a failure (`replica.fetch.backoff.ms`). A new leader epoch ends it.
 pub(super) const BACK_OFF: BackOff = BackOff::new(Duration::from_millis(20), Duration::from_secs(1));

@@ -27,7 +27,10 @@ use super::{
     },
     turns::{Turns, VISITS_PER_ROUND},
 };
-use crate::partition::{ChangedPartitions, FetchOutcome, NextFetch, Partition, PartitionError, Watch};
+use crate::{
+    partition::{ChangedPartitions, Partition, PartitionError, Watch},
+    serve::follow::{FetchOutcome, NextFetch},
+};
 
 /// The back-off while a new leader may still be starting up. It only has to open the log.
 const NEW_LEADER_BACK_OFF: BackOff = BackOff::new(Duration::from_millis(20), Duration::from_millis(100));

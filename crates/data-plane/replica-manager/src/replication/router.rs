@@ -22,7 +22,10 @@ use super::{
     repair::Repairer,
     session,
 };
-use crate::partition::{Partitions, Peers, Services};
+use crate::{
+    Partitions,
+    partition::{Peers, Services},
+};
 
 /// The components that replication uses.
 #[derive(Debug)]

@@ -32,8 +32,12 @@ use super::{
     },
     turns::{Turns, VISITS_PER_ROUND},
 };
-use crate::partition::{
-    ChangedPartitions, FollowerSession, LeaderStatus, Partition, PartitionError, ReadRecords, Watch,
+use crate::{
+    partition::{ChangedPartitions, Partition, PartitionError, Watch},
+    serve::{
+        fetch::ReadRecords,
+        lead::{FollowerSession, LeaderStatus},
+    },
 };
 
 /// The maximum size of the records in one message, except for a single larger batch.

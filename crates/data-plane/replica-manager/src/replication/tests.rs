@@ -17,9 +17,10 @@ use super::{
     fetcher::send_heartbeat, frames::Outbox, isr::next_batch, messages::PartitionKey, receiver::Receiver,
     sender::Sender,
 };
-use crate::partition::{
-    Partition, Services,
-    testing::{self, EPOCH, ME, flush},
+use crate::{
+    partition::{Partition, Services},
+    testing,
+    testing::{EPOCH, ME, flush},
 };
 
 /// Test partitions belong to [`ME`], so each side knows the other one under this id.

@@ -14,7 +14,7 @@ use http_api::{
 };
 use http_server::{AuditNote, BodyReader, PathParams, ProblemResponse, QueryParams};
 use record_service::problems;
-use replica_manager::partition::{Partition, PartitionError, PartitionEvent};
+use replica_manager::{Partition, PartitionError, PartitionEvent};
 use runtime::blocking;
 use tokio::{
     sync::Notify,

@@ -13,7 +13,7 @@ use axum::{
 };
 use bytes::Bytes;
 use futures_util::stream;
-use replica_manager::partition::ReservedMemory;
+use replica_manager::ReservedMemory;
 
 /// Size of each piece except the last one, in bytes.
 const PIECE_BYTES: usize = 64 << 10;

@@ -21,7 +21,7 @@ use http_api::{
 use http_server::{PathParams, ProblemResponse, QueryParams};
 use metadata_client::http::HttpResponse;
 use record_service::{Peers, RecordService, condition::Condition, convert, local_read::read_local, problems};
-use replica_manager::partition::{DecompressionBusy, ReservedMemory};
+use replica_manager::{DecompressionBusy, ReservedMemory};
 use runtime::clock;
 use tokio::time::Instant;
 

@@ -12,9 +12,7 @@ use http_api::{
 };
 use record_batch::BatchBuilder;
 use record_service::{decoded_record::DecodedRecord, decoding::PageDecoder, problems};
-use replica_manager::partition::{
-    DecompressionJob, InvalidRecord, PartitionError, SchemaCheck, ValidationAllowance,
-};
+use replica_manager::{DecompressionJob, InvalidRecord, PartitionError, SchemaCheck, ValidationAllowance};
 use schema_formats::{Steps, json_tree_bytes};
 use schema_service::{CachedSchema, SchemaDecoder, SchemaValidator};
 use settings::topic_config::{SchemaValidation, ValidationMode};

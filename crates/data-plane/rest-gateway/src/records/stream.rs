@@ -34,7 +34,7 @@ use record_service::{
     local_read::run_conversion,
     problems,
 };
-use replica_manager::partition::ReservedMemory;
+use replica_manager::ReservedMemory;
 use tokio::time::Instant;
 
 use super::page_decoder;
@@ -526,7 +526,7 @@ mod tests {
 
     #[tokio::test]
     async fn large_events_count_as_a_page_until_they_are_sent() {
-        let decompression = replica_manager::partition::Decompression::default();
+        let decompression = replica_manager::Decompression::default();
         let mut frames = Vec::new();
         while !decompression.waits_for_client() {
             assert!(frames.len() < 200, "the largest pool has 512 MiB");

@@ -18,7 +18,7 @@ use http_api::{
 };
 use http_server::{NoQueryParams, PathParams, ProblemResponse};
 use record_service::{RecordService, clients::ClientIdentity, problems};
-use replica_manager::partition::PartitionError;
+use replica_manager::PartitionError;
 
 use super::read::forward;
 use crate::context::Context;

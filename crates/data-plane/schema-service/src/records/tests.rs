@@ -12,7 +12,7 @@ use common::{
 use http_api::schemas::Subject;
 use record_batch::{Batch, BatchBuilder, Compression, NewRecord, RecordHeader};
 use record_service::decoding::{PageDecoder, RecordDecoder as _, RecordView};
-use replica_manager::partition::{
+use replica_manager::{
     Decompression, PartitionError, RecordValidator as _, SchemaCheck, ValidationAllowance, ValidationEffort,
     ValidationVerdict,
 };

@@ -9,7 +9,7 @@ use common::{
 use futures_util::{FutureExt as _, future::BoxFuture};
 use http_api::schemas::{ContextName, Subject};
 use record_batch::{BatchError, Compression, Record, RecordStream};
-use replica_manager::partition::{
+use replica_manager::{
     BatchValidation, INVALID_RECORDS_MAX, InvalidRecord, RecordValidator, ValidationEffort, ValidationVerdict,
 };
 use schema_formats::{Framed, JSON_TREE_BYTES_MAX, Steps, json_tree_bytes};

@@ -10,7 +10,7 @@ use common::{CollectTree, Offset, PartitionId};
 use http_api::holds::{CleanupHold, HoldReason, HoldReport};
 use kafka_wire::ErrorCode;
 use replica::Isolation;
-use replica_manager::partition::{OffsetLookup, OffsetSpec, TopicRef};
+use replica_manager::{OffsetLookup, OffsetSpec, TopicRef};
 
 use crate::{GroupPartition, PendingAcknowledgement, ShareManager, settings::ShareGroupSettings};
 

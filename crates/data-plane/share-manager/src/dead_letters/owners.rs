@@ -12,7 +12,7 @@ use std::{sync::Arc, time::Duration};
 use access::{Operation, ResourceType, WorkOwner, quota::QuotaKey};
 use auth::{Authorizer, QuotaLimiter, quotas::owner_throttled};
 use common::{PrincipalName, pool::Owner};
-use replica_manager::partition::RequestKind;
+use replica_manager::RequestKind;
 use runtime::budget::{KeyedSemaphore, memory_headroom};
 use settings::group_config::{DEAD_LETTER_OWNER, ERRORS_DEADLETTERQUEUE_TOPIC_NAME};
 use tokio::sync::OwnedSemaphorePermit;

@@ -14,7 +14,7 @@ use kafka_wire::{
 };
 use record_batch::Batch;
 use replica::Isolation;
-use replica_manager::partition::{DecompressionJob, PartitionError, Reader};
+use replica_manager::{DecompressionJob, PartitionError, Reader};
 use runtime::blocking;
 
 use super::letter;

@@ -15,7 +15,7 @@ use kafka_wire::{
     },
 };
 use record_batch::ProducerStamp;
-use replica_manager::partition::DecompressionJob;
+use replica_manager::DecompressionJob;
 use settings::topic_config::{BATCH_BYTES_MAX, is_read_only};
 use share::{DeadRecord, OffsetRange};
 use tokio::sync::OwnedSemaphorePermit;

@@ -16,7 +16,7 @@ use crate::{
     host::{owner::QUEUE_LENGTH, stage::Stage},
     memory::CoordinatorMemory,
 };
-use replica_manager::partition::{
+use replica_manager::{
     Partition,
     testing::{ME, partition},
 };

@@ -4,7 +4,7 @@
 
 use bytes::Bytes;
 use kafka_wire::messages::produce::BatchIndexAndErrorMessage;
-use replica_manager::partition::{
+use replica_manager::{
     InvalidRecord, Partition, PartitionError, PreparedBatch, SchemaCheck, ValidationAllowance,
 };
 use settings::topic_config::SchemaValidation;

@@ -14,7 +14,7 @@ use coordinator_runtime::TransactionCheck;
 use futures_util::future::join_all;
 use kafka_wire::{ErrorCode, messages::ProduceRequest};
 use record_batch::{BatchHeader, ProducerStamp};
-use replica_manager::partition::{Partition, PartitionError, TopicRef};
+use replica_manager::{Partition, PartitionError, TopicRef};
 use tokio::time::{Instant, timeout_at};
 
 use super::{AllowedTopic, AppendError, find_partition};

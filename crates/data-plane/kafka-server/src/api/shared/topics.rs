@@ -5,7 +5,7 @@ use std::time::Duration;
 use common::{Broker, BrokerId, BrokerStatus, ListenerName};
 use kafka_wire::ErrorCode;
 use metadata_core::State;
-use replica_manager::partition::{LeaderHint, TopicRef};
+use replica_manager::{LeaderHint, TopicRef};
 
 use super::RequestContext;
 

@@ -1,0 +1,55 @@
+//! The metrics of the journals, as sums over all data directories.
+
+use std::fmt;
+
+use prometheus_client::{
+    collector::Collector,
+    encoding::{DescriptorEncoder, EncodeMetric},
+    metrics::{MetricType, counter::ConstCounter},
+};
+use runtime::metrics::encode_gauge;
+
+use crate::Partitions;
+
+/// Exposes the metrics of the journals of a broker.
+#[derive(Debug)]
+pub struct JournalCollector(pub Partitions);
+
+impl Collector for JournalCollector {
+    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        let journals = &self.0.services().journals;
+        let counters = [
+            (
+                "dmq_journal_checkpoints",
+                "Checkpoints that freed journal files",
+                journals.total(|it| it.checkpoints),
+            ),
+            ("dmq_journal_flushes", "Flushes of logs that used the journal", journals.total(|it| it.flushes)),
+            (
+                "dmq_journal_refused_flushes",
+                "Small flushes that synced their own log, because the journal had no room or failed",
+                journals.total(|it| it.refused_flushes),
+            ),
+            (
+                "dmq_journal_syncs",
+                "Groups of flushes that the journal synced",
+                journals.total(|it| it.groups),
+            ),
+            (
+                "dmq_journal_written_bytes",
+                "Bytes written to the journal, with padding",
+                journals.total(|it| it.written_bytes),
+            ),
+        ];
+        for (name, help, value) in counters {
+            ConstCounter::new(value).encode(encoder.encode_descriptor(
+                name,
+                help,
+                None,
+                MetricType::Counter,
+            )?)?;
+        }
+        let used = journals.total(|it| it.used_bytes);
+        encode_gauge(&mut encoder, "dmq_journal_used_bytes", "Size of the journal files in use", used)
+    }
+}

@@ -1,0 +1,211 @@
+//! The journals of a broker, one for each data directory, and their background work.
+//!
+//! One task creates files and another one runs checkpoints, so that a slow checkpoint does not
+//! keep a journal from growing. A journal without room makes logs sync their own files.
+
+use std::{
+    path::Path,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
+
+use commit_log::{
+    DiskError, OpenFiles,
+    disk::Disk,
+    journal::{Journal, JournalLink, JournalOptions, JournalStats},
+};
+use runtime::{StopSignal, TaskKind, Tasks, blocking};
+use tokio::{
+    sync::Notify,
+    time::{Instant, sleep, sleep_until, timeout_at},
+};
+use uuid::Uuid;
+
+use super::{
+    boot_file,
+    journal_writer::{BusyPartition, JournalWriter},
+    sync_threads::SyncThreads,
+};
+use crate::{data_dir::DiskSpace, directories::read_log_id, partition::Services};
+
+/// The maximum size of a journal. It also takes at most 1/64 of its disk.
+const BYTES_MAX: u64 = 128 << 20;
+
+/// The size in a simulation, which must reuse files often.
+const SIMULATED_BYTES: usize = 256 << 10;
+
+/// A checkpoint starts when this much of the journal is used.
+const CHECKPOINT_PERCENT: usize = 40;
+
+/// A checkpoint pauses after each log until this much is used.
+const HURRY_PERCENT: usize = 80;
+
+/// The longest time between two syncs of a checkpoint, and for all of them.
+const STEP_MAX: Duration = Duration::from_millis(25);
+const SPREAD_MAX: Duration = Duration::from_secs(10);
+
+/// The longest time between checkpoints. Linux has written the segments by then anyway.
+const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(30);
+
+/// The pause after background work has failed, or could free nothing.
+const RETRY_PAUSE: Duration = Duration::from_secs(2);
+
+/// The number of threads that wait for locked partitions.
+const BUSY_THREADS: usize = 2;
+
+/// All journals.
+#[derive(Debug, Default)]
+pub(crate) struct Journals {
+    all: OnceLock<Vec<Arc<DirectoryJournal>>>,
+    pub(super) busy: SyncThreads<BusyPartition>,
+}
+
+/// The journal of one data directory.
+#[derive(Debug)]
+pub(super) struct DirectoryJournal {
+    pub(super) journal: Arc<Journal>,
+    /// The partitions that wait for the next group.
+    pub(super) queue: SyncThreads,
+    file_needed: Notify,
+    checkpoint_needed: Notify,
+}
+
+impl Journals {
+    /// Starts the threads and tasks. This must precede the opening of logs.
+    pub(crate) fn start(tasks: &Tasks, services: &Services) {
+        let dirs = services.log_dirs().available();
+        let new = dirs.iter().map(|dir| DirectoryJournal::new(dir, services.files.shared_disk()));
+        for journal in services.journals.all.get_or_init(|| new.collect()) {
+            JournalWriter::new(Arc::clone(journal)).start(tasks);
+            tasks.spawn(TaskKind::Background, "journal.files", |stop| Arc::clone(journal).grow(stop));
+            tasks.spawn(TaskKind::Background, "journal.checkpoint", |stop| Arc::clone(journal).free(stop));
+        }
+        services.journals.busy.start(tasks, "journal.busy", BUSY_THREADS, BusyPartition::resume);
+    }
+
+    /// Adds the only journal, without threads.
+    #[cfg(test)]
+    pub(super) fn set(&self, journal: &Arc<DirectoryJournal>) {
+        self.all.set(vec![Arc::clone(journal)]).unwrap();
+    }
+
+    pub(crate) fn all(&self) -> impl Iterator<Item = &Arc<Journal>> {
+        self.all.get().into_iter().flatten().map(|it| &it.journal)
+    }
+
+    /// Returns the link for the log in `dir`. `None` if the log has no id. Blocks.
+    pub(crate) fn link(&self, dir: &Path) -> Result<Option<JournalLink>, DiskError> {
+        let Some(journal) = self.all().find(|journal| dir.parent() == Some(journal.data_dir())) else {
+            return Ok(None);
+        };
+        let failed = |error| DiskError { action: "identify", path: dir.to_owned(), source: Arc::new(error) };
+        let log = read_log_id(dir).map_err(failed)?;
+        Ok(log.map(|log| JournalLink { journal: Arc::clone(journal), log }))
+    }
+
+    /// Whether the journal of `data_dir` has an unreadable group, or cannot be read. Blocks.
+    pub(crate) fn lacks_group(&self, data_dir: &Path) -> bool {
+        let journal = self.all().find(|journal| journal.data_dir() == data_dir);
+        journal.is_some_and(|journal| journal.load().map_or(true, |found| found.lacks_group))
+    }
+
+    pub(super) fn queue_of(&self, journal: &Arc<Journal>) -> Option<&SyncThreads> {
+        self.all.get()?.iter().find(|it| Arc::ptr_eq(&it.journal, journal)).map(|it| &it.queue)
+    }
+
+    /// Returns the sum of a figure over all journals.
+    pub(crate) fn total(&self, figure: fn(JournalStats) -> u64) -> u64 {
+        self.all().map(|journal| figure(journal.stats())).sum()
+    }
+
+    /// Empties the journals, after the logs were closed. Blocks.
+    pub(crate) fn close(&self, files: &OpenFiles) {
+        for journal in self.all() {
+            match journal.close() {
+                Ok(()) if journal.awaits_logs() => {}
+                Ok(()) => boot_file::record_stop(files, journal.data_dir()),
+                Err(error) => tracing::warn!(event = "journal.not_closed", "{error}"),
+            }
+        }
+    }
+}
+
+impl DirectoryJournal {
+    pub(super) fn new(data_dir: &Path, disk: Arc<dyn Disk>) -> Arc<Self> {
+        let bytes_max = if blocking::has_threads() {
+            let share = DiskSpace::read(data_dir).map_or(BYTES_MAX, |disk| disk.total_bytes / 64);
+            usize::try_from(share.min(BYTES_MAX)).unwrap_or_default()
+        } else {
+            SIMULATED_BYTES
+        };
+        let (high, low) = Uuid::new_v4().as_u64_pair();
+        Arc::new(Self {
+            journal: Arc::new(Journal::new(data_dir, disk, JournalOptions::within(bytes_max), high ^ low)),
+            queue: SyncThreads::default(),
+            file_needed: Notify::new(),
+            checkpoint_needed: Notify::new(),
+        })
+    }
+
+    /// Wakes the tasks that have work after a group.
+    pub(super) fn request_maintenance(&self) {
+        if self.journal.needs_file() {
+            self.file_needed.notify_one();
+        }
+        if self.journal.used_percent() >= CHECKPOINT_PERCENT {
+            self.checkpoint_needed.notify_one();
+        }
+    }
+
+    async fn grow(self: Arc<Self>, stop: StopSignal) {
+        let mut has_failed = false;
+        while stop.or(self.file_needed.notified()).await.is_some() {
+            while self.journal.needs_file() {
+                let journal = Arc::clone(&self.journal);
+                let result = blocking::run(move || journal.grow()).await;
+                let was_logged = std::mem::replace(&mut has_failed, result.is_err());
+                let Err(error) = result else { continue };
+                if !was_logged {
+                    tracing::warn!(event = "journal.cannot_grow", "{error}");
+                }
+                stop.or(sleep(RETRY_PAUSE)).await;
+                break;
+            }
+        }
+    }
+
+    async fn free(self: Arc<Self>, stop: StopSignal) {
+        let mut started = Instant::now();
+        let mut due = started + CHECKPOINT_INTERVAL;
+        while let Some(request) = stop.or(timeout_at(due, self.checkpoint_needed.notified())).await {
+            if request.is_ok() && self.journal.used_percent() < CHECKPOINT_PERCENT {
+                continue;
+            }
+            // A burst of syncs would delay the groups. With a constant load, this pace ends the
+            // checkpoint shortly before the next one is due.
+            let spread = std::mem::replace(&mut started, Instant::now()).elapsed() * 3 / 4;
+            // Files that wait for a log can keep the journal above the threshold.
+            if !self.checkpoint(spread.min(SPREAD_MAX), &stop).await || self.journal.awaits_logs() {
+                stop.or(sleep(RETRY_PAUSE)).await;
+            }
+            due = Instant::now() + CHECKPOINT_INTERVAL;
+        }
+    }
+
+    /// Runs a checkpoint within about `spread`. Returns whether it was completed.
+    async fn checkpoint(&self, spread: Duration, stop: &StopSignal) -> bool {
+        let Some(mut checkpoint) = self.journal.start_checkpoint() else { return false };
+        let logs = u32::try_from(checkpoint.log_count()).unwrap_or(u32::MAX);
+        let step = (spread / logs.max(1)).min(STEP_MAX);
+        let (mut has_more, mut due) = (true, Instant::now());
+        while has_more && self.journal.used_percent() < HURRY_PERCENT {
+            due = (due + step).max(Instant::now());
+            if stop.or(sleep_until(due)).await.is_none() {
+                return false;
+            }
+            (has_more, checkpoint) = blocking::run(move || (checkpoint.step(), checkpoint)).await;
+        }
+        let result = blocking::run(move || checkpoint.finish()).await;
+        result.inspect_err(|error| tracing::warn!(event = "journal.no_checkpoint", "{error}")).is_ok()
+    }
+}

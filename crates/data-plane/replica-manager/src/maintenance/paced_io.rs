@@ -1,0 +1,62 @@
+//! Frees [removed files](commit_log::RemovedFiles) and [writes back](commit_log::WriteBackQueue)
+//! segments with pauses, in which the disk serves the syncs of producers.
+
+use std::{sync::Arc, time::Duration};
+
+use runtime::{TaskKind, Tasks, blocking};
+use tokio::time::{Instant, sleep};
+
+use crate::partition::Services;
+
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+
+/// The time after which the pauses have shrunk to nothing. Deletion must keep up with any producer.
+const PATIENCE: Duration = Duration::from_secs(20);
+
+pub(crate) fn start(tasks: &Tasks, services: &Services) {
+    start_freeing(tasks, services);
+    let files = Arc::clone(&services.files);
+    tasks.spawn(TaskKind::Background, "partition.write-back", move |stop| async move {
+        // The waiting steps are spread over one interval.
+        let mut steps = 0;
+        while stop.or(sleep(CHECK_INTERVAL / (steps + 1))).await.is_some() {
+            steps = u32::try_from(files.write_back().count()).unwrap_or(0);
+            if steps > 0 {
+                let shared = Arc::clone(&files);
+                blocking::run(move || shared.write_back().write_step()).await;
+            }
+        }
+    });
+}
+
+fn start_freeing(tasks: &Tasks, services: &Services) {
+    let files = Arc::clone(&services.files);
+    tasks.spawn(TaskKind::Background, "partition.free-space", move |stop| async move {
+        while stop.or(sleep(CHECK_INTERVAL)).await.is_some() {
+            let busy_since = Instant::now();
+            while files.removed().count() > 0 && !stop.is_requested() {
+                let (started, shared) = (Instant::now(), Arc::clone(&files));
+                blocking::run(move || shared.removed().free_step()).await;
+                if !files.removed().is_almost_full() {
+                    sleep(pause_after(started.elapsed(), busy_since.elapsed())).await;
+                }
+            }
+        }
+    });
+}
+
+/// At first, deletion takes a tenth of the disk's time.
+fn pause_after(step: Duration, busy: Duration) -> Duration {
+    (step * 9).min(CHECK_INTERVAL).mul_f64(PATIENCE.saturating_sub(busy).div_duration_f64(PATIENCE))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pauses_shrink_while_a_backlog_lasts() {
+        let pause = |busy| pause_after(Duration::from_millis(2), Duration::from_secs(busy)).as_millis();
+        assert_eq!([0, 10, 20, 99].map(pause), [18, 9, 0, 0]);
+    }
+}

@@ -1,0 +1,284 @@
+//! The task that runs periodic work for all partitions. It is separate from the reconciler, so that
+//! a disk that is slow to delete files or to open logs does not delay role changes.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
+
+use commit_log::LogOptions;
+use common::Offset;
+use replica::Replica;
+use runtime::{StopSignal, TaskHandle, TaskKind, Tasks, blocking};
+use tokio::time::{Instant, MissedTickBehavior};
+
+use crate::{
+    Partitions,
+    cleanup::{eviction::evict_producers, segment_limit::SegmentCounts},
+    directories::ReplicaId,
+    durability::high_watermarks::HighWatermarks,
+    partition::{
+        Partition, PartitionError, Services,
+        activity::Sweep,
+        state::{LogView, PartitionState, Running},
+    },
+};
+
+/// The interval between rounds.
+const INTERVAL: Duration = Duration::from_secs(1);
+
+/// The pause after an eviction of producers, which visits all of them.
+const EVICTION_PAUSE: Duration = Duration::from_millis(20);
+
+/// High watermarks are stored every few rounds, or in each round if few have changed. After
+/// a power failure they show whether a leader has all committed records, so they should be recent.
+const ROUNDS_PER_WRITE: u32 = 5;
+
+/// With more partitions than this, half of the cache is reserved for those that receive records.
+const FEW_PARTITIONS: usize = 1_000;
+
+/// The maximum memory for caching a partition's most recent batches, in bytes. More would not help.
+const TAIL_BYTES_MAX: usize = 1 << 20;
+
+/// A partition keeps its larger share of the cache for this many rounds after a commit.
+const WRITING_ROUNDS: u32 = 3;
+
+/// How many small segments all logs together may end in one round soon after their predecessors.
+const RAPID_SEGMENTS_PER_ROUND: usize = 128;
+
+/// The maximum number of retention passes for one partition in one round.
+const PASSES_MAX: usize = 32;
+
+/// The maximum number of segment files that are deleted per lock acquisition, so that clients do
+/// not wait long.
+const DELETED_FILES_PER_ROUND: usize = 16;
+
+/// A log with no appends for this long releases its memory and closes its file.
+const IDLE_MS: i64 = 60_000;
+
+/// Runs periodic work for the partitions of a broker.
+#[derive(Debug)]
+pub(crate) struct MaintenanceTask {
+    partitions: Partitions,
+    services: Arc<Services>,
+    high_watermarks: HighWatermarks,
+    /// Whether the wall clock was not confirmed in the last round.
+    clock_was_unconfirmed: bool,
+    retention_at: Instant,
+    /// The number of the latest retention check. Among many partitions, it reaches the idle ones
+    /// with the sweep.
+    retention_check: u32,
+    rounds: u32,
+    sweep: Sweep,
+    segments: SegmentCounts,
+    /// The partitions with recent commits, and the last round that found one.
+    writing: BTreeMap<ReplicaId, u32>,
+}
+
+impl MaintenanceTask {
+    pub(crate) fn start(
+        tasks: &Tasks,
+        partitions: &Partitions,
+        high_watermarks: HighWatermarks,
+    ) -> TaskHandle {
+        let task = Self::new(partitions, high_watermarks);
+        tasks.spawn(TaskKind::LogFlush, "partition.maintenance", move |stop| task.run(stop))
+    }
+
+    fn new(partitions: &Partitions, high_watermarks: HighWatermarks) -> Self {
+        let services = Arc::clone(partitions.services());
+        Self {
+            partitions: partitions.clone(),
+            high_watermarks,
+            clock_was_unconfirmed: true,
+            retention_at: Instant::now() + services.settings.retention_check_interval,
+            services,
+            retention_check: 0,
+            rounds: 0,
+            sweep: Sweep::default(),
+            segments: SegmentCounts::default(),
+            writing: BTreeMap::new(),
+        }
+    }
+
+    async fn run(mut self, stop: StopSignal) {
+        let mut ticks = tokio::time::interval(INTERVAL);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            let is_round = stop.or(async {
+                tokio::select! {
+                    biased;
+                    _ = ticks.tick() => true,
+                    () = self.services.producers.exceeded.notified() => false,
+                }
+            });
+            let Some(is_round) = is_round.await else { return };
+            if !is_round {
+                let partitions = self.partitions.clone();
+                blocking::run(move || evict_producers(&partitions)).await;
+                tokio::time::sleep(EVICTION_PAUSE).await;
+                continue;
+            }
+            let retain = self.retention_at <= Instant::now();
+            if retain {
+                self.retention_at = Instant::now() + self.services.settings.retention_check_interval;
+            }
+            self = blocking::run(move || self.run_round(retain)).await;
+        }
+    }
+
+    /// Returns the partitions that the next round visits, including removed ones.
+    fn select(&mut self, needs_all: bool) -> BTreeSet<ReplicaId> {
+        let mut ids = self.services.active.lock().clone();
+        ids.extend(self.writing.keys());
+        ids.extend(self.sweep.advance(|| {
+            let mut all = self.partitions.ids();
+            // A broker that is still starting has logs that are not in the table yet.
+            if self.services.has_all_partitions.load(Ordering::Relaxed) {
+                let removed: Vec<_> =
+                    self.high_watermarks.ids().filter(|id| all.binary_search(id).is_err()).collect();
+                all.extend(removed);
+            }
+            all
+        }));
+        if needs_all {
+            ids.extend(self.partitions.ids());
+        }
+        ids
+    }
+
+    /// Returns a partition, or forgets it if it was removed.
+    fn find(&mut self, id: ReplicaId) -> Option<Arc<Partition>> {
+        // Under this lock, a replica that is created again cannot lose its activation.
+        let mut active = self.services.active.lock();
+        let found = self.partitions.get_by_id(id.0, id.1);
+        if found.is_none() {
+            active.remove(&id);
+            self.segments.remove(id);
+            self.high_watermarks.set(id, Offset(0));
+        }
+        found
+    }
+
+    /// Returns a partition's share of the cache for recent batches.
+    fn tail_bytes(&self, id: ReplicaId, partitions: usize, writers: usize) -> usize {
+        // Powers of two, so that the share rarely changes.
+        let shares = match partitions {
+            0..=FEW_PARTITIONS => partitions.max(1),
+            _ if self.writing.contains_key(&id) => 2 * writers.next_power_of_two(),
+            _ => 2 * partitions.next_power_of_two(),
+        };
+        (self.services.settings.cache_bytes / shares).min(TAIL_BYTES_MAX)
+    }
+
+    /// Records the state of a partition. Each later change activates it again.
+    fn end_visit(&mut self, partition: &Partition) {
+        let (id, mut state) = (partition.name().id(), partition.peek());
+        if let Ok(Running { log, replica, .. }) = state.running() {
+            if replica.high_watermark() > self.high_watermarks.get(id.0, id.1) {
+                self.writing.insert(id, self.rounds);
+            }
+            self.high_watermarks.set(id, replica.high_watermark());
+            self.segments.visit(id, log);
+        }
+        partition.deactivate_if_idle(&mut state);
+    }
+
+    fn run_round(mut self, retain: bool) -> Self {
+        let now_ms = self.services.now().wall.confirmed_ms();
+        let clock_corrected_ms = now_ms.filter(|_| self.clock_was_unconfirmed);
+        self.clock_was_unconfirmed = now_ms.is_none();
+        self.retention_check = self.retention_check.wrapping_add(retain.into());
+        let has_few = self.partitions.count() <= FEW_PARTITIONS;
+        let ids = self.select((retain && has_few) || clock_corrected_ms.is_some());
+        self.writing.retain(|_, round| self.rounds.wrapping_sub(*round) <= WRITING_ROUNDS);
+        let (count, writers) = (self.partitions.count(), self.writing.len());
+        self.services.files.allow_rapid_segments(RAPID_SEGMENTS_PER_ROUND);
+        for id in ids {
+            let Some(partition) = self.find(id) else { continue };
+            partition.run_periodic(self.tail_bytes(id, count, writers));
+            if let Some(now_ms) = clock_corrected_ms {
+                partition.correct_clock(now_ms);
+            }
+            if let Some(dir) = partition.take_due_open() {
+                self.partitions.schedule_open(&partition, dir);
+            }
+            partition.reopen_if_fenced();
+            partition.propose_leaving_isr();
+            let last_check = std::mem::replace(&mut partition.peek().retention_check, self.retention_check);
+            if retain || (!has_few && last_check != self.retention_check) || partition.has_deleted_records() {
+                partition.run_retention_passes();
+            }
+            self.end_visit(&partition);
+        }
+        self.services.segments.update(&mut self.segments, count);
+        // Slow rounds leave no time between them.
+        evict_producers(&self.partitions);
+        self.rounds = self.rounds.wrapping_add(1);
+        if self.high_watermarks.has_few_changes() || self.rounds.is_multiple_of(ROUNDS_PER_WRITE) {
+            self.high_watermarks.write();
+        }
+        self
+    }
+}
+
+impl Partition {
+    /// Deletes records that exceed the retention limits. After a limited number of passes, the rest
+    /// waits for the next round. Blocks.
+    pub(crate) fn run_retention_passes(self: &Arc<Self>) {
+        let _ = (0..PASSES_MAX).all(|_| self.apply_retention());
+    }
+
+    /// Runs the periodic work that does not delete records. `tail_bytes` is the partition's share
+    /// of the cache for recent batches.
+    pub(crate) fn run_periodic(self: &Arc<Self>, tail_bytes: usize) {
+        let now = self.services.now();
+        let mut state = self.lock();
+        state.acks.remove_abandoned();
+        if let Ok(Err(error)) = state.running().map(|running| running.log.prepare_index()) {
+            self.storage_failed(&mut state, &error);
+        }
+        let queued = state.flush_queued;
+        let replicas = state.desired.metadata.partition.replicas.len();
+        let Ok(running) = state.running() else { return };
+        running.watch_transactions(self.name(), now.monotonic_ms);
+        let high_watermark = running.replica.high_watermark();
+        running.producers.sweep(&self.services.producers, &running.log, high_watermark, now.monotonic_ms);
+        if running.accept_final_loss(self.name(), replicas, now.monotonic_ms) {
+            self.wake_readers();
+        }
+        if running.log.options().tail_bytes != tail_bytes {
+            running.log.set_options(LogOptions { tail_bytes, ..running.log.options().clone() });
+        }
+        running.log.release_memory_if_idle(now.monotonic_ms, IDLE_MS);
+        if let Err(error) = running.log.remove_deleted_files(now.monotonic_ms, DELETED_FILES_PER_ROUND) {
+            tracing::warn!(event = "partition.not_removed", partition = %self.name(), "{error}");
+        }
+        let flush = !queued && running.log.fence().is_none() && running.is_sync_due(now.monotonic_ms);
+        running.apply_heartbeats();
+        let Running { log, replica, .. } = running;
+        if let Replica::Leader(leader) = replica {
+            leader.set_in_session(self.services.has_session());
+            let is_cut_off = leader.is_cut_off(now.monotonic_ms);
+            let effects = leader.tick(&LogView(log), now.monotonic_ms);
+            self.apply_effects(&mut state, effects);
+            if is_cut_off {
+                self.reject_waiting_clients(&mut state);
+            }
+        }
+        if flush {
+            self.queue_flush(&mut state);
+        }
+    }
+
+    /// Fails all waiting requests, so that clients look for another leader. They would otherwise
+    /// wait for a follower that may never come back.
+    fn reject_waiting_clients(&self, state: &mut PartitionState) {
+        state.acks.fail(&PartitionError::NotLeader);
+        self.wake_readers();
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,214 @@
+//! The task that makes the replicas match the cluster metadata: it opens their logs, assigns their
+//! roles and closes them.
+
+use std::{
+    collections::VecDeque,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+use common::{BrokerStatus, CollectTree, Partition as Metadata, PartitionId, Topic};
+use futures_util::{StreamExt, future::join_all, stream::FuturesUnordered};
+use metadata_cache::{
+    changes::{ChangeFeed, Changes},
+    image::SharedImage,
+};
+use replica::PartitionMetadata;
+use runtime::{
+    StopSignal, TaskHandle, TaskKind, Tasks,
+    blocking::{self, BlockingWork},
+};
+use settings::topic_config::TopicConfig;
+
+use crate::{
+    Partitions,
+    cleanup::{compaction, segment_age},
+    directories::FEW_LOGS,
+    durability::{flush::CHECKPOINT_THREADS, high_watermarks::HighWatermarks, journals::Journals},
+    maintenance::{paced_io, task::MaintenanceTask},
+    partition::{Partition, Services, state::DesiredState, table::LogsToOpen},
+    recovery::scrub,
+};
+
+/// Up to this many partitions are handled one by one, and get their roles in the task itself.
+const FEW_PARTITIONS: usize = 256;
+
+/// The maximum number of logs that one job opens.
+const OPENED_TOGETHER_MAX: usize = 32;
+
+/// Reconciles the replicas of a broker with the cluster metadata.
+#[derive(Debug)]
+pub struct PartitionReconciler {
+    partitions: Partitions,
+    services: Arc<Services>,
+    image: SharedImage,
+    feed: ChangeFeed,
+    /// Logs that are waiting to be opened.
+    to_open: VecDeque<(Arc<Partition>, PathBuf)>,
+    /// The high watermarks that the previous process stored.
+    stored: HighWatermarks,
+    /// The maintenance task. It stores high watermarks, too.
+    maintenance: TaskHandle,
+}
+
+impl PartitionReconciler {
+    /// Starts the reconciler, the maintenance tasks and the flush threads. `data_dir` is the first
+    /// data directory.
+    pub fn start(tasks: &Tasks, partitions: &Partitions, image: &SharedImage, data_dir: &Path) {
+        let stored = HighWatermarks::read(data_dir, partitions.services().log_dirs());
+        let maintenance = MaintenanceTask::start(tasks, partitions, stored.clone());
+        let services = Arc::clone(partitions.services());
+        services.flush.start(tasks, "partition.flush", services.settings.flush_threads, Partition::flush);
+        services.checkpoints.start(tasks, "partition.checkpoint", CHECKPOINT_THREADS, Partition::checkpoint);
+        Journals::start(tasks, &services);
+        compaction::start(tasks, partitions);
+        paced_io::start(tasks, &services);
+        scrub::start(tasks, partitions);
+        segment_age::start(tasks, partitions);
+        let reconciler = Self {
+            partitions: partitions.clone(),
+            image: Arc::clone(image),
+            feed: image.subscribe(),
+            to_open: VecDeque::new(),
+            stored,
+            maintenance,
+            services,
+        };
+        tasks.spawn(TaskKind::LogFlush, "partition.reconciler", move |stop| reconciler.run(stop));
+    }
+
+    async fn run(mut self, stop: StopSignal) {
+        let mut running: FuturesUnordered<BlockingWork<()>> = FuturesUnordered::new();
+        loop {
+            let threads = self.services.settings.recovery_threads.max(1);
+            while running.len() < threads && !self.to_open.is_empty() {
+                running.push(self.open_next());
+            }
+            tokio::select! {
+                to_open = self.partitions.next_logs_to_open() => self.schedule(to_open).await,
+                (changes, version) = self.feed.next() => {
+                    self.assign(self.affected(&changes)).await;
+                    self.services.set_metadata_version(version);
+                }
+                Some(()) = running.next(), if !running.is_empty() => {}
+                () = stop.requested() => break,
+            }
+        }
+        while let Some(()) = running.next().await {}
+        // The maintenance task writes the same file, so it must stop first.
+        self.maintenance.ended().await;
+        let high_watermarks = self.partitions.all().into_iter();
+        let high_watermarks: Vec<_> =
+            high_watermarks.filter_map(|it| Some((it.name().id(), it.high_watermark()?))).collect();
+        self.close_all().await;
+        let Self { services, stored, .. } = self;
+        blocking::run(move || services.journals.close(&services.files)).await;
+        blocking::run(move || stored.write_last(high_watermarks)).await;
+    }
+
+    /// Opens the next log, or several if many wait. Most of them then take less time than the
+    /// switch to another thread.
+    fn open_next(&mut self) -> BlockingWork<()> {
+        let count = self.to_open.len().div_ceil(FEW_PARTITIONS).min(OPENED_TOGETHER_MAX);
+        let logs = self.to_open.drain(..count).map(|(partition, dir)| {
+            let name = partition.name();
+            (self.stored.get(name.topic_id, name.partition), partition, dir)
+        });
+        let logs: Vec<_> = logs.collect();
+        blocking::run(move || {
+            for (high_watermark, partition, dir) in logs {
+                partition.open(&dir, high_watermark);
+            }
+        })
+    }
+
+    async fn schedule(&mut self, to_open: LogsToOpen) {
+        // The metadata may have changed since the partitions were added.
+        self.assign(to_open.iter().map(|(partition, _)| Arc::clone(partition)).collect()).await;
+        for (partition, dir) in to_open {
+            match dir {
+                // The clients of all topics depend on the coordinators.
+                Some(dir) if partition.name().topic.is_internal() => {
+                    self.to_open.push_front((partition, dir))
+                }
+                Some(dir) => self.to_open.push_back((partition, dir)),
+                None => {}
+            }
+        }
+    }
+
+    /// Gives partitions their current desired states.
+    async fn assign(&self, partitions: Vec<Arc<Partition>>) {
+        let (image, mut defaults) = (Arc::clone(&self.image), self.services.config.topic_defaults());
+        let is_short = partitions.len() <= FEW_PARTITIONS;
+        let mut assign = move || {
+            for of_topic in partitions.chunk_by(|a, b| a.name().topic_id == b.name().topic_id) {
+                let topic = image.read(|state| state.topic_by_id(of_topic.first()?.name().topic_id).cloned());
+                let Some(topic) = topic else { continue };
+                let config = defaults.shared_config(&topic);
+                for partition in of_topic {
+                    if let Some(desired) = desired_state(&image, &topic, &config, partition.name().partition)
+                    {
+                        partition.assign(desired);
+                    }
+                }
+            }
+        };
+        if is_short { assign() } else { blocking::run(assign).await }
+    }
+
+    /// Returns the partitions whose desired state may have changed.
+    fn affected(&self, changes: &Changes) -> Vec<Arc<Partition>> {
+        if changes.full || changes.topic_defaults || !changes.brokers.is_empty() {
+            return self.partitions.all();
+        }
+        let id_of =
+            |name: &common::TopicName| self.image.read(|state| Some(state.topic(name.as_str())?.topic_id));
+        let of_topics = changes.topics.iter().filter_map(id_of).flat_map(|id| self.partitions.of_topic(id));
+        let single =
+            changes.partitions.iter().filter_map(|(topic, id)| self.partitions.get_by_id(*topic, *id));
+        of_topics.chain(single).collect()
+    }
+
+    /// Closes all logs, so that the next start need not scan them. If there are too many, those
+    /// with only [protected](Partition::protected_end) records share one sync instead.
+    async fn close_all(&self) {
+        let partitions = self.partitions.all();
+        let has_many = partitions.len() > FEW_LOGS;
+        let parts = partitions.chunks(partitions.len().div_ceil(CLOSING_MAX).max(1)).map(<[_]>::to_vec);
+        let close = move |partition: Arc<Partition>| {
+            let protected_end = partition.protected_end().filter(|_| has_many);
+            let Some(mut log) = partition.take_log() else { return };
+            if protected_end == Some(log.log_end()) && log.can_skip_close() {
+                log.cancel_jobs();
+            } else if let Err(error) = log.close() {
+                tracing::warn!(event = "partition.not_closed", partition = %partition.name(), "{error}");
+            }
+        };
+        join_all(parts.map(|part| blocking::run(move || part.into_iter().for_each(close)))).await;
+    }
+}
+
+/// The number of logs that are closed in parallel. Closing a log takes a few syncs, and a disk can
+/// do several at a time.
+const CLOSING_MAX: usize = 16;
+
+/// Returns the desired state of partition `id` of `topic`. `config` holds the topic's settings.
+pub(crate) fn desired_state(
+    image: &SharedImage,
+    topic: &Topic,
+    config: &Arc<TopicConfig>,
+    id: PartitionId,
+) -> Option<DesiredState> {
+    let index = usize::try_from(id.0).ok()?;
+    let partition: &Metadata = topic.partitions.get(index)?;
+    let online = image.read(|state| {
+        let online = |id: &common::BrokerId| {
+            let broker = state.broker(*id).filter(|broker| broker.status == BrokerStatus::Online)?;
+            Some((*id, broker.broker_epoch))
+        };
+        partition.replicas.iter().filter_map(online).collect_tree()
+    });
+    let metadata = PartitionMetadata { partition: partition.clone(), online };
+    Some(DesiredState { metadata, config: Arc::clone(config) })
+}

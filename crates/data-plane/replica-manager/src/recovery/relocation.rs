@@ -1,0 +1,76 @@
+//! Moves the log of a replica to another data directory.
+
+use std::{
+    io,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+use crate::partition::{Partition, PartitionError, state::Stage};
+
+impl Partition {
+    /// Returns the directory of the log. `None` if it is not open.
+    pub fn log_dir(&self) -> Option<PathBuf> {
+        Some(self.peek().running().ok()?.log.dir().to_owned())
+    }
+
+    /// Closes the log, calls `move_files` with its directory, and opens the log in the directory
+    /// that `move_files` returns. In the meantime, clients receive retriable errors. Blocks.
+    ///
+    /// # Errors
+    /// Returns an error if the log is not open, or if it stays in its directory.
+    pub(crate) fn relocate(
+        self: &Arc<Self>,
+        move_files: impl FnOnce(&Path) -> (PathBuf, io::Result<()>),
+    ) -> io::Result<()> {
+        let opening = self.opening();
+        let mut state = self.lock();
+        let high_watermark = match state.running() {
+            Ok(running) if running.log.fence().is_none() => running.replica.high_watermark(),
+            _ => return Err(io::Error::other("its log is not open, or accepts no records")),
+        };
+        let Stage::Running(running) = std::mem::replace(&mut state.stage, Stage::Opening) else {
+            return Err(io::Error::other("its log is not open"));
+        };
+        state.acks.fail(&PartitionError::NotLeader);
+        drop(state);
+        self.services.role_changes.add(self);
+        self.wake_readers();
+        let dir = running.log.dir().to_owned();
+        let (dir, result) = match running.log.close() {
+            Ok(()) => move_files(&dir),
+            Err(error) => (dir, Err(io::Error::other(error.to_string()))),
+        };
+        drop(opening);
+        self.open(&dir, high_watermark);
+        result
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use commit_log::disk::sim::SimDisk;
+    use common::Offset;
+    use record_batch::BatchBuilder;
+    use replica::Acks;
+
+    use super::*;
+    use crate::testing::leader;
+
+    #[test]
+    fn a_relocated_leader_continues_at_the_same_offset() {
+        let partition = leader(&SimDisk::new(), &[]);
+        let produce = || {
+            let batch = BatchBuilder::default().record(0, None, None).build(Offset(0)).unwrap().into();
+            partition.produce(batch, Acks::All).map(|produced| produced.appended.base_offset)
+        };
+        assert_eq!(produce(), Ok(Offset(0)));
+        partition.flush();
+        let result = partition.relocate(|dir| {
+            assert_eq!(produce(), Err(PartitionError::NotLeader), "the log is closed");
+            (dir.to_owned(), Err(io::Error::other("the target is full")))
+        });
+        assert_eq!(result.unwrap_err().to_string(), "the target is full");
+        assert_eq!((produce(), partition.high_watermark()), (Ok(Offset(1)), Some(Offset(1))));
+    }
+}

@@ -1,0 +1,290 @@
+//! Follower fetching: which records to request from the leader, and how to apply the response.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use commit_log::{LogError, ProducerSnapshot};
+use common::{BrokerId, Offset};
+use replica::{FetchPosition, LeaderResponse, LogAction, Replica};
+use settings::broker_config;
+
+use crate::{
+    partition::{
+        Partition, PartitionError,
+        state::{LogView, PartitionState, Running},
+    },
+    tier::range::TierRange,
+};
+
+/// The replica's next request to its leader.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum NextFetch {
+    /// Fetch from this position.
+    Fetch {
+        position: FetchPosition,
+        /// Whether the topic throttles replication to this broker. Replicas in the ISR are not
+        /// throttled.
+        throttled: bool,
+    },
+    /// Wait until all records are durable, see [`Partition::watch`].
+    AwaitFlush,
+    /// Nothing to fetch, because the replica is the leader, the partition has no leader, the disk
+    /// has failed, or the log is about to be emptied.
+    Idle,
+}
+
+/// The outcome of a fetch.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FetchOutcome {
+    /// The records were appended. The leader's next records belong at this position.
+    Appended(FetchPosition),
+    /// The log was truncated or emptied. Fetch again from its new end.
+    Truncated,
+    /// The response was not usable. Fetch again after a pause.
+    NoProgress,
+    /// The leader lacks committed records, see [`LogAction::CommittedLost`]. The log was not
+    /// truncated.
+    CommittedLost {
+        /// The offset at which the leader's log ends.
+        to: Offset,
+    },
+}
+
+impl Partition {
+    /// Returns the leader that the replica follows. `None` if the replica leads, the partition has
+    /// no leader, or the log is not open.
+    pub fn followed_leader(&self) -> Option<BrokerId> {
+        match self.lock().running() {
+            Ok(Running { replica: Replica::Follower(follower), .. }) => follower.leader(),
+            _ => None,
+        }
+    }
+
+    /// Returns the next request to the leader.
+    pub fn next_fetch(&self) -> NextFetch {
+        self.report_position(None)
+    }
+
+    /// Returns the durable position of a replica that has received records up to `received`.
+    /// Returns [`NextFetch::Idle`] if the leader or the log has changed in another way.
+    pub(crate) fn next_confirmation(&self, received: &FetchPosition) -> NextFetch {
+        self.report_position(Some(received))
+    }
+
+    fn report_position(&self, received: Option<&FetchPosition>) -> NextFetch {
+        let me = self.services.settings.broker_id;
+        let mut state = self.lock();
+        let in_isr = state.desired.metadata.partition.isr.contains(&me);
+        let is_listed = state.desired.config.follower_throttled_replicas.contains(self.name().partition, me);
+        let is_moving_here = !in_isr && state.desired.metadata.partition.reassignment.is_some();
+        let throttled =
+            is_listed || (is_moving_here && self.services.config.get(broker_config::AUTO_BALANCE_ENABLE));
+        // A replica that is about to be recreated must not rejoin the ISR.
+        let is_leaving = state.data_dir_failure.is_some() && !in_isr;
+        let Ok(Running { log, replica: Replica::Follower(follower), stored_log_start, .. }) = state.running()
+        else {
+            return NextFetch::Idle;
+        };
+        if is_leaving {
+            return NextFetch::Idle;
+        }
+        let next = match received {
+            None => follower.next_fetch(&LogView(log)),
+            Some(received) if follower.is_current(received, &LogView(log)) => {
+                follower.confirmation(&LogView(log))
+            }
+            Some(_) => return NextFetch::Idle,
+        };
+        match next {
+            Some(mut position) => {
+                // DeleteRecords completes with this value, so it must survive a crash.
+                position.log_start = position.log_start.min(stored_log_start.unwrap_or(position.log_start));
+                state.fetched_in = Some(position.leader_epoch);
+                NextFetch::Fetch { position, throttled }
+            }
+            None if follower.leader().is_some() && log.fence().is_none() => NextFetch::AwaitFlush,
+            None => NextFetch::Idle,
+        }
+    }
+
+    /// Applies the response to a fetch from `position`. Blocks if the log has to be truncated.
+    /// With [`LeaderResponse::OutOfRange`], `records` is the leader's producer snapshot.
+    pub fn apply_fetch(
+        self: &Arc<Self>,
+        position: &FetchPosition,
+        response: &LeaderResponse,
+        records: &Bytes,
+    ) -> Result<FetchOutcome, PartitionError> {
+        let producers = leader_producers(response, records)?;
+        let mut state = self.lock();
+        if let Some(outcome) = self.rebuild_if_overtaken(&mut state, position, response, records)? {
+            return Ok(outcome);
+        }
+        let tier = TierRange::of(&state.desired);
+        let Running { log, replica: Replica::Follower(follower), deletion_guard, leader_log_start, .. } =
+            state.running()?
+        else {
+            return Ok(FetchOutcome::NoProgress);
+        };
+        // A replica that can read the older records nowhere must not count as a copy of them.
+        if let LeaderResponse::OutOfRange { log_start } = *response
+            && log_start >= log.log_end()
+            && deletion_guard.limit(self, tier, log_start) < log_start
+        {
+            return Ok(FetchOutcome::NoProgress);
+        }
+        let (result, outcome) = match follower.on_response(position, response, &LogView(log)) {
+            LogAction::Append => {
+                let LeaderResponse::Records { high_watermark, log_start } = *response else {
+                    return Ok(FetchOutcome::NoProgress);
+                };
+                if !records.is_empty() {
+                    log.append_replicated(records).map_err(|error| self.append_error(error))?;
+                }
+                let progress = follower.on_append(high_watermark, log_start, &LogView(log));
+                if let Some(high_watermark) = progress.high_watermark {
+                    log.note_replicated(high_watermark);
+                    // Consumers can wait for records on a follower (KIP-392).
+                    self.wake_readers();
+                }
+                if let Some(start) = progress.log_start.map(|start| (position.leader_epoch, start))
+                    && leader_log_start.replace(start) != Some(start)
+                {
+                    // A deletion needs several syncs, for which the next records must not wait.
+                    self.services.follower_deletions.add(self);
+                }
+                let outcome =
+                    follower.position(&LogView(log)).map_or(FetchOutcome::NoProgress, FetchOutcome::Appended);
+                if records.is_empty() {
+                    return Ok(outcome);
+                }
+                (Ok(()), outcome)
+            }
+            LogAction::Truncate { to } => (log.truncate(to).map(drop), FetchOutcome::Truncated),
+            LogAction::Reset { to } => (log.reset_with_producers(to, &producers), FetchOutcome::Truncated),
+            LogAction::CommittedLost { to } => (Ok(()), FetchOutcome::CommittedLost { to }),
+            LogAction::Ignore => (Ok(()), FetchOutcome::NoProgress),
+        };
+        follower.on_truncate(&LogView(log));
+        self.finish_change(&mut state, result)?;
+        Ok(outcome)
+    }
+
+    /// Deletes the records that the leader has deleted. The maintenance task retries this. Blocks.
+    pub(crate) fn follow_deletion(self: &Arc<Self>) {
+        if self.has_deleted_records() {
+            self.run_retention_passes();
+        }
+    }
+
+    /// Finishes a change to the log: an append, a truncation or a reset.
+    pub(crate) fn finish_change(
+        self: &Arc<Self>,
+        state: &mut PartitionState,
+        result: Result<(), LogError>,
+    ) -> Result<(), PartitionError> {
+        if let Err(error) = result {
+            self.storage_failed(state, &error);
+            return Err(error.into());
+        }
+        self.handle_append(state);
+        Ok(())
+    }
+
+    pub(crate) fn append_error(&self, error: commit_log::ReplicaError) -> PartitionError {
+        match error {
+            commit_log::ReplicaError::Log(error) => error.into(),
+            error => {
+                tracing::warn!(
+                    event = "partition.fetch_refused", partition = %self.name(),
+                    "cannot append the leader's records to the log: {error}",
+                );
+                PartitionError::Storage(error.to_string())
+            }
+        }
+    }
+}
+
+fn leader_producers(response: &LeaderResponse, bytes: &[u8]) -> Result<ProducerSnapshot, PartitionError> {
+    let LeaderResponse::OutOfRange { .. } = response else { return Ok(ProducerSnapshot::default()) };
+    ProducerSnapshot::decode(bytes)
+        .ok_or_else(|| PartitionError::Storage("the leader's producer snapshot is damaged".to_owned()))
+}
+
+#[cfg(test)]
+mod tests {
+    use commit_log::disk::sim::SimDisk;
+    use futures_util::FutureExt as _;
+    use record_batch::BatchBuilder;
+    use tokio::sync::Notify;
+
+    use super::*;
+    use crate::{
+        partition::PartitionEvent,
+        testing::{ME, partition},
+    };
+
+    #[test]
+    fn follower_wakes_consumers_when_its_high_watermark_advances() {
+        let replicas = [BrokerId(2), ME];
+        let follower = partition(&SimDisk::new(), &Default::default(), &[], &replicas, &replicas);
+        let news = Arc::new(Notify::new());
+        let _watch = follower.watch(PartitionEvent::Committed, &news);
+        let NextFetch::Fetch { position, .. } = follower.next_fetch() else { panic!("the replica follows") };
+        let batch = BatchBuilder::default().record(0, None, None).build(Offset(0)).unwrap().into();
+        let response = LeaderResponse::Records { high_watermark: Offset(1), log_start: Offset(0) };
+        assert!(matches!(follower.apply_fetch(&position, &response, &batch), Ok(FetchOutcome::Appended(_))));
+        assert!(news.notified().now_or_never().is_some());
+    }
+
+    #[test]
+    fn a_deletion_is_left_to_another_task_and_reported_once_it_is_stored() {
+        let (disk, replicas) = (SimDisk::new(), [BrokerId(2), ME]);
+        let follower = partition(&disk, &Default::default(), &[], &replicas, &replicas);
+        let reporting = Arc::clone(&follower);
+        let log_start = move || match reporting.next_fetch() {
+            NextFetch::Fetch { position, .. } => position.log_start,
+            other => panic!("{other:?}"),
+        };
+        let NextFetch::Fetch { position, .. } = follower.next_fetch() else { panic!("the replica follows") };
+        let batch = BatchBuilder::default().record(0, None, None).build(Offset(0)).unwrap().into();
+        let response = LeaderResponse::Records { high_watermark: Offset(1), log_start: Offset(1) };
+        follower.apply_fetch(&position, &response, &batch).unwrap();
+        while follower.flush() {}
+        assert_eq!(log_start(), Offset(0));
+        assert!(follower.has_deleted_records());
+        let during_write = log_start.clone();
+        disk.interrupt_after(0, move || assert_eq!(during_write(), Offset(0)));
+        follower.services.follower_deletions.take().now_or_never().unwrap()[0].follow_deletion();
+        assert!(!disk.cancel_interruption());
+        assert_eq!(log_start(), Offset(1));
+        while follower.flush() {}
+        follower.apply_retention();
+        assert_eq!(follower.lock().running().unwrap().log.size_bytes(), 0);
+    }
+
+    #[test]
+    fn a_reopened_log_is_emptied_once_if_the_leader_has_compacted_the_next_records() {
+        let disk = SimDisk::new();
+        let open = || partition(&disk, &Default::default(), &[], &[BrokerId(2), ME], &[BrokerId(2)]);
+        let end_after = |follower: &Arc<Partition>, offset| {
+            let NextFetch::Fetch { position, .. } = follower.next_fetch() else {
+                panic!("the replica follows")
+            };
+            let batch = BatchBuilder::default().record(0, None, None).build(Offset(offset)).unwrap().into();
+            let response = LeaderResponse::Records { high_watermark: Offset(9), log_start: Offset(0) };
+            follower.remove_clean_mark();
+            follower.apply_fetch(&position, &response, &batch).unwrap();
+            while follower.flush() {}
+            follower.lock().running().unwrap().log.log_end().0
+        };
+        let follower = open();
+        assert_eq!([0, 2].map(|offset| end_after(&follower, offset)), [1, 3]);
+        follower.close().unwrap();
+        let follower = open();
+        assert_eq!([3, 5].map(|offset| end_after(&follower, offset)), [4, 4]);
+        let batch = BatchBuilder::default().record(0, None, None).build(Offset(5)).unwrap();
+        follower.advance_rebuild_check(&follower.pending_rebuild_check().unwrap(), Ok(&batch[..]));
+        assert_eq!([5, 2, 5].map(|offset| end_after(&follower, offset)), [0, 3, 6]);
+    }
+}

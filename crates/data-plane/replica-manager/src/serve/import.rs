@@ -1,0 +1,341 @@
+//! Imports batches of another log into a read-only topic. They keep their offsets, timestamps and
+//! leader epochs.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use commit_log::{RejectedBatch, TransactionMarker, TransactionVersion};
+use common::{LeaderEpoch, Offset};
+use record_batch::{
+    Batch, BatchBuilder, CompactedBatchBuilder, InvalidBatch, TransactionResult, buffer_bytes_max,
+    encode_without_records,
+};
+
+use crate::{
+    partition::{Partition, PartitionError, options::retention_limits, state::PartitionState},
+    tier::range::TierRange,
+};
+
+impl Partition {
+    /// Appends batches at their original offsets. `end` is the log end offset that the caller
+    /// expects. If the log ends elsewhere, another caller has changed it, and nothing is appended.
+    /// Returns the new log end offset. Blocks.
+    ///
+    /// # Errors
+    /// Returns [`PartitionError::NotReadOnly`], or another [`PartitionError`].
+    pub fn import(self: &Arc<Self>, end: Offset, records: &Bytes) -> Result<Offset, PartitionError> {
+        let now = self.services.now();
+        let mut state = self.lock();
+        if !state.desired.config.read_only {
+            return Err(PartitionError::NotReadOnly);
+        }
+        let (log, leader) = state.running()?.serving_leader(&self.services, now)?;
+        if log.log_end() != end {
+            return Ok(log.log_end());
+        }
+        let new = new_batches(records, log.log_end(), leader.leader_epoch())?;
+        if !new.is_empty() {
+            log.append_replicated(&new).map_err(|error| self.append_error(error))?;
+        }
+        let end = log.log_end();
+        self.handle_append(&mut state);
+        Ok(end)
+    }
+
+    /// Removes the records below `start` from the first batch that a protected topic imports. The
+    /// source has deleted them, and the protection would keep them after the import. Blocks.
+    pub fn trim_first_import(&self, end: Offset, start: Offset, records: Bytes) -> Bytes {
+        if end > Offset(0) || !self.lock().desired.config.deletion_protection {
+            return records;
+        }
+        trim_first_batch(&records, start).unwrap_or(records)
+    }
+
+    /// Returns the leader epoch of the last record.
+    ///
+    /// # Errors
+    /// Returns [`PartitionError`] if the log is not open.
+    pub fn latest_epoch(&self) -> Result<Option<LeaderEpoch>, PartitionError> {
+        Ok(self.lock().running()?.log.latest_epoch())
+    }
+
+    /// Ends an import whose last record is before `end`: aborts the open transactions, and appends
+    /// a batch that clears the state of the imported producers. The next record gets an offset
+    /// above `end`. Returns the new log end offset. Blocks.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`import`](Self::import).
+    pub fn finish_import(self: &Arc<Self>, end: Offset) -> Result<Offset, PartitionError> {
+        let now = self.services.now();
+        let mut state = self.lock();
+        if !state.desired.config.read_only {
+            return Err(PartitionError::NotReadOnly);
+        }
+        let (log, leader) = state.running()?.serving_leader(&self.services, now)?;
+        let epoch = leader.leader_epoch();
+        let producers = log.producers();
+        for producer in producers.iter().filter(|producer| producer.open_transaction.is_some()) {
+            let marker = TransactionMarker {
+                producer: producer.producer_id,
+                producer_epoch: producer.epoch,
+                result: TransactionResult::Abort,
+                coordinator_epoch: producer.coordinator_epoch.max(0),
+                version: TransactionVersion::V1,
+            };
+            log.append_marker(&marker, epoch, now.wall)??;
+        }
+        let end = end.max(log.log_end());
+        let batch = BatchBuilder::end_import(now.wall.ms).leader_epoch(epoch).build(end);
+        let batch =
+            batch.map_err(|_| invalid(InvalidBatch::Malformed("the end of the import cannot be encoded")))?;
+        log.append_replicated(&batch.into()).map_err(|error| self.append_error(error))?;
+        let end = log.log_end();
+        self.handle_append(&mut state);
+        Ok(end)
+    }
+
+    /// Returns the highest start offset up to `start` that `deletion.protection` allows. A
+    /// protected topic loses only records that exceed its own retention limits. Blocks.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`import`](Self::import).
+    pub fn allowed_import_start(&self, start: Offset) -> Result<Offset, PartitionError> {
+        self.limit_import_start(&mut self.lock(), start)
+    }
+
+    fn limit_import_start(
+        &self,
+        state: &mut PartitionState,
+        start: Offset,
+    ) -> Result<Offset, PartitionError> {
+        if !state.desired.config.deletion_protection {
+            return Ok(start);
+        }
+        let (now, retention) = (self.services.now(), retention_limits(&state.desired.config));
+        let (log, leader) = state.running()?.serving_leader(&self.services, now)?;
+        let expired_end = match retention.filter(|_| self.services.has_current_settings()) {
+            Some(retention) => {
+                log.expired_end(&retention, now.wall.confirmed_ms(), leader.high_watermark())?
+            }
+            None => log.log_start(),
+        };
+        if start <= expired_end.max(log.log_start()) {
+            return Ok(start);
+        }
+        // The start can skip the offsets before the first record.
+        let first = log.plan_read(log.log_start(), leader.high_watermark(), 1)?.read()?;
+        let removes_nothing = first_record_offset(&first.pieces.concat()).is_some_and(|first| start <= first);
+        Ok(if removes_nothing { start } else { expired_end })
+    }
+
+    /// Sets the start offset of an imported log, which may fall inside its first batch. All records
+    /// must be committed. The start moves only [as far as allowed](Self::allowed_import_start).
+    /// Blocks.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`import`](Self::import).
+    pub fn set_import_start(self: &Arc<Self>, start: Offset) -> Result<(), PartitionError> {
+        let now = self.services.now();
+        let mut state = self.lock();
+        if !state.desired.config.read_only {
+            return Err(PartitionError::NotReadOnly);
+        }
+        let start = self.limit_import_start(&mut state, start)?;
+        let (log, leader) = state.running()?.serving_leader(&self.services, now)?;
+        let high_watermark = leader.high_watermark();
+        if start > high_watermark {
+            return Err(PartitionError::OffsetOutOfRange {
+                offset: start,
+                range: log.log_start()..high_watermark,
+            });
+        }
+        let job = (start > log.log_start()).then(|| log.plan_log_start(start));
+        drop(state);
+        job.map_or(Ok(0), |job| self.advance_log_start(job)).map(drop)
+    }
+
+    /// Whether all in-sync replicas have stored the leader's log start. Until then, a failover can
+    /// bring back the records before it. Always true for a tiered log, whose local starts differ.
+    ///
+    /// # Errors
+    /// Returns [`PartitionError`] if this broker does not lead the partition.
+    pub fn is_start_replicated(&self) -> Result<bool, PartitionError> {
+        let (now, mut state) = (self.services.now(), self.lock());
+        let is_tiered = TierRange::of(&state.desired).is_used();
+        let (log, leader) = state.running()?.serving_leader(&self.services, now)?;
+        let mut in_sync = leader.followers().filter(|(id, _)| leader.may_be_in_isr(*id));
+        Ok(is_tiered || in_sync.all(|(_, follower)| follower.log_start >= log.log_start()))
+    }
+}
+
+/// Returns the offset of the first record, or the end of the first batch if it is empty.
+fn first_record_offset(records: &[u8]) -> Option<Offset> {
+    let (batch, _) = Batch::split_first(records).ok()?;
+    let mut stream = batch.stream(buffer_bytes_max()).ok()?;
+    let first = stream.next().transpose().ok()?;
+    Some(first.map_or_else(|| batch.header().next_offset(), |record| record.offset))
+}
+
+/// Returns `None` unless the first batch is readable and spans `start`.
+fn trim_first_batch(records: &[u8], start: Offset) -> Option<Bytes> {
+    let (batch, rest) = Batch::split_first(records).ok()?;
+    let header = batch.header();
+    batch.check_crc().ok()?;
+    header.check_offsets().ok()?;
+    if start <= header.base_offset || header.last_offset() < start {
+        return None;
+    }
+    let (mut builder, mut is_empty) = (CompactedBatchBuilder::new(header, None).ok()?, true);
+    let mut stream = batch.stream(buffer_bytes_max()).ok()?;
+    while let Some(record) = stream.next_with_bytes() {
+        let (record, bytes) = record.ok()?;
+        if record.offset >= start {
+            builder.keep(&record, bytes).ok()?;
+            is_empty = false;
+        }
+    }
+    let mut trimmed = if is_empty { encode_without_records(header).ok()? } else { builder.build().ok()? };
+    trimmed.extend_from_slice(rest);
+    Some(trimmed.into())
+}
+
+/// Returns the batches that begin at `end` or later.
+fn new_batches(records: &Bytes, end: Offset, epoch: LeaderEpoch) -> Result<Bytes, PartitionError> {
+    let mut known_bytes = 0;
+    for batch in Batch::all(records) {
+        let batch = batch.map_err(|error| invalid(error.into()))?;
+        let requested = batch.header().leader_epoch;
+        if requested > epoch {
+            // The leader epoch was bumped before the import, but this broker has not received the
+            // change yet.
+            return Err(PartitionError::UnknownLeaderEpoch { requested, current: epoch });
+        }
+        if batch.header().base_offset < end {
+            known_bytes += batch.bytes().len();
+        }
+    }
+    Ok(records.slice(known_bytes..))
+}
+
+fn invalid(error: InvalidBatch) -> PartitionError {
+    PartitionError::Refused(RejectedBatch::Invalid(error))
+}
+
+#[cfg(test)]
+mod tests {
+    use commit_log::disk::sim::SimDisk;
+    use record_batch::{ProducerId, ProducerStamp};
+    use replica::{Acks, Isolation};
+    use settings::Configs;
+
+    use super::*;
+    use crate::{
+        serve::offsets::{OffsetLookup, OffsetSpec},
+        testing::{ME, leader, partition},
+    };
+
+    fn read_only() -> Arc<Partition> {
+        let settings: Configs = [("read.only".to_owned(), "true".to_owned())].into();
+        partition(&SimDisk::new(), &settings, &[], &[ME], &[ME])
+    }
+
+    /// A batch of producer 7, as another log stored it.
+    fn stored(offset: i64, sequence: i32, transactional: bool) -> Vec<u8> {
+        let stamp = ProducerStamp { id: ProducerId(7), epoch: 0, base_sequence: sequence };
+        let builder = BatchBuilder::default().leader_epoch(LeaderEpoch(0)).producer(stamp);
+        let mut builder = if transactional { builder.transactional() } else { builder };
+        builder.record(1_000, None, Some(b"value")).build(Offset(offset)).unwrap()
+    }
+
+    #[test]
+    fn a_start_is_not_replicated_while_an_in_sync_replica_lacks_it() {
+        let settings: Configs = [("read.only".to_owned(), "true".to_owned())].into();
+        let replicas = [ME, common::BrokerId(2)];
+        for (isr, expected) in [(&replicas[..], false), (&[ME], true)] {
+            let partition = partition(&SimDisk::new(), &settings, &[], &replicas, isr);
+            partition.import(Offset(0), &stored(5, 0, false).into()).unwrap();
+            while partition.flush() {}
+            assert_eq!(partition.is_start_replicated(), Ok(true));
+            let job = partition.lock().running().unwrap().log.plan_log_start(Offset(5));
+            partition.advance_log_start(job).unwrap();
+            assert_eq!(partition.is_start_replicated(), Ok(expected));
+        }
+    }
+
+    #[test]
+    fn records_keep_their_offsets_and_repeated_ones_are_skipped() {
+        let partition = read_only();
+        let first: Bytes = [stored(5, 0, false), stored(7, 1, false)].concat().into();
+        assert_eq!(partition.import(Offset(0), &first), Ok(Offset(8)));
+        let again: Bytes = [stored(7, 1, false), stored(8, 2, false)].concat().into();
+        assert_eq!(partition.import(Offset(8), &again), Ok(Offset(9)));
+        assert_eq!(partition.import(Offset(12), &stored(12, 3, false).into()), Ok(Offset(9)), "no gap");
+        assert_eq!(partition.import(Offset(8), &stored(9, 3, false).into()), Ok(Offset(9)), "no old request");
+        assert_eq!(partition.latest_epoch(), Ok(Some(LeaderEpoch(0))));
+        let refused = partition.produce(stored(0, 3, false).into(), Acks::All).unwrap_err();
+        assert_eq!(refused, PartitionError::ReadOnly);
+        assert_eq!(partition.finish_import(Offset(20)), Ok(Offset(21)));
+        while partition.flush() {}
+        assert_eq!(partition.set_import_start(Offset(7)), Ok(()));
+        assert_eq!(partition.lock().running().unwrap().log.log_start(), Offset(7));
+    }
+
+    #[test]
+    fn transactions_end_and_producers_are_forgotten() {
+        let partition = read_only();
+        partition.import(Offset(0), &stored(0, 5, true).into()).unwrap();
+        partition.finish_import(Offset(1)).unwrap();
+        while partition.flush() {}
+        let latest = partition.offset(OffsetSpec::Latest, Isolation::ReadCommitted, None).unwrap();
+        assert!(matches!(latest, OffsetLookup::Known(Offset(3), _)), "no transaction is open");
+        let mut state = partition.lock();
+        assert!(state.running().unwrap().log.producers().is_empty());
+    }
+
+    #[test]
+    fn a_protected_copy_begins_inside_its_first_batch_only_at_the_start_of_its_source() {
+        let settings = [("read.only", "true"), ("deletion.protection", "true"), ("retention.ms", "-1")];
+        let partition = leader(&SimDisk::new(), &settings);
+        let mut builder = BatchBuilder::default().leader_epoch(LeaderEpoch(0));
+        for _ in 0..10 {
+            builder.record(1_000, None, Some(b"value"));
+        }
+        let records = builder.build(Offset(20)).unwrap().into();
+        partition.import(Offset(0), &partition.trim_first_import(Offset(0), Offset(25), records)).unwrap();
+        while partition.flush() {}
+        for start in [26, 30] {
+            assert!(partition.allowed_import_start(Offset(start)).unwrap() <= Offset(20));
+        }
+        assert_eq!(partition.set_import_start(Offset(25)), Ok(()));
+        assert_eq!(partition.allowed_import_start(Offset(27)), Ok(Offset(25)));
+    }
+
+    #[test]
+    fn a_protected_topic_loses_only_records_beyond_its_retention() {
+        let start_with = |setting: (&str, &str)| {
+            let protected =
+                [("read.only", "true"), ("deletion.protection", "true"), ("segment.bytes", "1024")];
+            let partition =
+                leader(&SimDisk::new(), &[&protected[..], &[("retention.ms", "-1"), setting]].concat());
+            for sequence in 0..100 {
+                let offset = i64::from(sequence);
+                partition.import(Offset(offset), &stored(offset, sequence, false).into()).unwrap();
+                while partition.flush() {}
+            }
+            assert_eq!(partition.set_import_start(Offset(100)), Ok(()));
+            let mut state = partition.lock();
+            state.running().unwrap().log.log_start().0
+        };
+        assert_eq!(start_with(("retention.bytes", "-1")), 0);
+        assert_eq!(start_with(("cleanup.policy", "compact")), 0);
+        assert!((1..90).contains(&start_with(("retention.bytes", "2048"))));
+        assert_eq!(start_with(("deletion.protection", "false")), 100);
+    }
+
+    #[test]
+    fn other_topics_accept_no_import() {
+        let partition = partition(&SimDisk::new(), &Configs::new(), &[], &[ME], &[ME]);
+        let refused = partition.import(Offset(0), &stored(0, 0, false).into());
+        assert_eq!(refused, Err(PartitionError::NotReadOnly));
+    }
+}

@@ -1,0 +1,168 @@
+//! The leader's side of replication: accepts the positions of followers, and reads for them.
+
+use std::sync::{
+    Arc,
+    atomic::{AtomicI64, Ordering},
+};
+
+use bytes::Bytes;
+use commit_log::Log;
+use common::{BrokerEpoch, BrokerId, LeaderEpoch, Offset};
+use replica::{EpochEnd, FetchDecision, FollowerFetch, Leader, Replica};
+use runtime::clock;
+
+use super::fetch::{PartitionOffsets, PlannedRead};
+use crate::partition::{
+    Partition, PartitionError, Services,
+    state::{LogView, PartitionState, Running},
+};
+
+/// The connection of a follower. All partitions that it follows share it, so a heartbeat visits
+/// none of them.
+#[derive(Debug)]
+pub(crate) struct FollowerSession {
+    pub(crate) broker_id: BrokerId,
+    pub(crate) broker_epoch: BrokerEpoch,
+    /// The time of the latest heartbeat, on the monotonic clock. Negative before the first one.
+    heartbeat_ms: AtomicI64,
+}
+
+impl FollowerSession {
+    pub(crate) fn new(broker_id: BrokerId, broker_epoch: BrokerEpoch) -> Self {
+        Self { broker_id, broker_epoch, heartbeat_ms: AtomicI64::new(i64::MIN) }
+    }
+
+    /// Whether this broker is [cut off](Leader::is_cut_off) from the follower. Its next messages
+    /// may then be older than an election, so they must not make the leaders serve clients again.
+    pub(crate) fn has_expired(&self, services: &Services) -> bool {
+        let Ok(heartbeat_ms) = u64::try_from(self.heartbeat_ms.load(Ordering::Relaxed)) else { return false };
+        let expiry_ms = heartbeat_ms.saturating_add(clock::as_ms(services.settings.session_timeout));
+        !services.has_session() && services.monotonic_ms().unsigned_abs() > expiry_ms
+    }
+
+    pub(crate) fn record_heartbeat(&self, services: &Services) {
+        self.heartbeat_ms.store(services.monotonic_ms(), Ordering::Relaxed);
+    }
+}
+
+/// The state of a leader that decides what one follower receives next.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct LeaderStatus {
+    pub(crate) log_start: Offset,
+    pub(crate) high_watermark: Offset,
+    pub(crate) log_end: Offset,
+    /// Whether producers wait for the follower.
+    pub(crate) is_awaited: bool,
+    /// Whether the topic throttles this broker's traffic to followers.
+    pub(crate) is_throttled: bool,
+}
+
+impl Running {
+    /// Passes the latest heartbeats to the leader, see [`Leader::on_heartbeat`].
+    pub(crate) fn apply_heartbeats(&mut self) {
+        let Replica::Leader(leader) = &mut self.replica else { return };
+        for (session, _) in &self.follower_sessions {
+            let at_ms = session.heartbeat_ms.load(Ordering::Relaxed);
+            leader.on_heartbeat(session.broker_id, session.broker_epoch, at_ms);
+        }
+    }
+}
+
+impl Partition {
+    /// Records the position of a follower, which confirms all records below it. If the logs
+    /// diverge, returns the end of the last epoch that they may have in common instead.
+    ///
+    /// # Errors
+    /// Returns [`PartitionError`] if the position is refused.
+    pub fn accept_fetch(self: &Arc<Self>, fetch: &FollowerFetch) -> Result<Option<EpochEnd>, PartitionError> {
+        let now_ms = self.services.monotonic_ms();
+        let mut state = self.lock();
+        self.step_down_if_behind(&mut state, fetch);
+        let (log, leader) = leading(&mut state)?;
+        match leader.on_fetch(fetch, &LogView(log), now_ms)? {
+            FetchDecision::Diverged(end) => Ok(Some(end)),
+            FetchDecision::Read { effects, .. } => {
+                self.note_confirmed(&mut state, fetch.broker_id, fetch.fetch_offset);
+                self.apply_effects(&mut state, effects);
+                Ok(None)
+            }
+        }
+    }
+
+    /// Lets the heartbeats of `session` count for this partition. Returns the subscription of the
+    /// same session that `subscription` replaces.
+    pub(crate) fn attach_session(&self, session: &Arc<FollowerSession>, subscription: u64) -> Option<u64> {
+        let mut state = self.lock();
+        let running = state.running().ok()?;
+        let sessions = &mut running.follower_sessions;
+        let replaced = sessions.extract_if(.., |(it, _)| it.broker_id == session.broker_id).next();
+        sessions.push((Arc::clone(session), subscription));
+        replaced.filter(|(it, _)| Arc::ptr_eq(it, session)).map(|(_, subscription)| subscription)
+    }
+
+    /// Ends the effect of [`attach_session`](Self::attach_session). Earlier heartbeats still count.
+    pub(crate) fn detach_session(&self, session: &Arc<FollowerSession>, subscription: u64) {
+        if let Ok(running) = self.lock().running() {
+            running.apply_heartbeats();
+            running.follower_sessions.retain(|(it, id)| !(Arc::ptr_eq(it, session) && *id == subscription));
+        }
+    }
+
+    /// Returns the status for a follower. Fails if its `accepted` fetch no longer counts.
+    pub(crate) fn leader_status(&self, accepted: &FollowerFetch) -> Result<LeaderStatus, PartitionError> {
+        let (me, now_ms) = (self.services.settings.broker_id, self.services.monotonic_ms());
+        let mut state = self.lock();
+        let is_throttled = state.desired.config.leader_throttled_replicas.contains(self.name().partition, me);
+        let (log, leader) = leading_since(&mut state, accepted)?;
+        Ok(LeaderStatus {
+            log_start: log.log_start(),
+            high_watermark: leader.high_watermark(),
+            log_end: log.log_end(),
+            is_awaited: leader.waits_for(accepted.broker_id, &LogView(log), now_ms),
+            is_throttled,
+        })
+    }
+
+    /// Plans a read for a follower. It includes records that the leader has not synced yet.
+    pub(crate) fn plan_for_follower(
+        self: &Arc<Self>,
+        accepted: &FollowerFetch,
+        from: Offset,
+        max_bytes: usize,
+    ) -> Result<PlannedRead, PartitionError> {
+        let mut state = self.lock();
+        let (log, leader) = leading_since(&mut state, accepted)?;
+        let offsets = PartitionOffsets::at(&leader.positions(&LogView(log)));
+        let plan = Some(log.plan_read(from, log.log_end(), max_bytes)?);
+        Ok(PlannedRead { plan, ..PlannedRead::without_records(self, from, offsets) })
+    }
+
+    /// Returns the encoded producers for a follower that restarts its log at `start`.
+    pub(crate) fn producer_snapshot(
+        &self,
+        epoch: LeaderEpoch,
+        start: Offset,
+    ) -> Result<Bytes, PartitionError> {
+        let mut state = self.lock();
+        let Running { log, replica, .. } = state.running()?;
+        replica.check_epoch(Some(epoch))?;
+        let snapshot = log.producer_snapshot(start);
+        drop(state);
+        Ok(snapshot.encode())
+    }
+}
+
+fn leading(state: &mut PartitionState) -> Result<(&Log, &mut Leader), PartitionError> {
+    match state.running()? {
+        Running { log, replica: Replica::Leader(leader), is_older_copy: false, .. } => Ok((log, leader)),
+        _ => Err(PartitionError::NotLeader),
+    }
+}
+
+fn leading_since<'a>(
+    state: &'a mut PartitionState,
+    accepted: &FollowerFetch,
+) -> Result<(&'a Log, &'a Leader), PartitionError> {
+    let (log, leader) = leading(state)?;
+    if leader.continues(accepted) { Ok((log, leader)) } else { Err(PartitionError::NotLeader) }
+}

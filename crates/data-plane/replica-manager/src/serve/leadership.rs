@@ -1,0 +1,162 @@
+//! Confirms that a leader had no successor when a request arrived, like ReadIndex in Raft (Raft
+//! thesis 6.4).
+//!
+//! The controllers can replace a leader without its knowledge, even during its session. Each of
+//! the following excludes a successor with committed records. The cheapest proof comes first:
+//!
+//! 1. A record that was appended after the arrival is committed.
+//! 2. All other replicas that can be elected are still in this leader epoch.
+//! 3. A linearizable read of the metadata shows this leader epoch.
+//!
+//! The second proof needs no controller, and the third needs no follower. None depends on a clock.
+
+use std::{pin::pin, sync::Arc, time::Duration};
+
+use commit_log::{ProducerError, RejectedBatch};
+use common::{BrokerId, LeaderEpoch, Offset};
+use futures_util::future::try_join_all;
+use tokio::time::{Instant, timeout, timeout_at};
+
+use super::fetch::{PlannedRead, Reader};
+use crate::partition::{
+    Partition, PartitionError,
+    peers::{LATEST_TIMESTAMP, Peers},
+};
+
+/// The controllers are asked, too, if the followers have not responded after this time.
+const FOLLOWER_WAIT: Duration = Duration::from_millis(50);
+
+/// The state of a leader at the arrival of a request. Create it before you read the state that the
+/// response depends on.
+#[derive(Debug)]
+#[must_use = "call `confirm` before the response is sent"]
+pub struct LeadershipCheck {
+    partition: Arc<Partition>,
+    epoch: LeaderEpoch,
+    log_end: Offset,
+    arrived: Instant,
+}
+
+impl Partition {
+    /// Begins a check for a request that arrived at `arrived`.
+    ///
+    /// # Errors
+    /// Returns [`PartitionError::NotLeader`] unless this broker leads in leader epoch `epoch`.
+    pub fn check_leadership(
+        self: &Arc<Self>,
+        epoch: LeaderEpoch,
+        arrived: Instant,
+    ) -> Result<LeadershipCheck, PartitionError> {
+        let log_end = self.leader_log_range(epoch)?.end;
+        Ok(LeadershipCheck { partition: Arc::clone(self), epoch, log_end, arrived })
+    }
+
+    /// Like [`plan_read`](Self::plan_read), but reports an offset beyond the end only if no newer
+    /// leader can have it. That error makes consumers reset their position.
+    pub async fn plan_client_read(
+        self: &Arc<Self>,
+        reader: Reader,
+        from: Offset,
+        max_bytes: usize,
+        arrived: Instant,
+    ) -> Result<PlannedRead, PartitionError> {
+        match self.plan_read(reader, from, max_bytes) {
+            Err(PartitionError::OffsetOutOfRange { range, .. }) if from > range.end => {}
+            planned => return planned,
+        }
+        self.confirm_leadership(arrived).await?;
+        // The first attempt may have been made in an earlier leader epoch.
+        self.plan_read(reader, from, max_bytes)
+    }
+
+    /// Returns the error to send for a batch that was just refused with `error`.
+    ///
+    /// A replaced leader lacks the producer's latest batches. If it reported a gap in the sequence
+    /// numbers, the producer would renumber a batch that the successor already has (KIP-360).
+    pub async fn confirm_refusal(
+        self: &Arc<Self>,
+        error: PartitionError,
+        arrived: Instant,
+    ) -> PartitionError {
+        match error {
+            PartitionError::Refused(RejectedBatch::Producer(ProducerError::OutOfOrder { .. })) => {
+                self.confirm_leadership(arrived).await.err().unwrap_or(error)
+            }
+            _ => error,
+        }
+    }
+
+    async fn confirm_leadership(self: &Arc<Self>, arrived: Instant) -> Result<(), PartitionError> {
+        let (epoch, _) = self.leader_epoch().ok_or(PartitionError::NotLeader)?;
+        // Boxed, so that this rare case does not enlarge the future of each request.
+        Box::pin(self.check_leadership(epoch, arrived)?.confirm()).await
+    }
+}
+
+impl LeadershipCheck {
+    /// Waits for a proof, until the broker's session timeout has passed since the arrival.
+    /// Concurrent checks of a partition share their requests.
+    ///
+    /// # Errors
+    /// Returns [`PartitionError::NotLeader`] without a proof.
+    pub async fn confirm(self) -> Result<(), PartitionError> {
+        let (high_watermark, electable) = self.leader_state()?;
+        if high_watermark > self.log_end || electable.is_empty() {
+            return Ok(());
+        }
+        let deadline = self.arrived + self.partition.services.settings.session_timeout;
+        timeout_at(deadline, self.query()).await.unwrap_or(Err(PartitionError::NotLeader))
+    }
+
+    /// Returns the high watermark and the other replicas that can be elected. The first successor
+    /// that commits records is one of them.
+    fn leader_state(&self) -> Result<(Offset, Vec<BrokerId>), PartitionError> {
+        let services = &self.partition.services;
+        let now = services.now();
+        let mut state = self.partition.lock();
+        let (_, leader) = state.running()?.serving_leader(services, now)?;
+        if leader.leader_epoch() != self.epoch {
+            return Err(PartitionError::NotLeader);
+        }
+        // Below the minimum, replicas outside of the ISR can be eligible (KIP-966).
+        let is_electable = |id: &BrokerId| leader.may_be_in_isr(*id) || leader.is_under_min_isr();
+        Ok((leader.high_watermark(), leader.followers().map(|(id, _)| id).filter(is_electable).collect()))
+    }
+
+    async fn query(&self) -> Result<(), PartitionError> {
+        let peers = self.partition.services.peers().ok_or(PartitionError::NotLeader)?;
+        let mut proven = self.partition.leadership_proof.lock().await;
+        if proven.is_some_and(|(epoch, at)| epoch == self.epoch && at > self.arrived) {
+            return Ok(());
+        }
+        let started = Instant::now();
+        let mut by_followers = pin!(self.ask_followers(peers));
+        let by_controllers = async {
+            let latest = peers.latest_metadata(self.partition.name(), started).await;
+            latest.is_some_and(|latest| latest.leader_epoch == self.epoch)
+        };
+        let is_proven = match timeout(FOLLOWER_WAIT, &mut by_followers).await {
+            Ok(result) => result.is_ok() || by_controllers.await,
+            Err(_) => tokio::select! {
+                biased;
+                Ok(()) = by_followers => true,
+                true = by_controllers => true,
+                else => false,
+            },
+        };
+        if !is_proven {
+            return Err(PartitionError::NotLeader);
+        }
+        *proven = Some((self.epoch, started));
+        Ok(())
+    }
+
+    async fn ask_followers(&self, peers: &Peers) -> Result<(), PartitionError> {
+        let (_, electable) = self.leader_state()?;
+        let queries = electable.into_iter().map(|broker| async move {
+            let end = peers.offset(broker, self.partition.name(), self.epoch, LATEST_TIMESTAMP).await;
+            end.ok_or(PartitionError::NotLeader)
+        });
+        try_join_all(queries).await.map(drop)
+    }
+}

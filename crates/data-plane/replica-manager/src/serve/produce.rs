@@ -1,0 +1,234 @@
+//! Appends the batches of producers and reports when they are durable.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use commit_log::{AppendedBatch, Log, Origin, TransactionGuard};
+use common::{LeaderEpoch, Offset};
+use record_batch::{BatchHeader, ProducerStamp};
+use replica::{AckStatus, Acks, Leader, Replica};
+use runtime::connections::current_client;
+
+use super::prepare::PreparedBatch;
+use crate::partition::{
+    Partition, PartitionError,
+    acks::{AckCondition, PendingAck},
+    state::Running,
+};
+
+/// How long a producer normally retries a batch: the default `delivery.timeout.ms`.
+pub(crate) const RETRIES_MS: i64 = 120_000;
+
+/// An appended batch.
+#[derive(Debug)]
+pub struct ProducedBatch {
+    /// Offsets and timestamp of the batch.
+    pub appended: AppendedBatch,
+    /// The epoch in which the leader appended it.
+    pub leader_epoch: LeaderEpoch,
+    pub log_start: Offset,
+    /// Completes when the batch has the durability that the producer requested. `None` if it
+    /// already does, or if `acks=0`.
+    pub ack: Option<PendingAck>,
+}
+
+impl Partition {
+    /// Prepares and appends one client batch. Blocks if the batch is large, see
+    /// [`prepare_if_quick`](Self::prepare_if_quick).
+    ///
+    /// # Errors
+    /// Returns [`PartitionError`]. Nothing was appended, unless the error is
+    /// [`PartitionError::Storage`], in which case the outcome is unknown.
+    pub fn produce(self: &Arc<Self>, batch: Bytes, acks: Acks) -> Result<ProducedBatch, PartitionError> {
+        self.produce_prepared(self.prepare(batch)?, acks, None)
+    }
+
+    /// Appends one client batch to the page cache. [`ProducedBatch::ack`] completes when the batch
+    /// is durable. The first batch of a transaction needs a [`guard`](Self::transaction_guard).
+    ///
+    /// # Errors
+    /// Returns the same errors as [`produce`](Self::produce).
+    pub fn produce_prepared(
+        self: &Arc<Self>,
+        prepared: PreparedBatch,
+        acks: Acks,
+        guard: Option<&TransactionGuard>,
+    ) -> Result<ProducedBatch, PartitionError> {
+        let origin = prepared.validated.map_or(Origin::Client, Origin::Validated);
+        self.append(prepared.batch, acks, origin, None, guard)
+    }
+
+    /// Appends one batch. If `epoch` is given, it must be the current leader epoch. Starting a
+    /// transaction requires a `guard`.
+    pub(crate) fn append(
+        self: &Arc<Self>,
+        batch: Bytes,
+        acks: Acks,
+        origin: Origin,
+        epoch: Option<LeaderEpoch>,
+        guard: Option<&TransactionGuard>,
+    ) -> Result<ProducedBatch, PartitionError> {
+        let now = self.services.now();
+        let mut state = self.lock();
+        let is_client = matches!(origin, Origin::Client | Origin::Validated(_));
+        if is_client && state.desired.config.read_only {
+            return Err(PartitionError::ReadOnly);
+        }
+        let running = state.running().map_err(PartitionError::before_append)?;
+        let may_be_retry = now.monotonic_ms - running.in_role_since_ms < RETRIES_MS;
+        let producer = producer_of(&batch).filter(|_| is_client);
+        if let Some(producer) = producer.filter(|producer| !producer.id.is_of_request())
+            && running.serving_leader(&self.services, now).is_ok()
+        {
+            let Running { log, producers, .. } = &mut *running;
+            producers.admit(&self.services.producers, log, producer, &current_client(), now.monotonic_ms)?;
+        }
+        let (log, leader) = running.serving_leader(&self.services, now)?;
+        if epoch.is_some_and(|epoch| epoch != leader.leader_epoch()) {
+            return Err(PartitionError::NotLeader);
+        }
+        if let Err(refused) = leader.check_produce(acks, now.monotonic_ms) {
+            log.note_refused(&batch);
+            return Err(refused.into());
+        }
+        if let Some(fence) = log.fence() {
+            return Err(PartitionError::Storage(fence.to_string()).before_append());
+        }
+        let is_restoring = may_be_retry && leader.isr().len() > 1 && log.has_unapplied_loss();
+        if is_restoring && producer.is_some() {
+            log.note_refused(&batch);
+            let why = "lost records are being restored, and this batch may be one of them; retry";
+            return Err(PartitionError::Storage(why.to_owned()).before_append());
+        }
+        let results = log.append_guarded(&[batch], leader.leader_epoch(), origin, guard, now.wall);
+        let mut results = match results {
+            Ok(results) => results,
+            Err(error) => {
+                self.storage_failed(&mut state, &error);
+                let nothing_appended = error.nothing_appended();
+                let error = PartitionError::from(error);
+                return Err(if nothing_appended { error.before_append() } else { error });
+            }
+        };
+        let appended = results.pop().ok_or(PartitionError::Unknown)??;
+        let (leader_epoch, log_start) = (leader.leader_epoch(), log.log_start());
+        let end = appended.last_offset + 1;
+        let condition = ack_condition(log, leader, acks, end);
+        // Added before the lock is released, because a flush thread could complete it at once.
+        let ack = condition.map(|condition| state.acks.add(condition, end));
+        self.handle_append(&mut state);
+        Ok(ProducedBatch { appended, leader_epoch, log_start, ack })
+    }
+
+    /// Returns the error for a producer whose timeout expires before its batch is committed.
+    pub fn ack_timeout_error(&self) -> PartitionError {
+        match self.lock().running() {
+            Ok(Running { replica: Replica::Leader(leader), .. }) if leader.is_under_min_isr() => {
+                PartitionError::NotEnoughReplicasAfterAppend
+            }
+            _ => PartitionError::TimedOut,
+        }
+    }
+}
+
+/// Returns what must happen before the records below `end` are acknowledged, if anything.
+pub(crate) fn ack_condition(log: &Log, leader: &Leader, acks: Acks, end: Offset) -> Option<AckCondition> {
+    match acks {
+        Acks::None => None,
+        Acks::Leader => (log.acknowledged() < end).then_some(AckCondition::LocalLog),
+        Acks::All => (leader.ack_status(Offset(end.0 - 1)) != AckStatus::Committed)
+            .then_some(AckCondition::HighWatermark),
+    }
+}
+
+/// Returns the producer of a batch that has a sequence number, and may therefore be sent again.
+fn producer_of(batch: &Bytes) -> Option<ProducerStamp> {
+    BatchHeader::parse(batch).ok()?.producer()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use commit_log::{ProducerError, disk::sim::SimDisk};
+    use record_batch::{BatchBuilder, ProducerId};
+
+    use super::*;
+    use crate::testing::leader_with;
+
+    /// A batch of one producer. Four of them fill a segment.
+    fn batch(base_sequence: i32, offset: i64) -> Bytes {
+        let stamp = ProducerStamp { id: ProducerId(7), epoch: 0, base_sequence };
+        let mut builder = BatchBuilder::default().producer(stamp);
+        builder.record(1_000, None, Some(&[7; 900]));
+        builder.build(Offset(offset)).unwrap().into()
+    }
+
+    /// A leader whose log lost the second batch of a producer before its producer state was stored.
+    fn leader_with_lost_batch(isr: &[i32]) -> Arc<Partition> {
+        let disk = SimDisk::new();
+        let settings = [("segment.bytes", "4096")];
+        let partition = leader_with(&disk, &settings, isr);
+        for sequence in 0..6 {
+            partition.produce(batch(sequence, 0), Acks::All).unwrap();
+            while partition.flush() {}
+        }
+        let first_segment = Path::new("orders-0").join("00000000000000000000.log");
+        disk.damage(&first_segment, |bytes| bytes[batch(0, 0).len() + 100] ^= 1).unwrap();
+        leader_with(&disk, &settings, isr)
+    }
+
+    /// Returns the number of offsets that `read_committed` consumers cannot read, if all replicas
+    /// have the log.
+    fn held_back(partition: &Partition) -> i64 {
+        let mut state = partition.lock();
+        let log = &state.running().unwrap().log;
+        log.log_end() - log.last_stable(log.log_end())
+    }
+
+    #[test]
+    fn idempotent_batches_are_refused_until_lost_records_are_restored() {
+        let partition = leader_with_lost_batch(&[1, 2]);
+        assert_eq!(partition.missing_range(), Some(Offset(1)..Offset(2)));
+        let send = |sequence| partition.produce(batch(sequence, 0), Acks::All);
+        assert!(matches!(send(1), Err(PartitionError::NothingAppended(_))));
+        assert!(matches!(send(6), Err(PartitionError::NothingAppended(_))), "batches stay in order");
+        let unnumbered = BatchBuilder::default().record(0, None, None).build(Offset(0)).unwrap().into();
+        assert!(
+            partition.produce(unnumbered, Acks::All).is_ok(),
+            "a batch without a sequence number cannot be recognized"
+        );
+        partition.run_periodic(0);
+        assert!(held_back(&partition) >= 5, "a transaction may have ended in the lost batch");
+        assert_eq!(partition.fill(Offset(1)..Offset(2), batch(1, 1)), Ok(true));
+        assert_eq!(held_back(&partition), 0);
+        let again = send(1).unwrap().appended;
+        assert!(again.duplicate && again.base_offset == Offset(1));
+        assert!(!send(6).unwrap().appended.duplicate);
+    }
+
+    #[test]
+    fn a_transactional_batch_does_not_overtake_one_that_was_refused_during_a_restore() {
+        let partition = leader_with_lost_batch(&[1, 2]);
+        let send = |base_sequence| {
+            let stamp = ProducerStamp { id: ProducerId(8), epoch: 0, base_sequence };
+            let mut builder = BatchBuilder::default().producer(stamp).transactional();
+            let batch = builder.record(1_000, None, None).build(Offset(0)).unwrap();
+            partition.produce(batch.into(), Acks::All).unwrap_err()
+        };
+        assert!(matches!(send(0), PartitionError::NothingAppended(_)));
+        assert_eq!(partition.fill(Offset(1)..Offset(2), batch(1, 1)), Ok(true));
+        let refused = ProducerError::EarlierBatchRefused { id: ProducerId(8), sequence: 1, expected: 0 };
+        assert_eq!(send(1), PartitionError::Refused(refused.into()));
+    }
+
+    #[test]
+    fn lost_records_do_not_block_producers_without_another_replica() {
+        let partition = leader_with_lost_batch(&[1]);
+        assert!(partition.missing_range().is_some());
+        assert!(partition.produce(batch(6, 0), Acks::All).is_ok());
+        assert!(held_back(&partition) >= 5);
+        partition.run_periodic(0);
+        assert_eq!(held_back(&partition), 0, "the loss is final");
+    }
+}

@@ -1,0 +1,86 @@
+//! Partitions on a simulated disk, for tests of this crate and of crates that use it.
+
+use std::{path::Path, sync::Arc};
+
+use commit_log::{
+    OpenFiles,
+    disk::{Disk, sim::SimDisk},
+};
+use common::{BrokerEpoch, BrokerId, ClusterId, MetadataVersion, Offset, PartitionId, TopicId, TopicName};
+use http_api::{ClusterMetadata, Delta, DeltaSet};
+use metadata_cache::{
+    broker_config::{BrokerConfig, LiveConfig},
+    image::MetadataImage,
+};
+use metadata_core::{Event, command::FEATURE_LEVEL_MAX};
+use replica::PartitionMetadata;
+use settings::{Configs, topic_config::TopicConfig};
+use uuid::Uuid;
+
+use crate::partition::{Partition, PartitionName, PartitionSettings, Services, state::DesiredState};
+
+/// The broker that owns the partitions.
+pub const ME: BrokerId = BrokerId(1);
+
+pub const EPOCH: BrokerEpoch = BrokerEpoch(7);
+
+/// Creates a partition with one replica on this disk. `settings` are the settings of its topic.
+#[cfg(test)]
+pub(crate) fn leader(disk: &SimDisk, settings: &[(&str, &str)]) -> Arc<Partition> {
+    let settings = settings.iter().map(|(name, value)| ((*name).into(), (*value).into())).collect();
+    partition(disk, &settings, &[], &[ME], &[ME])
+}
+
+/// Creates a partition that this broker leads, with this ISR. All of its members are online.
+#[cfg(test)]
+pub(crate) fn leader_with(disk: &SimDisk, settings: &[(&str, &str)], isr: &[i32]) -> Arc<Partition> {
+    let settings = settings.iter().map(|(name, value)| ((*name).into(), (*value).into())).collect();
+    let isr: Vec<BrokerId> = isr.iter().copied().map(BrokerId).collect();
+    partition(disk, &settings, &[], &isr, &isr)
+}
+
+/// Makes all records of the partition durable.
+#[cfg(test)]
+pub(crate) fn flush(partition: &Arc<Partition>) {
+    while partition.flush() {}
+}
+
+/// Creates a partition on this disk. `settings` are the settings of its topic, `started` those that
+/// the broker was started with. The first replica is the leader.
+pub fn partition(
+    disk: &SimDisk,
+    settings: &Configs,
+    started: &[&str],
+    replicas: &[BrokerId],
+    isr: &[BrokerId],
+) -> Arc<Partition> {
+    let files = OpenFiles::new(Arc::new(disk.clone()), 64);
+    let image = Arc::new(MetadataImage::new(ClusterId("test".into())));
+    let event = Arc::new(Event::FeatureLevelChanged { level: FEATURE_LEVEL_MAX });
+    let version = MetadataVersion(1);
+    let deltas = vec![Delta { version, event }];
+    let deltas =
+        DeltaSet { from_version: MetadataVersion(0), version, changed_at: None, timeline: None, deltas };
+    image.apply(ClusterMetadata::Deltas(deltas)).expect("an event");
+    let started = BrokerConfig::parse(started.iter().copied()).expect("settings of brokers");
+    let config = LiveConfig::new(ME, started, image);
+    let services = Arc::new(Services::on(PartitionSettings::new(ME), config, files));
+    services.wall_clock().confirm();
+    let topic = TopicName::new("orders").expect("a topic name");
+    let name = PartitionName { topic, topic_id: TopicId(Uuid::nil()), partition: PartitionId(0) };
+    let partition = common::Partition {
+        leader: replicas.first().copied(),
+        replicas: replicas.to_vec(),
+        isr: isr.to_vec(),
+        ..Default::default()
+    };
+    let online = replicas.iter().map(|id| (*id, EPOCH)).collect();
+    let metadata = PartitionMetadata { partition, online };
+    let config = Arc::new(TopicConfig::new(settings));
+    let partition = Arc::new(Partition::new(name, DesiredState { metadata, config }, services));
+    let dir = Path::new("orders-0");
+    // If the test has broken the disk, the partition reports the error.
+    let _ = disk.create_dir(dir);
+    partition.open(dir, Offset(0));
+    partition
+}

@@ -1,0 +1,215 @@
+//! The local log of a leader, as the source of copied records.
+
+use std::{ops::Range, sync::Arc};
+
+use bytes::Bytes;
+use commit_log::{AbortedTransaction, Log, LogError, ReadPlan, RetentionOptions};
+use common::{LeaderEpoch, Offset, TierRecovery};
+use replica::Replica;
+use runtime::blocking;
+use tiered_storage::{LocalLog, OBJECT_BYTES, TierError, TierRetention};
+
+use super::{copy::TierProgress, range::TierRange};
+use crate::{
+    partition::{
+        Partition, PartitionError,
+        options::total_retention,
+        state::{LogView, PartitionState, Running},
+    },
+    serve::fetch::ReadRecords,
+};
+
+/// The number of bytes to read at a time.
+const READ_BYTES: usize = 1 << 20;
+
+/// The state of a partition before records are copied or deleted.
+#[derive(Debug)]
+pub(crate) struct TierPlan {
+    pub(super) leader_epoch: LeaderEpoch,
+    pub(super) tier: TierRange,
+    pub(super) recovery: Option<TierRecovery>,
+    /// The offsets in the local log.
+    pub(super) log: Range<Offset>,
+    /// Whether the local log continues the copied records. Otherwise nothing is copied or deleted.
+    pub(super) is_continued: bool,
+    /// The last stable offset. All transactions below it are complete, so their outcomes are known.
+    pub(super) limit: Offset,
+    /// Whether records have waited too long: local retention could delete them, or they exceed
+    /// `remote.copy.lag.ms`.
+    pub(super) is_overdue: bool,
+    /// The backlog, in bytes, that triggers a copy (`remote.copy.lag.bytes`).
+    copy_lag_bytes: Option<u64>,
+    /// The records that are not copied yet.
+    pub(super) waiting: ReadPlan,
+    /// The offset below which all records are deleted: either a client requested it, or the records
+    /// expired before any were copied.
+    pub(super) delete_before: Option<Offset>,
+    pub(super) retention: TierRetention,
+    /// The wall clock, in ms since 1970.
+    pub(super) now_ms: i64,
+}
+
+impl TierPlan {
+    /// Whether records have to be copied now. Blocks.
+    pub(crate) fn needs_copy(self) -> Result<bool, TierError> {
+        match self.copy_lag_bytes {
+            _ if self.is_overdue => Ok(true),
+            None => Ok(false),
+            // A plan never covers much more than one object.
+            Some(bytes) if bytes > OBJECT_BYTES => Ok(self.retention.local_bytes >= bytes),
+            Some(bytes) => Ok(planned_bytes(self.waiting)? >= bytes.max(1)),
+        }
+    }
+}
+
+impl Partition {
+    /// Whether the metadata may be older than the records in object storage, and this leader has
+    /// not searched for them yet. The metadata may not even know that the topic is tiered.
+    pub(crate) fn may_have_unlisted_copies(&self, state: &mut PartitionState) -> bool {
+        (state.desired.config.is_cleanup_paused || has_recovery_gap(state)) && self.is_unsearched(state)
+    }
+
+    /// Whether the start of the log is unknown after a recovery of the metadata. It must then be
+    /// neither reported nor moved, and this requests the search in object storage.
+    pub(crate) fn awaits_tier_search(self: &Arc<Self>, state: &mut PartitionState) -> bool {
+        // After a loss, the operator must be able to trim the records that cannot be read.
+        let can_succeed = |it: &mut Running| {
+            matches!(it.replica, Replica::Leader(_)) && !it.copy_error.as_ref().is_some_and(|it| it.is_loss())
+        };
+        let awaits =
+            has_recovery_gap(state) && self.is_unsearched(state) && state.running().is_ok_and(can_succeed);
+        if awaits {
+            self.services.tier_requests.add(self);
+        }
+        awaits
+    }
+
+    fn is_unsearched(&self, state: &mut PartitionState) -> bool {
+        !state.desired.config.cleanup_policy.compact
+            && !self.name().topic.is_internal()
+            && self.services.tier_reader().is_some()
+            && state.running().is_ok_and(|it| it.log.log_start() > Offset(0) && it.copied_bytes.is_none())
+    }
+
+    /// Plans the pending work on the object store. Returns `None` if there is none, or if this
+    /// broker is not the leader. While the wall clock may be wrong, no record counts as old.
+    pub(crate) fn plan_tiering(&self, progress: &TierProgress) -> Option<TierPlan> {
+        let now = self.services.now();
+        let confirmed_ms = now.wall.confirmed_ms();
+        let mut state = self.peek();
+        let mut tier = TierRange::of(&state.desired);
+        if !(tier.is_used() || self.may_have_unlisted_copies(&mut state)) || self.name().topic.is_internal() {
+            return None;
+        }
+        if tier.is_disabled && !self.services.has_current_settings() {
+            return None;
+        }
+        let config = Arc::clone(&state.desired.config);
+        let recovery = state.desired.metadata.partition.tier_recovery.as_deref().copied();
+        // The object store may end up holding the only copy of the records.
+        let has_disk = state.data_dir_failure.is_none();
+        let running = state.running().ok()?;
+        let (delete_before, local) = (running.delete_before, running.retention);
+        let (log, leader) = running.serving_leader(&self.services, now).ok()?;
+        let leader_epoch = leader.leader_epoch();
+        if let Some(pointer) = progress.published_in(leader_epoch) {
+            tier.set_pointer(pointer);
+        }
+        let range = log.log_start()..log.log_end();
+        let is_continued = tier.is_continued_by(&range, |offset| log.epoch_at(offset));
+        let limit = leader.positions(&LogView(log)).last_stable();
+        let copied_end = tier.copied_end(range.start);
+        let total = total_retention(&config).filter(|_| self.services.has_current_settings());
+        let expired_end = |limits: Option<RetentionOptions>| match limits {
+            Some(limits) => log.expired_end(&limits, confirmed_ms, limit).ok(),
+            None => Some(range.start),
+        };
+        let lag =
+            RetentionOptions { max_age_ms: config.remote_copy_lag_ms, max_bytes: None, segments_per_pass: 1 };
+        let is_overdue =
+            !has_disk || expired_end(local)? > copied_end || expired_end(Some(lag))? > copied_end;
+        let expired = if tier.copied().is_none() { Some(expired_end(total)?) } else { None };
+        let expired = expired.map(|end| self.services.cleanup_holds().limit_retention(self.name(), end));
+        // If the local log is not contiguous with the copied records, their end can be outside its
+        // range.
+        let waiting_from = copied_end.clamp(range.start, range.end);
+        Some(TierPlan {
+            leader_epoch,
+            tier,
+            recovery,
+            limit,
+            is_continued,
+            is_overdue,
+            copy_lag_bytes: config.remote_copy_lag_bytes,
+            waiting: plan_waiting(log, waiting_from..limit, OBJECT_BYTES).ok()?,
+            delete_before: delete_before.max(expired),
+            retention: TierRetention {
+                max_age_ms: total.and_then(|total| total.max_age_ms).filter(|_| confirmed_ms.is_some()),
+                max_bytes: total.and_then(|total| total.max_bytes),
+                local_bytes: log.size_from(copied_end),
+            },
+            log: range,
+            now_ms: now.wall.ms,
+        })
+    }
+}
+
+/// Whether a recovery has left open which records exist before the local log. Once that log starts
+/// later, the metadata decides again.
+fn has_recovery_gap(state: &mut PartitionState) -> bool {
+    let Some(recovery) = state.desired.metadata.partition.tier_recovery.as_deref().copied() else {
+        return false;
+    };
+    state.running().is_ok_and(|it| recovery.log_start.is_none_or(|start| it.log.log_start() <= start))
+}
+
+/// Plans a read of the records that are not copied yet. A read never exceeds its limit, so the
+/// limit is larger than an object. Otherwise, no object would ever be full.
+pub(super) fn plan_waiting(log: &Log, range: Range<Offset>, object_bytes: u64) -> Result<ReadPlan, LogError> {
+    let bytes_max = usize::try_from(object_bytes.saturating_mul(2)).unwrap_or(usize::MAX);
+    log.plan_read(range.start, range.end, bytes_max)
+}
+
+/// Returns the size of the planned records. Blocks.
+pub(super) fn planned_bytes(plan: ReadPlan) -> Result<u64, TierError> {
+    let failed = |error: LogError| TierError::Log(error.to_string());
+    if plan.is_ready() {
+        return Ok(plan.read().map_err(failed)?.size_bytes() as u64);
+    }
+    Ok(plan.ranges().map_err(failed)?.iter().map(|range| range.len as u64).sum())
+}
+
+/// The local log of a partition that this broker leads.
+#[derive(Debug)]
+pub(super) struct LeaderLog(pub(super) Arc<Partition>);
+
+impl LeaderLog {
+    fn read_now(
+        partition: &Arc<Partition>,
+        from: Offset,
+        limit: Offset,
+    ) -> Result<Vec<Bytes>, PartitionError> {
+        let plan = partition.lock().running()?.log.plan_read(from, limit, READ_BYTES)?;
+        let read = blocking::at_low_priority(|| plan.read()).inspect_err(|error| {
+            if let LogError::Damaged(damage) = error {
+                partition.report_damage(damage);
+            }
+        })?;
+        // Recent batches can be in two pieces.
+        Ok(ReadRecords { pieces: read.pieces, ..ReadRecords::default() }.take_batches())
+    }
+}
+
+impl LocalLog for LeaderLog {
+    async fn read(&self, from: Offset, limit: Offset) -> Result<Vec<Bytes>, TierError> {
+        let partition = Arc::clone(&self.0);
+        let read = blocking::run(move || Self::read_now(&partition, from, limit)).await;
+        read.map_err(|error| TierError::Log(error.to_string()))
+    }
+
+    fn aborted(&self, range: &Range<Offset>) -> Result<Vec<AbortedTransaction>, TierError> {
+        let mut state = self.0.lock();
+        let running = state.running().map_err(|error| TierError::Log(error.to_string()))?;
+        Ok(running.log.aborted_transactions(range))
+    }
+}
