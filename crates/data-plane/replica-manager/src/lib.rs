@@ -39,6 +39,7 @@ pub use partition::{
     THIS_REPLICA, TopicRef, Watch,
 };
 pub use reconciler::PartitionReconciler;
+pub use recovery::status::RecoveryStatus;
 pub use recovery::unsure::UnsureReplicaTask;
 pub use serve::{
     confirmations::ReplicationTimes,

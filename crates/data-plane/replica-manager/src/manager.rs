@@ -5,19 +5,27 @@ use std::{ops::Deref, sync::Arc};
 use commit_log::disk::Disk;
 use metadata_cache::broker_config::LiveConfig;
 
-use crate::partition::{PartitionSettings, PartitionTable};
+use crate::{
+    partition::{PartitionSettings, PartitionTable},
+    recovery::status::RecoveryStatus,
+};
 
 /// The entry point for other crates. Clones share the replicas.
 #[derive(Debug, Clone)]
 pub struct Partitions {
     table: PartitionTable,
+    recovery: Arc<RecoveryStatus>,
 }
 
 impl Partitions {
     /// Creates a broker's services without any replicas. The logs are on `disk`.
     pub fn new(settings: PartitionSettings, config: LiveConfig, disk: Arc<dyn Disk>) -> Self {
         let table = PartitionTable::new(settings, config, disk);
-        Self { table }
+        Self { table, recovery: Arc::default() }
+    }
+
+    pub fn recovery(&self) -> &Arc<RecoveryStatus> {
+        &self.recovery
     }
 }
 

@@ -27,7 +27,7 @@ use crate::{
     durability::{flush::CHECKPOINT_THREADS, high_watermarks::HighWatermarks, journals::Journals},
     maintenance::{paced_io, task::MaintenanceTask},
     partition::{Partition, Services, state::DesiredState, table::LogsToOpen},
-    recovery::scrub,
+    recovery::{scrub, task::RecoveryTask},
 };
 
 /// Up to this many partitions are handled one by one, and get their roles in the task itself.
@@ -49,6 +49,7 @@ pub struct PartitionReconciler {
     stored: HighWatermarks,
     /// The maintenance task. It stores high watermarks, too.
     maintenance: TaskHandle,
+    recovery: TaskHandle,
 }
 
 impl PartitionReconciler {
@@ -72,6 +73,7 @@ impl PartitionReconciler {
             to_open: VecDeque::new(),
             stored,
             maintenance,
+            recovery: RecoveryTask::start(tasks, partitions),
             services,
         };
         tasks.spawn(TaskKind::LogFlush, "partition.reconciler", move |stop| reconciler.run(stop));
@@ -97,6 +99,7 @@ impl PartitionReconciler {
         while let Some(()) = running.next().await {}
         // The maintenance task writes the same file, so it must stop first.
         self.maintenance.ended().await;
+        self.recovery.ended().await;
         let high_watermarks = self.partitions.all().into_iter();
         let high_watermarks: Vec<_> =
             high_watermarks.filter_map(|it| Some((it.name().id(), it.high_watermark()?))).collect();

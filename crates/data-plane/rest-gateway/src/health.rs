@@ -245,8 +245,9 @@ fn failed_data_dirs(partitions: &Partitions) -> Vec<Check> {
 /// Describes damaged logs. Damage does not fail the check, because the broker can still serve
 /// clients during the repair.
 fn damage(partitions: &Partitions) -> Check {
-    let damaged =
-        |partition: &Arc<Partition>| Some((partition.name().to_string(), partition.describe_damage()?));
+    let damaged = |partition: &Arc<Partition>| {
+        Some((partition.name().to_string(), partitions.recovery().describe_damage(partition)?))
+    };
     let damaged: Vec<_> = partitions.active().iter().filter_map(damaged).collect();
     let detail = match damaged.iter().min() {
         Some((name, damage)) => {

@@ -89,7 +89,8 @@ fn replicas_on(broker: BrokerId, topic: &Topic) -> impl Iterator<Item = ReplicaS
 fn with_local_state(mut replicas: Vec<ReplicaStatus>, partitions: &Partitions) -> Vec<ReplicaStatus> {
     for replica in &mut replicas {
         let Some(partition) = partitions.get_by_id(replica.topic_id, replica.partition) else { continue };
-        replica.storage_error = partition.storage_error().or_else(|| partition.describe_damage());
+        replica.storage_error =
+            partition.storage_error().or_else(|| partitions.recovery().describe_damage(&partition));
         let size = partition.tier_size();
         replica.tier =
             size.map(|TierSize { copied_bytes, waiting_bytes }| TierStatus { copied_bytes, waiting_bytes });

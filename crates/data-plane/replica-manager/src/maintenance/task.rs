@@ -201,11 +201,6 @@ impl MaintenanceTask {
             if let Some(now_ms) = clock_corrected_ms {
                 partition.correct_clock(now_ms);
             }
-            if let Some(dir) = partition.take_due_open() {
-                self.partitions.schedule_open(&partition, dir);
-            }
-            partition.reopen_if_fenced();
-            partition.propose_leaving_isr();
             let last_check = std::mem::replace(&mut partition.peek().retention_check, self.retention_check);
             if retain || (!has_few && last_check != self.retention_check) || partition.has_deleted_records() {
                 partition.run_retention_passes();

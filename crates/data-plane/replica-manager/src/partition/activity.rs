@@ -97,10 +97,7 @@ impl PartitionState {
             Stage::Failed(_) | Stage::Removed => return true,
         };
         let log = &running.log;
-        let has_fault = self.storage_error().is_some()
-            || log.fence().is_some()
-            || !log.missing().is_empty()
-            || running.is_older_copy;
+        let has_fault = self.needs_recovery() || !log.missing().is_empty();
         let is_waiting = self.acks.len() > 0
             || log.durable().offset().min(running.replica.high_watermark()) < log.log_end()
             || matches!(&running.replica, Replica::Leader(leader) if leader.needs_tick(&LogView(log)))

@@ -10,12 +10,13 @@
 
 pub(crate) mod acks;
 pub(crate) mod activity;
-pub(crate) mod after_panic;
 pub(crate) mod error;
 pub(crate) mod error_codes;
+mod faults;
 pub(crate) mod history;
 pub(crate) mod idle_replicas;
 pub(crate) mod integrity;
+mod lifecycle;
 pub(crate) mod lookup;
 pub(crate) mod options;
 #[expect(clippy::module_inception, reason = "the file defines the type that the module is named after")]

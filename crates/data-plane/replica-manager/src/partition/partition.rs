@@ -19,12 +19,12 @@ use super::{
     acks::{AckCondition, AckQueue},
     options::{log_options, retention, unsynced_records_max},
     producer_memory::ProducerMemory,
-    state::{DesiredState, LogView, PartitionState, Running, Stage},
+    state::{DesiredState, LogView, OpenFailure, PartitionState, Running, Stage},
     watchers::{ChangedPartitions, EventMark, Watch, Watchers},
 };
 use crate::{
     durability::clean_mark::CleanMark,
-    recovery::{full_or_failed_disk::ReopenSchedule, unsure::role_metadata},
+    recovery::unsure::role_metadata,
     serve::prepare::RequiredWork,
     tier::{copy::TierProgress, guard::DeletionGuard, range::TierRange},
 };
@@ -102,7 +102,6 @@ impl Partition {
             idle: None,
             retention_check: 0,
             files: LogFiles::Unknown,
-            retry: ReopenSchedule::default(),
             closed_by_panic: false,
             data_dir_failure: None,
             fetched_in: None,
@@ -172,7 +171,12 @@ impl Partition {
             self.services.journals.link(dir).map_err(LogError::from).and_then(
                 |journal| match Log::open_known(dir, files, options.clone(), journal.clone(), known) {
                     Ok((log, recovered)) => Ok((log, recovered, None)),
-                    Err(error) => self.open_read_only(dir, options, journal, error),
+                    Err(LogError::Disk(error)) => {
+                        Log::open_read_only(dir, &self.services.files, options, journal, error.clone())
+                            .map(|(log, recovered)| (log, recovered, Some(error.to_string())))
+                            .map_err(|_| error.into())
+                    }
+                    Err(error) => Err(error),
                 },
             );
         let mut state = self.lock();
@@ -180,9 +184,24 @@ impl Partition {
             Ok((log, recovered, read_only_reason)) => {
                 self.log_recovery(&log, &recovered);
                 self.start(&mut state, log, high_watermark);
-                self.record_opened(&mut state, read_only_reason);
+                if let (Some(reason), Ok(running)) = (read_only_reason, state.running()) {
+                    tracing::error!(
+                        event = "partition.read_only", partition = %self.name,
+                        "opened the log for reads only: {reason}",
+                    );
+                    running.disk_error = Some(reason);
+                }
             }
-            Err(error) => self.record_open_failure(&mut state, dir, &error),
+            Err(error) => {
+                let reason = error.to_string();
+                if !matches!(&state.stage, Stage::Failed(known) if known.reason == reason) {
+                    tracing::error!(
+                        event = "partition.failed", partition = %self.name,
+                        "cannot open the log: {reason}",
+                    );
+                }
+                state.stage = Stage::Failed(OpenFailure { reason, dir: Some(dir.to_owned()) });
+            }
         }
         drop(state);
         drop(opening);
@@ -219,7 +238,6 @@ impl Partition {
             unsynced_records_max,
             disk_error: None,
             in_role_since_ms: now.monotonic_ms,
-            repair_error: None,
             rebuild_check: None,
             is_older_copy,
             unsure,
@@ -484,7 +502,7 @@ impl Partition {
     }
 
     /// Locks the state. If a thread panicked while it changed the state, the partition is closed
-    /// first, see [`after_panic`](crate::partition::after_panic).
+    /// first.
     pub(crate) fn lock(&self) -> MutexGuard<'_, PartitionState> {
         let mut state = self.peek();
         self.activate(&mut state);

@@ -1,7 +1,7 @@
 //! The state of a partition, behind one lock. The lock is held only for writes to the page cache,
 //! lookups and counting. Syncs, reads and recovery are planned under the lock and run without it.
 
-use std::sync::Arc;
+use std::{path::PathBuf, sync::Arc};
 
 use commit_log::{Log, LogFiles, RetentionOptions};
 use common::{BrokerId, LeaderEpoch, Offset};
@@ -14,13 +14,8 @@ use super::{
     services::Now,
 };
 use crate::{
-    maintenance::open_transactions::OldestTransaction,
-    recovery::{
-        full_or_failed_disk::{OpenFailure, ReopenSchedule},
-        rebuild_check::RebuildCheck,
-    },
-    serve::lead::FollowerSession,
-    tier::guard::DeletionGuard,
+    maintenance::open_transactions::OldestTransaction, recovery::rebuild_check::RebuildCheck,
+    serve::lead::FollowerSession, tier::guard::DeletionGuard,
 };
 
 /// The state that the cluster metadata specifies for a replica.
@@ -50,8 +45,6 @@ pub(crate) struct PartitionState {
     pub(crate) retention_check: u32,
     /// Valid only for the first attempt to open the log.
     pub(crate) files: LogFiles,
-    /// The schedule for reopening the log after a disk failure.
-    pub(crate) retry: ReopenSchedule,
     /// Whether the partition was just closed after a panic. Its fetcher must be notified that it
     /// has no role.
     pub(crate) closed_by_panic: bool,
@@ -71,7 +64,7 @@ pub(crate) enum Stage {
     Opening,
     /// The log is open and the replica has a role.
     Running(Box<Running>),
-    /// The log cannot be opened now. The maintenance task tries again.
+    /// The log cannot be opened now. The recovery task tries again.
     Failed(OpenFailure),
     /// The topic was deleted, or the replica moved to another broker.
     Removed,
@@ -90,8 +83,6 @@ pub(crate) struct Running {
     pub(crate) disk_error: Option<String>,
     /// The time at which the replica got its role, on the monotonic clock.
     pub(crate) in_role_since_ms: i64,
-    /// Why the last attempt to restore missing records failed.
-    pub(crate) repair_error: Option<Box<str>>,
     /// Whether the log lacks committed records although the controllers rely on it, see
     /// [`older_copy`](crate::recovery::older_copy).
     pub(crate) is_older_copy: bool,
@@ -197,5 +188,20 @@ impl ReplicaLog for LogView<'_> {
 
     fn epochs(&self) -> &[(LeaderEpoch, Offset)] {
         self.0.epochs()
+    }
+}
+
+/// The reason why a log is not open.
+#[derive(Debug)]
+pub(crate) struct OpenFailure {
+    pub(crate) reason: String,
+    /// The directory in which to retry opening the log. `None` if a restart is required.
+    pub(crate) dir: Option<PathBuf>,
+}
+
+impl OpenFailure {
+    /// Creates a failure that lasts until the broker restarts.
+    pub(crate) fn until_restart(reason: &str) -> Self {
+        Self { reason: reason.to_owned(), dir: None }
     }
 }

@@ -3,7 +3,7 @@
 use std::{ops::Range, sync::Arc};
 
 use bytes::Bytes;
-use commit_log::{Damage, FillError, Log, LogError};
+use commit_log::{FillError, Log, LogError};
 use common::Offset;
 use replica::Replica;
 
@@ -13,75 +13,9 @@ use crate::{
 };
 
 impl Partition {
-    /// Handles damage found by a read. The range is checked again, and if the damage is confirmed,
-    /// its records are marked as missing and fetched from another replica. Blocks.
-    pub(crate) fn report_damage(self: &Arc<Self>, damage: &Damage) {
-        let mut state = self.lock();
-        let Ok(running) = state.running() else { return };
-        match running.log.confirm_damage(damage) {
-            Ok(found) if found.is_empty() => {}
-            Ok(found) => {
-                tracing::error!(
-                    event = "partition.damaged", partition = %self.name(), ?found,
-                    "records are damaged on disk; fetching them from another replica: {damage}",
-                );
-                self.services.integrity.damaged(found.len());
-                self.services.repairs.add(self);
-            }
-            Err(error) => self.storage_failed(&mut state, &error),
-        }
-    }
-
-    /// Rebuilds the index of a segment after a read found it damaged. Reads work without the index.
-    /// Blocks.
-    pub(crate) fn rebuild_index(self: &Arc<Self>, segment: Offset) {
-        let Some(job) =
-            self.lock().running().ok().and_then(|running| running.log.plan_index_rebuild(segment))
-        else {
-            return;
-        };
-        // The partition serves requests while the segment is read.
-        let rebuilt = job.run();
-        let mut state = self.lock();
-        let Ok(running) = state.running() else { return };
-        match rebuilt.and_then(|rebuilt| running.log.install_index(rebuilt)) {
-            Err(error @ LogError::Fenced(_)) => self.storage_failed(&mut state, &error),
-            Err(error) => {
-                tracing::warn!(
-                    event = "partition.index", partition = %self.name(),
-                    "cannot rebuild the index: {error}",
-                );
-            }
-            Ok(_) => {}
-        }
-    }
-
     /// Returns the first range of missing records.
     pub fn missing_range(&self) -> Option<Range<Offset>> {
         self.lock().running().ok()?.log.missing().first().cloned()
-    }
-
-    /// Describes the damage to the log, or returns `None` if it is intact.
-    pub fn describe_damage(&self) -> Option<String> {
-        let mut state = self.peek();
-        let Running { log, repair_error, .. } = state.running().ok()?;
-        let first = log.missing().first()?;
-        let (start, end) = (first.start, first.end.0 - 1);
-        let failure =
-            repair_error.as_ref().map(|error| format!(" has failed so far ({error})")).unwrap_or_default();
-        let advice =
-            if lacks_start(log) { "; if no replica has them, skip them with `dmq topic trim`" } else { "" };
-        Some(format!(
-            "records at offsets {start} to {end} are damaged on disk: \
-             fetching them from another replica{failure}{advice}"
-        ))
-    }
-
-    /// Stores the result of a repair for [`describe_damage`](Self::describe_damage).
-    pub(crate) fn set_repair_error(&self, error: Option<String>) {
-        if let Ok(running) = self.lock().running() {
-            running.repair_error = error.map(Into::into);
-        }
     }
 
     /// Returns the offset up to which the log was ever compacted, and its last stable offset, which

@@ -16,9 +16,8 @@ use settings::broker_config;
 use tokio::time::Instant;
 
 use crate::{
-    Partitions,
     directories::FEW_LOGS,
-    partition::{Partition, state::Stage},
+    partition::{Partition, PartitionTable, state::Stage},
     serve::throttle::Quota,
 };
 
@@ -47,13 +46,13 @@ const LOG_PAUSE: Duration = Duration::from_millis(100);
 
 /// A checked piece of a log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct ScrubbedPiece {
-    pub(crate) next: Offset,
+struct ScrubbedPiece {
+    next: Offset,
     /// The number of bytes that were read.
-    pub(crate) bytes: usize,
+    bytes: usize,
 }
 
-pub(crate) fn start(tasks: &Tasks, partitions: &Partitions) {
+pub(crate) fn start(tasks: &Tasks, partitions: &PartitionTable) {
     let config = partitions.services().config();
     let scrubber = Scrubber {
         quota: Quota::new(config, broker_config::LOG_SCRUB_IO_MAX_BYTES_PER_SECOND),
@@ -67,7 +66,7 @@ pub(crate) fn start(tasks: &Tasks, partitions: &Partitions) {
 
 #[derive(Debug)]
 struct Scrubber {
-    partitions: Partitions,
+    partitions: PartitionTable,
     quota: Quota,
 }
 
@@ -106,7 +105,7 @@ impl Scrubber {
             if visits > FEW_LOGS {
                 stop.or(tokio::time::sleep(LOG_PAUSE)).await?;
             }
-            if partition.is_opening() {
+            if matches!(partition.peek().stage, Stage::Opening) {
                 stop.or(tokio::time::sleep(OPENING_PAUSE)).await?;
                 remaining.push_back(partition);
                 continue;
@@ -115,7 +114,8 @@ impl Scrubber {
             loop {
                 self.wait_for_quota(stop).await?;
                 let partition = Arc::clone(&partition);
-                let scrubbed = blocking::run(move || partition.scrub(from, PIECE_BYTES)).await;
+                let scrubbed =
+                    blocking::run(move || ScrubbedPiece::check(&partition, from, PIECE_BYTES)).await;
                 let Some(piece) = scrubbed else { break };
                 self.quota.spend(piece.bytes, Instant::now());
                 from = piece.next;
@@ -133,18 +133,13 @@ impl Scrubber {
     }
 }
 
-impl Partition {
-    /// Whether the log is being opened.
-    fn is_opening(&self) -> bool {
-        matches!(self.peek().stage, Stage::Opening)
-    }
-
+impl ScrubbedPiece {
     /// Checks at most `max_bytes` starting at `from`. `None` if the log ends there or cannot be
     /// read. Blocks.
-    pub(crate) fn scrub(self: &Arc<Self>, from: Offset, max_bytes: usize) -> Option<ScrubbedPiece> {
+    fn check(partition: &Arc<Partition>, from: Offset, max_bytes: usize) -> Option<Self> {
         let mut scrubbed = None;
         for _ in 0..ATTEMPTS {
-            let plan = self.lock().running().ok()?.log.plan_scrub(from, max_bytes)?;
+            let plan = partition.lock().running().ok()?.log.plan_scrub(from, max_bytes)?;
             scrubbed = Some(blocking::at_low_priority(|| plan.run()));
             if scrubbed.as_ref().is_some_and(Result::is_ok) {
                 break;
@@ -152,18 +147,18 @@ impl Partition {
         }
         match scrubbed? {
             Ok(scrubbed) => {
-                self.services.integrity.scrubbed(scrubbed.bytes);
+                partition.services.integrity.scrubbed(scrubbed.bytes);
                 for damage in &scrubbed.damages {
-                    self.report_damage(damage);
+                    partition.report_damage(damage);
                 }
                 if let Some(segment) = scrubbed.damaged_index {
-                    self.rebuild_index(segment);
+                    partition.rebuild_index(segment);
                 }
-                Some(ScrubbedPiece { next: scrubbed.next, bytes: scrubbed.bytes })
+                Some(Self { next: scrubbed.next, bytes: scrubbed.bytes })
             }
             Err(error) => {
                 tracing::warn!(
-                    event = "partition.not_scrubbed", partition = %self.name(), from = %from,
+                    event = "partition.not_scrubbed", partition = %partition.name(), from = %from,
                     "cannot check the rest of the log in this round: {error}",
                 );
                 None
@@ -185,7 +180,7 @@ mod tests {
 
     fn scrub(partition: &Arc<Partition>, max_bytes: usize) -> usize {
         let (mut from, mut bytes) = (Offset(0), 0);
-        while let Some(piece) = partition.scrub(from, max_bytes) {
+        while let Some(piece) = ScrubbedPiece::check(partition, from, max_bytes) {
             assert!(piece.next > from, "each piece makes progress");
             (from, bytes) = (piece.next, bytes + piece.bytes);
         }

@@ -23,7 +23,10 @@ use replica::Isolation;
 use runtime::{StopSignal, blocking};
 
 use super::fetcher::FetcherContext;
-use crate::partition::{Partition, PartitionError, Services};
+use crate::{
+    partition::{Partition, PartitionError, Services},
+    recovery::status::RecoveryStatus,
+};
 
 /// The number of bytes to fetch per request.
 const PIECE_BYTES: i32 = 4 << 20;
@@ -40,6 +43,7 @@ const RACK: &str = "dmq-repair";
 pub(super) struct Repairer {
     pub(super) context: FetcherContext,
     pub(super) services: Arc<Services>,
+    pub(super) status: Arc<RecoveryStatus>,
 }
 
 /// The reason why a range was not repaired.
@@ -87,7 +91,10 @@ impl Repairer {
             let due = queued.into_iter().map(|partition| (partition, 1)).chain(std::mem::take(&mut later));
             for (partition, attempt) in due {
                 let Some(repaired) = stop.or(self.repair(&partition)).await else { return };
-                partition.set_repair_error(repaired.as_ref().err().map(ToString::to_string));
+                self.status.set_repair_error(
+                    partition.name().id(),
+                    repaired.as_ref().err().map(ToString::to_string),
+                );
                 if let Err(error) = repaired {
                     // A replica can stay away for days.
                     if attempt.is_power_of_two() {

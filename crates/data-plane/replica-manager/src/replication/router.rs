@@ -91,9 +91,13 @@ pub fn start(replication: Replication, tasks: &Tasks) -> ReplicationMetrics {
         let services = Arc::clone(&services);
         move |stop| follow_deletions(services, stop)
     });
-    let checker = Repairer { context: context.clone(), services: Arc::clone(&services) };
+    let checker = Repairer {
+        context: context.clone(),
+        status: Arc::clone(partitions.recovery()),
+        services: Arc::clone(&services),
+    };
     tasks.spawn(TaskKind::Replication, "replication.rebuild", move |stop| checker.check_rebuilds(stop));
-    let repairer = Repairer { context: context.clone(), services };
+    let repairer = Repairer { context: context.clone(), status: Arc::clone(partitions.recovery()), services };
     tasks.spawn(TaskKind::Replication, "replication.repair", move |stop| repairer.run(stop));
     let router = Router { context, partitions, fetchers: Mutex::default(), tasks: tasks.clone() };
     tasks.spawn(TaskKind::Replication, "replication.router", move |stop| router.run(stop));

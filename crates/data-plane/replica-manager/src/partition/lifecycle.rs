@@ -1,14 +1,36 @@
-//! Moves the log of a replica to another data directory.
+//! Closes the log of a replica, to replace it or to move it to another data directory.
 
 use std::{
+    collections::BTreeMap,
     io,
     path::{Path, PathBuf},
     sync::Arc,
 };
 
-use crate::partition::{Partition, PartitionError, state::Stage};
+use common::Partition as Metadata;
+use replica::PartitionMetadata;
+
+use super::{Partition, PartitionError, state::Stage};
 
 impl Partition {
+    /// Closes the log permanently if an empty one can replace it without losing records. That is
+    /// the case if a leader has all the records and ignores this replica's earlier fetches, or if
+    /// this is the only replica and the object store has all the records. `current` is the latest
+    /// metadata. Returns whether the log is closed.
+    pub(crate) fn close_if_replaceable(self: &Arc<Self>, current: &Metadata) -> bool {
+        let me = self.services.settings.broker_id;
+        let metadata = PartitionMetadata { partition: current.clone(), online: BTreeMap::new() };
+        let Some(opening) = self.try_opening() else { return false };
+        let mut state = self.lock();
+        let is_replaceable = metadata.may_reset(me, state.fetched_in)
+            || current.replicas.len() == 1 && state.is_copied_completely();
+        if is_replaceable {
+            self.remove_log(state);
+        }
+        drop(opening);
+        is_replaceable
+    }
+
     /// Returns the directory of the log. `None` if it is not open.
     pub fn log_dir(&self) -> Option<PathBuf> {
         Some(self.peek().running().ok()?.log.dir().to_owned())

@@ -1,10 +1,10 @@
 //! Tests of single replicas on a disk that fails or is full.
 
 use commit_log::disk::sim::{Fault, SimDisk};
-use common::{LeaderEpoch, Offset};
+use common::{BrokerId, LeaderEpoch, Offset};
 use futures_util::FutureExt;
 use record_batch::BatchBuilder;
-use replica::{Acks, EpochEnd, FollowerFetch, LeaderResponse};
+use replica::{Acks, EpochEnd, FollowerFetch, IsrProposal, LeaderResponse};
 
 use super::*;
 use crate::{
@@ -28,7 +28,7 @@ fn a_disk_that_was_full_is_used_again() {
     assert!(matches!(produce(&partition), Err(PartitionError::NothingAppended(_))));
     disk.clear_fault();
     assert!(matches!(produce(&partition), Err(PartitionError::NothingAppended(_))), "the log stays fenced");
-    partition.reopen_if_fenced();
+    Reopener::new(&partition).reopen_if_fenced();
     assert_eq!(produce(&partition), Ok(1));
     partition.flush();
     let end = partition.lock().running().unwrap().replica.high_watermark();
@@ -52,11 +52,6 @@ fn a_replica_on_a_missing_disk_does_not_remain_eligible() {
     assert_eq!(partition.isr_proposal(), None, "the disk may return before the other broker");
 }
 
-/// Ends the pause before the next attempt.
-fn end_pause(partition: &Partition) {
-    partition.lock().retry = ReopenSchedule::default();
-}
-
 #[test]
 fn a_log_on_a_full_disk_serves_reads_until_there_is_space() {
     let disk = SimDisk::new();
@@ -69,12 +64,10 @@ fn a_log_on_a_full_disk_serves_reads_until_there_is_space() {
     assert_eq!(partition.high_watermark(), Some(Offset(1)), "acknowledged records can be read");
     assert!(produce(&partition).is_err());
     assert!(partition.storage_error().expect("the error is reported").contains("no storage space"));
-    end_pause(&partition);
-    partition.reopen_if_fenced();
+    Reopener::new(&partition).reopen_if_fenced();
     assert!(produce(&partition).is_err());
     disk.set_full(false);
-    end_pause(&partition);
-    partition.reopen_if_fenced();
+    Reopener::new(&partition).reopen_if_fenced();
     assert_eq!((produce(&partition), partition.storage_error()), (Ok(1), None));
 }
 
@@ -91,11 +84,11 @@ fn a_log_that_cannot_be_read_is_opened_again() {
         produce(&partition),
         Err(PartitionError::Storage(_) | PartitionError::NothingAppended(_))
     ));
-    assert!(partition.take_due_open().is_some());
-    assert_eq!(partition.take_due_open(), None, "the next attempt is later");
-    end_pause(&partition);
+    let mut reopener = Reopener::new(&partition);
+    assert!(reopener.take_due_open().is_some());
+    assert_eq!(reopener.take_due_open(), None, "the next attempt is later");
     disk.reboot(1);
-    let dir = partition.take_due_open().expect("an attempt is due");
+    let dir = Reopener::new(&partition).take_due_open().expect("an attempt is due");
     partition.open(&dir, Offset(0));
     assert_eq!((produce(&partition), partition.storage_error()), (Ok(1), None));
 }
@@ -106,7 +99,7 @@ fn a_removed_disk_is_not_an_empty_log() {
     disk.fail_after(0, Fault::PowerCut);
     let partition = leader(&disk, &[]);
     disk.reboot(1);
-    let dir = partition.take_due_open().expect("an attempt is due");
+    let dir = Reopener::new(&partition).take_due_open().expect("an attempt is due");
     // The mount point is empty now.
     partition.open(&dir, Offset(0));
     assert!(produce(&partition).is_err() && partition.storage_error().is_some());
@@ -138,9 +131,10 @@ fn attempts_pause_while_the_disk_stays_full() {
     let partition = leader(&disk, &[]);
     disk.fail_after(0, Fault::Full);
     assert!(produce(&partition).is_err());
-    partition.reopen_if_fenced();
+    let mut reopener = Reopener::new(&partition);
+    reopener.reopen_if_fenced();
     let calls = disk.calls();
-    partition.reopen_if_fenced();
+    reopener.reopen_if_fenced();
     assert_eq!(disk.calls(), calls);
 }
 
@@ -151,7 +145,7 @@ fn a_replica_leaves_the_isr_when_its_disk_stays_broken() {
     assert!(produce(&partition).is_ok());
     disk.fail_after(0, Fault::Full);
     assert!(produce(&partition).is_err());
-    partition.reopen_if_fenced();
+    Reopener::new(&partition).reopen_if_fenced();
     assert_eq!(partition.storage_error(), None, "a sync is still pending");
     partition.flush();
     assert_eq!(
@@ -160,7 +154,7 @@ fn a_replica_leaves_the_isr_when_its_disk_stays_broken() {
         "the disk may work again"
     );
     disk.set_full(true);
-    partition.reopen_if_fenced();
+    Reopener::new(&partition).reopen_if_fenced();
     let proposal = partition.isr_proposal().expect("the replica leaves the ISR");
     let members: Vec<_> = proposal.new_isr.iter().map(|member| member.broker_id.0).collect();
     assert_eq!(members, [2, 3]);
@@ -174,7 +168,7 @@ fn the_last_in_sync_replica_stays_in_the_isr() {
     disk.fail_after(0, Fault::Full);
     assert!(produce(&partition).is_err());
     disk.fail_after(0, Fault::Broken);
-    partition.reopen_if_fenced();
+    Reopener::new(&partition).reopen_if_fenced();
     assert!(partition.storage_error().is_some());
     assert_eq!(partition.isr_proposal(), None);
 }
@@ -196,7 +190,7 @@ fn a_follower_with_a_failed_disk_stops_fetching_and_leaves_the_isr() {
     assert_eq!(follower.next_fetch(), NextFetch::Idle, "the leader must not consider it caught up");
     assert_eq!(follower.isr_proposal(), None, "the disk may work again");
     disk.fail_after(0, Fault::Full);
-    follower.reopen_if_fenced();
+    Reopener::new(&follower).reopen_if_fenced();
     let proposal = follower.isr_proposal().expect("the replica leaves the ISR");
     assert_eq!(proposal.new_isr.iter().map(|member| member.broker_id).collect::<Vec<_>>(), [leader]);
     assert_eq!(follower.next_fetch(), NextFetch::Idle);
@@ -213,7 +207,7 @@ fn a_leader_that_lost_records_steps_down() {
     disk.fail_after(0, Fault::Broken);
     partition.flush();
     disk.reboot(0);
-    partition.reopen_if_fenced();
+    Reopener::new(&partition).reopen_if_fenced();
     assert!(
         partition
             .storage_error()
@@ -241,7 +235,7 @@ fn a_leader_sends_its_pending_proposal_after_its_disk_has_recovered() {
     partition.accept_fetch(&fetch).unwrap();
     disk.set_full(true);
     assert!(produce(&partition).is_err());
-    partition.reopen_if_fenced();
+    Reopener::new(&partition).reopen_if_fenced();
     let next_isr = || {
         let queued = partition.services.isr_proposals().take().now_or_never()?;
         let members = queued.first()?.isr_proposal()?.new_isr;
@@ -249,8 +243,7 @@ fn a_leader_sends_its_pending_proposal_after_its_disk_has_recovered() {
     };
     assert_eq!(next_isr(), Some(vec![2]));
     disk.set_full(false);
-    end_pause(&partition);
-    partition.reopen_if_fenced();
+    Reopener::new(&partition).reopen_if_fenced();
     assert_eq!(next_isr(), Some(vec![1, 2, 3]));
 }
 
@@ -278,7 +271,7 @@ fn a_follower_recovers_from_a_disk_error_at_each_step_of_a_truncation() {
         let truncated = fetch(diverged(), &[]);
         let was_reached = !disk.has_fault();
         disk.clear_fault();
-        follower.reopen_if_fenced();
+        Reopener::new(&follower).reopen_if_fenced();
         assert_eq!(follower.storage_error(), None, "after an error in call {calls}");
         if truncated.is_err() {
             fetch(diverged(), &[]).unwrap();

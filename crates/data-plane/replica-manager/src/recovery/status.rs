@@ -1,0 +1,43 @@
+//! Explains why replicas are not usable yet, for `/readyz` and the status of the broker.
+
+use std::{collections::BTreeMap, sync::Mutex};
+
+use runtime::lock::abort_if_poisoned;
+
+use crate::{directories::ReplicaId, partition::Partition};
+
+/// The latest results of the tasks that repair replicas.
+#[derive(Debug, Default)]
+pub struct RecoveryStatus {
+    repair_errors: Mutex<BTreeMap<ReplicaId, String>>,
+}
+
+impl RecoveryStatus {
+    /// Describes the damage to a log, or returns `None` if it is intact.
+    pub fn describe_damage(&self, partition: &Partition) -> Option<String> {
+        let mut state = partition.peek();
+        let log = &state.running().ok()?.log;
+        let first = log.missing().first()?;
+        let (start, end) = (first.start, first.end.0 - 1);
+        let error = abort_if_poisoned(self.repair_errors.lock()).get(&partition.name().id()).cloned();
+        let failure = error.map(|error| format!(" has failed so far ({error})")).unwrap_or_default();
+        let advice = if start <= log.log_start() {
+            "; if no replica has them, skip them with `dmq topic trim`"
+        } else {
+            ""
+        };
+        Some(format!(
+            "records at offsets {start} to {end} are damaged on disk: \
+             fetching them from another replica{failure}{advice}"
+        ))
+    }
+
+    /// A repair is repeated until it has no error, so no entry outlives its replica.
+    pub(crate) fn set_repair_error(&self, id: ReplicaId, error: Option<String>) {
+        let mut errors = abort_if_poisoned(self.repair_errors.lock());
+        match error {
+            Some(error) => errors.insert(id, error),
+            None => errors.remove(&id),
+        };
+    }
+}
