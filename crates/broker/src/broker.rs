@@ -9,24 +9,19 @@ use std::{path::PathBuf, sync::Arc, time::Duration};
 use common::{
     BackOff, BrokerId, BrokerPublicKey, DirectoryId, DirectoryStamp, Endpoint, IncarnationId, QuorumId,
 };
+use data_dirs::{DataDir, DataDirError, DataDirs, DirectoryStamps, quorum_file, refusal_file};
 use futures_util::future::BoxFuture;
 use http_api::{Livez, ProcessRole};
 use http_server::{HttpLimits, HttpServer};
 use kafka_server::Services;
 use metadata_cache::{
     controller_handle::ControllerHandle,
-    directory_stamps::DirectoryStamps,
     image::{MetadataImage, SharedImage},
     image_file::{self, StoredImage},
-    refusal_file,
     startup_sync::StartupSync,
 };
 use metadata_client::{ControllerDiscovery, HttpClient, HttpOptions};
 use metadata_core::{PositionClaim, command::FEATURE_LEVEL_MAX};
-use replica_manager::{
-    data_dir::{DataDir, DataDirError},
-    data_dirs::DataDirs,
-};
 use rest_gateway::{Context, GatewayMetrics, KvGateway, ListLimits, ReportedGroups, WorkerTable};
 use runtime::{
     Shutdown, StartError, TaskKind, Tasks,
@@ -44,7 +39,6 @@ use crate::{
     metrics::StateCollector,
     mirrors,
     options::Options,
-    quorum_file,
     settings::{InvalidSettings, Settings},
 };
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use common::IncarnationId;
 use coordinator_runtime::{GroupCollector, TransactionCollector};
+use data_dirs::DataDirs;
 use kafka_server::{BoundListener, Server, Services};
 use metadata_cache::{
     broker_config::LiveConfig, controller_handle::ControllerHandle, image::SharedImage, peer_time::PeerClocks,
@@ -14,7 +15,6 @@ use queue_service::QueueService;
 use record_service::RecordService;
 use replica_manager::{
     JournalCollector, PartitionCollector, PartitionReconciler, Partitions, TieredStorage, UnsureReplicaTask,
-    data_dirs::DataDirs,
     directories::{
         DirectoryMonitor, DirectoryReconciler, DiskCheck, LogDir, LogDirs, ReplicaDirs, ReplicaMover,
     },

@@ -8,7 +8,7 @@
 //! ```
 //!
 //! - `controller_link`: discovery, heartbeats, metadata pulls and CONTROLLER_CHANGED.
-//! - [`key_file`] identifies the broker. [`quorum_file`] binds its data to one quorum.
+//! - [`key_file`] identifies the broker.
 //! - [`broker`]: start, wiring and controlled shutdown; `data_plane`: the parts that handle
 //!   records; `audit`: the audit log.
 //! - [`options`] and [`settings`]: the command line, and the settings derived from it.
@@ -29,7 +29,6 @@ pub mod listeners;
 pub mod metrics;
 mod mirrors;
 pub mod options;
-pub mod quorum_file;
 mod services;
 pub mod settings;
 

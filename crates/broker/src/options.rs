@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use common::{BrokerId, Listener, endpoint::check_host, limits::BROKER_RACK_BYTES_MAX};
 use http_server::HostPattern;
-use replica_manager::data_dir::MIN_FREE_BYTES_DEFAULT;
+use replica_manager::disk_health::MIN_FREE_BYTES_DEFAULT;
 use settings::Quantity;
 
 use crate::listeners::is_any_address;

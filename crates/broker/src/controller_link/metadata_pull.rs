@@ -9,6 +9,7 @@ use std::{
 };
 
 use common::{BackOff, MetadataVersion};
+use data_dirs::quorum_file;
 use http_api::ClusterMetadata;
 use metadata_cache::image::ImageError;
 use metadata_client::{CallError, api};
@@ -24,7 +25,6 @@ use super::{
     task::ControllerLinkTask,
     types::{Action, Job, JobId, LinkEnd, Phase, PullFailure, PulledMetadata, Time},
 };
-use crate::quorum_file;
 
 /// The timeout of a pull. Transferring the full image of a large cluster can be slow.
 const PULL_TIMEOUT: Duration = Duration::from_secs(30);

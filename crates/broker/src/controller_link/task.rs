@@ -6,9 +6,10 @@ use std::{
     sync::{Arc, atomic::AtomicBool},
 };
 
+use data_dirs::{DirectoryStamps, refusal_file};
 use futures_util::{FutureExt, StreamExt, stream::FuturesUnordered};
 use http_api::RegisterBrokerRequest;
-use metadata_cache::{directory_stamps::DirectoryStamps, image::SharedImage, refusal_file};
+use metadata_cache::image::SharedImage;
 use metadata_client::{ControllerDiscovery, HttpClient};
 use runtime::blocking;
 use tokio::time::Instant;

@@ -4,8 +4,7 @@
 //! - [`controller_handle`] signs requests to the controller, and has the status of the link.
 //! - [`image`] is the broker's copy of the cluster metadata. [`changes`] notifies subscribers.
 //! - [`startup_sync`] tracks whether the broker has joined its ISRs, which makes it ready.
-//! - [`directory_stamps`] identify the broker's disk when it registers.
-//! - [`image_file`] and [`refusal_file`] store what a recovery of the quorum needs.
+//! - [`image_file`] stores what a recovery of the quorum needs.
 //! - [`broker_config`] provides this broker's settings, under their Kafka names.
 //! - [`producer_ids`] allocates ids for idempotent producers.
 //! - [`wall_clock`] compares the wall clock with the clocks of the controllers.
@@ -14,13 +13,11 @@
 pub mod broker_config;
 pub mod changes;
 pub mod controller_handle;
-pub mod directory_stamps;
 pub mod image;
 pub mod image_file;
 pub mod inherited_denials;
 pub mod peer_time;
 pub mod producer_ids;
-pub mod refusal_file;
 pub mod startup_sync;
 mod trusted_time;
 pub mod wall_clock;

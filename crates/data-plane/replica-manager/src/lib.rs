@@ -1,14 +1,10 @@
 //! The replicas on the disk of one broker. `OVERVIEW.md` explains how the parts work together.
 //!
-//! - [`data_dir`] locks the data directory and checks that it belongs to this broker.
-//! - [`data_dirs`] does so for all data directories, and starts without those that have failed.
 //! - [`directories`] creates and removes the directories of replicas to match the cluster metadata.
 //! - [`Partition`] is one replica: produce, fetch, durability and maintenance.
 //! - [`replication`] fetches from partition leaders and sends ISR changes to the controllers.
 
 mod cleanup;
-pub mod data_dir;
-pub mod data_dirs;
 pub mod directories;
 pub mod disk_health;
 mod durability;

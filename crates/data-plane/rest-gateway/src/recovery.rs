@@ -9,9 +9,10 @@ use axum::{
     http::header,
     response::{IntoResponse as _, Response},
 };
+use data_dirs::refusal_file;
 use http_api::{ErrorCode, Problem, paths, storage::StoredLogList};
 use http_server::ProblemResponse;
-use metadata_cache::{image_file::StoredImage, refusal_file};
+use metadata_cache::image_file::StoredImage;
 use replica_manager::directories::{StoredLogs, stored_logs};
 use runtime::blocking;
 

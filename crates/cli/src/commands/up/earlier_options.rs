@@ -5,8 +5,8 @@
 
 use std::path::{Path, PathBuf};
 
-use broker::quorum_file;
 use common::QuorumId;
+use data_dirs::quorum_file;
 use settings::services_json::{AuthorizationMode, ClusterConfig, SecurityMode};
 
 use crate::{

@@ -10,16 +10,14 @@ use std::{
 };
 
 use common::CollectTree;
+use data_dirs::{DataDirError, check_disk};
 use runtime::{
     StopSignal, TaskKind, Tasks,
     blocking::{self, BlockingWork},
 };
 use tokio::time::{Instant, timeout_at};
 
-use crate::{
-    Partitions,
-    data_dir::{DataDirError, check_disk},
-};
+use crate::Partitions;
 
 const INTERVAL: Duration = Duration::from_secs(2);
 

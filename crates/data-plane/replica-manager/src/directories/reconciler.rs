@@ -14,6 +14,7 @@ use common::{
     BackOff, BrokerId, CollectTree, DirectoryId, DirectoryStamp, IncarnationId, PartitionId, Topic, TopicId,
     TopicName,
 };
+use data_dirs::KnownDirs;
 use http_api::isr::AlterIsrRequest;
 use metadata_cache::{
     changes::{ChangeFeed, Changes},
@@ -34,7 +35,7 @@ use super::{
     replica_dirs::{ReplicaDirs, is_in_any, is_moved},
     unused_logs::replay_unused,
 };
-use crate::{Partitions, data_dir::DiskSpace, data_dirs::KnownDirs};
+use crate::{Partitions, disk_health::DiskSpace};
 
 /// The back-off after disk errors.
 const BACK_OFF: BackOff = BackOff::new(Duration::from_secs(2), Duration::from_secs(30));

@@ -7,7 +7,7 @@ use std::{
     sync::Arc,
 };
 
-use crate::data_dir::DiskSpace;
+use crate::disk_health::DiskSpace;
 
 /// Data directories with at least this percentage of the emptiest one's free space are equally
 /// suitable.

@@ -31,8 +31,8 @@ use super::{
 };
 use crate::{
     cleanup::{compaction_pauses::CompactionPauses, holds::CleanupHolds, segment_limit::SegmentPool},
-    data_dir::{DiskSpace, MIN_FREE_BYTES_DEFAULT},
     directories::LogDirs,
+    disk_health::{DiskSpace, MIN_FREE_BYTES_DEFAULT},
     durability::{journals::Journals, sync_threads::SyncThreads},
     recovery::unsure::UnsureReplicas,
     serve::{confirmations::Confirmations, decompression::Decompression, throttle::Throttles},

@@ -4,7 +4,7 @@
 //! and catches up as a follower.
 //!
 //! Most copies are detected when the broker registers, see
-//! [`directory_stamps`](metadata_cache::directory_stamps). Here the log itself reveals the copy in
+//! [`data_dirs`]. Here the log itself reveals the copy in
 //! one of two ways:
 //! - The log ends below its own high watermark, as stored on disk.
 //! - A follower knows a high watermark above all records that this leader had when it was elected.

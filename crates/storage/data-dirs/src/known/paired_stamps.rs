@@ -13,7 +13,7 @@ use common::{DirectoryId, DirectoryStamp};
 use runtime::atomic_file;
 use uuid::Uuid;
 
-use crate::data_dir::{DataDir, DataDirError};
+use crate::identity::{DataDir, DataDirError};
 
 pub(super) const FILE_NAME: &str = "paired-stamps";
 

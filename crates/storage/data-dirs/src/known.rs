@@ -21,13 +21,13 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use crate::DirectoryStamps;
 use common::{BrokerId, ClusterId, CollectTree, DirectoryId, DirectoryStamp};
-use metadata_cache::directory_stamps::DirectoryStamps;
 use runtime::atomic_file;
 use uuid::Uuid;
 
 use self::paired_stamps::PairedStamps;
-use crate::data_dir::{DataDir, DataDirError};
+use crate::identity::{DataDir, DataDirError};
 
 const FILE_NAME: &str = "data-directories";
 
@@ -290,7 +290,7 @@ impl KnownDirs {
     }
 
     /// Records that the available directories no longer hold outdated replicas. Blocks.
-    pub(crate) fn confirm_available(&mut self) -> Result<(), DataDirError> {
+    pub fn confirm_available(&mut self) -> Result<(), DataDirError> {
         let mut confirmed = self.clone();
         let states = confirmed.states.values_mut().chain([&mut confirmed.first_state]);
         let returned: Vec<_> = states.filter(|state| **state == Presence::Returned).collect();
@@ -311,7 +311,7 @@ impl KnownDirs {
 
     /// Records that directories have failed since startup. Their replicas can then be recreated
     /// elsewhere, and the old copies count as outdated if the directories return. Blocks.
-    pub(crate) fn record_failures(&mut self, paths: &[PathBuf]) -> Result<(), DataDirError> {
+    pub fn record_failures(&mut self, paths: &[PathBuf]) -> Result<(), DataDirError> {
         self.record_failures_with(paths, Self::write_to_first)
     }
 
@@ -346,7 +346,7 @@ impl KnownDirs {
 
     /// Returns the directory stamp that the controllers must know before replicas of failed
     /// directories are recreated.
-    pub(crate) fn stamp(&self) -> Option<DirectoryStamp> {
+    pub fn stamp(&self) -> Option<DirectoryStamp> {
         self.stamp
     }
 
@@ -367,7 +367,7 @@ impl KnownDirs {
     }
 
     /// Returns the missing directories that the broker has used, other than the first one.
-    pub(crate) fn missing_used(&self) -> Vec<DirectoryId> {
+    pub fn missing_used(&self) -> Vec<DirectoryId> {
         let used = self.states.keys().filter(|id| !self.placeholders.contains(id));
         used.copied().filter(|id| self.state(*id) == Presence::Missing).collect()
     }

@@ -10,16 +10,12 @@
 use std::{
     fs::{self, File, TryLockError},
     io,
-    os::unix::fs::MetadataExt as _,
     path::{Path, PathBuf},
 };
 
 use common::{BrokerId, ClusterId, DirectoryId};
-use nix::{errno::Errno, sys::statvfs::statvfs};
-use runtime::{
-    atomic_file::{self, ReadError, WriteError},
-    blocking,
-};
+use nix::errno::Errno;
+use runtime::atomic_file::{self, ReadError, WriteError};
 use thiserror::Error;
 use uuid::Uuid;
 
@@ -136,52 +132,6 @@ impl DataDirError {
     }
 }
 
-/// By default, a disk with this much free space is never almost full, regardless of its size.
-pub const MIN_FREE_BYTES_DEFAULT: u64 = 10_000_000_000;
-
-/// A disk with at least 1/20 (5%) of its space free never counts as almost full.
-const MIN_FREE_FRACTION: u64 = 20;
-
-/// The space on the file system of a data directory.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct DiskSpace {
-    pub total_bytes: u64,
-    /// The space that this process can still use, in bytes.
-    pub free_bytes: u64,
-    /// Identifies the file system.
-    device: u64,
-}
-
-impl DiskSpace {
-    /// Queries the file system that contains `path`.
-    pub async fn query(path: &Path) -> io::Result<Self> {
-        let path = path.to_owned();
-        blocking::run(move || Self::read(&path)).await
-    }
-
-    /// Like [`query`](Self::query). Blocks.
-    pub fn read(path: &Path) -> io::Result<Self> {
-        let disk = statvfs(path)?;
-        // Numbers of blocks have 32 bits on macOS.
-        let bytes = |blocks| disk.fragment_size().saturating_mul(Into::<u64>::into(blocks));
-        let (total_bytes, free_bytes) = (bytes(disk.blocks()), bytes(disk.blocks_available()));
-        Ok(Self { total_bytes, free_bytes, device: fs::metadata(path)?.dev() })
-    }
-
-    /// Returns the free space below which this disk is almost full: `configured`, or less on a
-    /// small disk.
-    pub(crate) fn min_free_bytes(self, configured: u64) -> u64 {
-        configured.min(self.total_bytes / MIN_FREE_FRACTION)
-    }
-
-    /// Returns one directory's share of this disk's space. `all` lists the disk of every directory.
-    /// Clients add up the space of all directories, so a shared disk must not be counted twice.
-    pub fn share_among(self, all: impl IntoIterator<Item = Self>) -> Self {
-        let sharing = all.into_iter().filter(|disk| disk.device == self.device).count().max(1) as u64;
-        Self { total_bytes: self.total_bytes / sharing, free_bytes: self.free_bytes / sharing, ..self }
-    }
-}
-
 /// A data directory, locked by this process until the value is dropped.
 #[derive(Debug)]
 pub struct DataDir {
@@ -275,7 +225,7 @@ fn is_of_kafka(file: &Path) -> bool {
 
 /// Checks the disk of an active data directory by reading its identity and, if `writes` is set,
 /// durably writing a file. Blocks.
-pub(crate) fn check_disk(path: &Path, writes: bool) -> Result<(), DataDirError> {
+pub fn check_disk(path: &Path, writes: bool) -> Result<(), DataDirError> {
     let file = path.join(META_PROPERTIES);
     if atomic_file::read(&file, FORMAT_VERSION)?.is_none() {
         return Err(fail(&file, "read it", io::ErrorKind::NotFound.into()));
@@ -309,7 +259,7 @@ fn lock(path: &Path) -> Result<File, DataDirError> {
 fn refuse_unidentified_data(path: &Path) -> Result<(), DataDirError> {
     for entry in fs::read_dir(path).map_err(|source| fail(path, "list it", source))? {
         let entry = entry.map_err(|source| fail(path, "list it", source))?;
-        if entry.path().join(crate::directories::PARTITION_METADATA).exists() {
+        if entry.path().join("partition.metadata").exists() {
             let entry = entry.file_name().to_string_lossy().into_owned();
             return Err(DataDirError::Unidentified { path: path.to_owned(), entry });
         }
@@ -349,17 +299,6 @@ mod tests {
         assert!(error.to_string().contains("has cluster.id `c`, but this broker has `d`"), "{error}");
         let error = DataDir::open(dir.path(), &cluster("c"), BrokerId(102)).unwrap_err();
         assert!(error.to_string().contains("has node.id `101`, but this broker has `102`"), "{error}");
-    }
-
-    #[test]
-    fn directories_on_one_disk_share_its_space() {
-        let disk = DiskSpace { total_bytes: 100, free_bytes: 50, device: 1 };
-        let other = DiskSpace { device: 2, ..disk };
-        assert_eq!(disk.share_among([disk, other]), disk);
-        assert_eq!(
-            disk.share_among([disk, other, disk]),
-            DiskSpace { total_bytes: 50, free_bytes: 25, ..disk }
-        );
     }
 
     #[test]
@@ -416,15 +355,5 @@ mod tests {
         fs::write(dir.path().join("orders-0/partition.metadata"), "").unwrap();
         let error = DataDir::open(dir.path(), &cluster("c"), BrokerId(101)).unwrap_err();
         assert!(error.to_string().contains("holds `orders-0` but no meta.properties"), "{error}");
-    }
-
-    #[test]
-    fn a_disk_is_almost_full_below_5_percent_and_the_configured_space() {
-        const GB: u64 = 1_000_000_000;
-        let disk = |total_bytes| DiskSpace { total_bytes, free_bytes: 0, device: 1 };
-        assert_eq!(disk(100 * GB).min_free_bytes(MIN_FREE_BYTES_DEFAULT), 5 * GB);
-        assert_eq!(disk(4_000 * GB).min_free_bytes(MIN_FREE_BYTES_DEFAULT), 10 * GB);
-        assert_eq!(disk(4_000 * GB).min_free_bytes(GB), GB);
-        assert_eq!(disk(0).min_free_bytes(GB), 0, "some file systems report no size");
     }
 }

@@ -46,7 +46,7 @@ pub fn load(data_dirs: &[PathBuf]) -> Result<Option<QuorumId>, QuorumFileError> 
 
 /// Writes the id to the directories that lack it. Returns whether at least one has it. A full disk
 /// does not stop the broker. Blocks.
-pub(crate) fn store(data_dirs: &[PathBuf], id: QuorumId) -> bool {
+pub fn store(data_dirs: &[PathBuf], id: QuorumId) -> bool {
     let write = |dir: &PathBuf| {
         atomic_file::write(&dir.join(FILE_NAME), FORMAT_VERSION, id.to_string().as_bytes())
             .inspect_err(|error| tracing::warn!(event = "data_dir.no_quorum_id", "{error}"))
