@@ -6,10 +6,8 @@
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
-use common::{
-    BackOff, BrokerId, BrokerPublicKey, DirectoryId, DirectoryStamp, Endpoint, IncarnationId, QuorumId,
-};
-use data_dirs::{DataDir, DataDirError, DataDirs, DirectoryStamps, quorum_file, refusal_file};
+use common::{BackOff, BrokerId, BrokerPublicKey, DirectoryId, Endpoint, IncarnationId, QuorumId};
+use data_dirs::{DataDir, DataDirError, DataDirs, quorum_file, refusal_file};
 use futures_util::future::BoxFuture;
 use http_api::{Livez, ProcessRole};
 use http_server::{HttpLimits, HttpServer};
@@ -57,14 +55,8 @@ impl From<InvalidSettings> for StartError {
 
 fn data_dir_error(error: &DataDirError) -> StartError {
     match error {
-        DataDirError::Io { .. } | DataDirError::Unwritable(_) => StartError::Failed(error.to_string()),
-        DataDirError::InUse { .. }
-        | DataDirError::Foreign { .. }
-        | DataDirError::OfKafka { .. }
-        | DataDirError::Unidentified { .. }
-        | DataDirError::FormerFirst { .. }
-        | DataDirError::Unreadable(_)
-        | DataDirError::Incomplete { .. } => StartError::Refused(error.to_string()),
+        DataDirError::Io { .. } => StartError::Failed(error.to_string()),
+        DataDirError::Refused { .. } => StartError::Refused(error.to_string()),
     }
 }
 
@@ -127,14 +119,14 @@ impl Broker {
         let data_dirs = open_data_dirs(&settings, tasks).await?;
         let data_dir = data_dirs.first();
         let available: Arc<[PathBuf]> = data_dirs.available().into();
-        let quorum_id = quorum_file::load(&available).map_err(|it| StartError::Refused(it.to_string()))?;
-        let stamps = DirectoryStamps::add(data_dir.path(), DirectoryStamp(Uuid::new_v4()));
+        let quorum_id = quorum_file::load(&available).map_err(|error| data_dir_error(&error))?;
+        let stamps = data_dirs.stamps.clone();
         let listener = runtime::listen::bind(&settings.listen_host, settings.listen_port).await?;
         let (port, http) = (advertised_port(&settings, &listener), http_client(&settings));
         let incarnation_id = IncarnationId(Uuid::new_v4());
         let image = start_image(&settings, tasks, &available, quorum_id, &http);
         let gateway_metrics = GatewayMetrics::default();
-        let (config, key) = (settings.link(), key_file::load(data_dir.path()));
+        let (config, key) = (settings.link(), key_file::load(&data_dir.path));
         let livez = livez(settings.broker_id, incarnation_id, key.public_key());
         let link = ControllerLink::new(config, seed(incarnation_id), ControllerHandle::new(key));
         let handle = link.handle();
@@ -147,7 +139,7 @@ impl Broker {
         let (collector, rest) =
             (state_collector(handle, &image, &data_plane), http_server(&settings, &image));
         let metrics = all_metrics(link.metrics(), &gateway_metrics, &data_plane, &rest, collector);
-        let directory = data_dir.identity().directory_id;
+        let directory = data_dir.id;
         let context = rest_context(
             &settings,
             tasks,
@@ -176,7 +168,7 @@ impl Broker {
         };
         let ended = start_link(task, tasks);
         let url = Endpoint::new(&settings.advertised_host, port).url();
-        log_start(&url, incarnation_id, data_dir);
+        log_start(settings.broker_id, &url, incarnation_id, data_dir);
         let broker = Self {
             link,
             url,
@@ -287,12 +279,11 @@ fn start_image(
     image
 }
 
-fn log_start(url: &str, incarnation_id: IncarnationId, data_dir: &DataDir) {
-    let identity = data_dir.identity();
+fn log_start(broker_id: BrokerId, url: &str, incarnation_id: IncarnationId, data_dir: &DataDir) {
     tracing::info!(
-        event = "broker.started", broker_id = %identity.broker_id, %url, %incarnation_id,
-        data_dir = %data_dir.path().display(), directory_id = %identity.directory_id,
-        "broker {} is listening at {url}", identity.broker_id,
+        event = "broker.started", %broker_id, %url, %incarnation_id,
+        data_dir = %data_dir.path.display(), directory_id = %data_dir.id,
+        "broker {broker_id} is listening at {url}",
     );
 }
 

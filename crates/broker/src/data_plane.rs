@@ -72,7 +72,7 @@ impl DataPlane {
         publish(data_dirs, partitions.services().log_dirs());
         start_tier(settings, tasks, image, &partitions, link, &metadata)?;
         let directories = DirectoryMonitor::default();
-        PartitionReconciler::start(tasks, &partitions, image, data_dirs.first().path());
+        PartitionReconciler::start(tasks, &partitions, image, &data_dirs.first().path);
         let paths = data_dirs.available();
         let dirs = blocking::run(move || ReplicaDirs::open(&paths))
             .await
@@ -80,7 +80,7 @@ impl DataPlane {
         let options = settings.replicas(incarnation_id);
         let manager = DirectoryReconciler::new(
             options,
-            (dirs, data_dirs.known().clone()),
+            (dirs, data_dirs.known.clone()),
             Arc::clone(image),
             link.clone(),
             metadata.clone(),
@@ -169,9 +169,10 @@ fn start_balancer(tasks: &Tasks, partitions: &Partitions, image: &SharedImage, m
 /// Exposes the data directories to Kafka clients and health checks.
 fn publish(data_dirs: &DataDirs, log_dirs: &LogDirs) {
     let available = data_dirs.available().into_iter().map(|path| LogDir { path, error: None });
-    let offline = data_dirs.offline().iter().cloned();
+    let offline = data_dirs.offline.iter().cloned();
     let offline = offline.map(|(path, error)| LogDir { path, error: Some(error) });
     log_dirs.set(available.chain(offline).collect());
+    log_dirs.set_stamps(data_dirs.run);
 }
 
 /// Binds the ports of the Kafka listeners.
@@ -222,6 +223,6 @@ fn start_wall_clock(
         &settings.metadata_nodes,
         config,
         peers,
-        data_dirs.first().path(),
+        &data_dirs.first().path,
     );
 }

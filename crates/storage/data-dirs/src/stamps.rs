@@ -1,135 +1,130 @@
-//! Stamps of a data directory. They let the controllers recognize an older copy of the directory,
-//! such as a restored volume or the snapshot of a virtual machine.
+//! Stores the stamps that reveal an older copy of a data directory, such as a restored volume.
 //!
-//! At each start, the broker creates a stamp and writes it to disk before it registers. The
-//! controllers store the stamp of the last registration. If the next registration lacks that stamp,
-//! the directory was copied before the stamp was written, and all records acknowledged since then
-//! are missing.
-//!
-//! A process can exit after it sends the registration but before it receives the response. The file
-//! therefore contains the last confirmed stamp and all later ones.
+//! A stamp is durable in the directory before the controllers, or the first directory, expect it.
+//! The directory also keeps the previous one, so a crash between the two steps does no harm.
 
-use std::path::{Path, PathBuf};
+use std::{
+    collections::BTreeMap,
+    fs,
+    path::{Path, PathBuf},
+};
 
-use common::{DirectoryStamp, limits::DIRECTORY_STAMPS_MAX};
-use runtime::atomic_file::{self, WriteError};
+use common::{DirectoryId, DirectoryStamp, limits::DIRECTORY_STAMPS_MAX};
+use uuid::Uuid;
 
-const FILE_NAME: &str = "directory-stamps";
-const FORMAT_VERSION: u32 = 1;
+use crate::{
+    DataDirError,
+    facts::DirectoryFacts,
+    files::{self, PAIRS, STAMPS, is_written},
+};
 
-/// The stamps of one data directory, oldest first. The last one belongs to this process.
+/// Identifies this process and the previous one, so that a file can prove which one wrote it.
+///
+/// If the stamps were restored together with that file, `previous` matches it although a later
+/// process ran. The controllers then miss their stamp, and remove the broker from all ISRs.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct RunStamps {
+    /// The newest stamp on disk before this start. `None` unless all directories are current.
+    pub previous: Option<DirectoryStamp>,
+    /// The stamp of this start. `None` if it could not be written.
+    pub current: Option<DirectoryStamp>,
+}
+
+/// The last stamp that the controllers have confirmed, and all later ones.
 #[derive(Debug, Clone)]
 pub struct DirectoryStamps {
-    path: PathBuf,
+    dir: PathBuf,
     stamps: Vec<DirectoryStamp>,
 }
 
 impl DirectoryStamps {
-    /// Whether a broker has registered with `data_dir` as its first data directory.
-    pub fn exist_in(data_dir: &Path) -> bool {
-        data_dir.join(FILE_NAME).exists()
-    }
-
-    /// Reads the stamps in `data_dir` and adds `new` durably. Blocks.
-    ///
-    /// A full disk does not stop the broker. The stamps then stay as they are, and still identify
-    /// the copy. A file that cannot be read counts as empty, so the directory counts as an older
-    /// copy.
-    pub fn add(data_dir: &Path, new: DirectoryStamp) -> Self {
-        let path = data_dir.join(FILE_NAME);
-        let found = atomic_file::read(&path, FORMAT_VERSION).unwrap_or_else(|error| {
-            tracing::warn!(
-                event = "data_dir.no_stamps",
-                "{error}; treating the data directory as an older copy"
-            );
-            None
-        });
-        let mut stamps = found.map_or_else(Vec::new, |text| parse(&String::from_utf8_lossy(&text)));
-        if stamps.len() >= DIRECTORY_STAMPS_MAX {
+    /// Stores `new` after the `earlier` stamps. If that fails, they still identify the directory.
+    /// Without them, it is an error: the controllers do not check a registration without stamps.
+    pub(crate) fn add(
+        dir: &Path,
+        mut earlier: Vec<DirectoryStamp>,
+        new: DirectoryStamp,
+    ) -> Result<Self, DataDirError> {
+        if earlier.len() >= DIRECTORY_STAMPS_MAX {
             // The first stamp is the confirmed one. Of the rest, only the most recent ones can be
             // known to the controllers.
-            stamps.drain(1..=stamps.len() - DIRECTORY_STAMPS_MAX + 1);
+            earlier.drain(1..=earlier.len() - DIRECTORY_STAMPS_MAX + 1);
         }
-        stamps.push(new);
-        let mut this = Self { path, stamps };
-        if !this.write() {
-            this.stamps.pop();
-        }
-        this
+        let all = [earlier.as_slice(), &[new]].concat();
+        let stamps = match write(dir, &all) {
+            Err(error) if earlier.is_empty() => return Err(error),
+            result => {
+                if is_written(result) {
+                    all
+                } else {
+                    earlier
+                }
+            }
+        };
+        Ok(Self { dir: dir.to_owned(), stamps })
     }
 
-    /// Replaces the stamps in `data_dir` durably, so that it counts as an older copy. Removing them
-    /// is not enough: the controllers do not check a registration without stamps. Blocks.
-    ///
-    /// # Errors
-    /// Returns the error of the operating system.
-    pub fn reset(data_dir: &Path, new: DirectoryStamp) -> Result<(), WriteError> {
-        atomic_file::write(&data_dir.join(FILE_NAME), FORMAT_VERSION, format!("{new}\n").as_bytes())
-    }
-
-    /// Returns the stamps for the registration. The list is empty only if no stamp could be written
-    /// yet.
+    /// Returns the stamps for the registration, oldest first.
     pub fn all(&self) -> &[DirectoryStamp] {
         &self.stamps
     }
 
-    /// Removes all stamps but the last one from disk. Call this once the controllers know the last
-    /// one. Blocks.
+    /// Removes all stamps but the last one from disk. Call this once the controllers know it.
     pub fn keep_last(&self) {
-        if let Some(last) = self.stamps.last().filter(|_| self.stamps.len() > 1) {
-            Self { path: self.path.clone(), stamps: vec![*last] }.write();
+        if let [_, .., last] = self.stamps.as_slice() {
+            is_written(write(&self.dir, &[*last]));
         }
-    }
-
-    fn write(&self) -> bool {
-        let text: String = self.stamps.iter().map(|stamp| format!("{stamp}\n")).collect();
-        let written = atomic_file::write(&self.path, FORMAT_VERSION, text.as_bytes());
-        if let Err(error) = &written {
-            tracing::warn!(event = "data_dir.not_stamped", "{error}");
-        }
-        written.is_ok()
     }
 }
 
-fn parse(text: &str) -> Vec<DirectoryStamp> {
-    text.lines().filter_map(|line| line.parse().ok()).collect()
+pub(crate) fn parse(text: &str) -> Option<Vec<DirectoryStamp>> {
+    text.lines().map(|line| line.parse().ok()).collect()
 }
 
-#[cfg(test)]
-mod tests {
-    use uuid::Uuid;
+fn write(dir: &Path, stamps: &[DirectoryStamp]) -> Result<(), DataDirError> {
+    // A start without a stamp would hide a later restoration, so space is kept for the next one.
+    let spare = dir.join(STAMPS).with_extension("spare");
+    let _ = fs::remove_file(&spare);
+    let text: String = stamps.iter().map(|stamp| format!("{stamp}\n")).collect();
+    let written = files::write(dir, STAMPS, &text);
+    let _ = fs::write(spare, [0; 4096]);
+    written
+}
 
-    use super::*;
+/// The stamps that a directory shares with each other one. Because of the ids, a start with an
+/// empty mount point as the first directory keeps the stamps of the real one.
+pub(crate) type PairedStamps = BTreeMap<DirectoryId, Vec<DirectoryStamp>>;
 
-    fn stamp(id: usize) -> DirectoryStamp {
-        DirectoryStamp(Uuid::from_u128(id as u128))
+pub(crate) fn parse_pairs(text: &str) -> Option<PairedStamps> {
+    let mut pairs = PairedStamps::new();
+    for line in text.lines() {
+        let (id, stamp) = line.split_once(' ')?;
+        pairs.entry(id.parse().ok()?).or_default().push(stamp.parse().ok()?);
     }
+    Some(pairs)
+}
 
-    #[test]
-    fn a_directory_keeps_the_stamps_since_the_last_confirmed_one() {
-        let dir = tempfile::tempdir().unwrap();
-        assert_eq!(DirectoryStamps::add(dir.path(), stamp(1)).all(), [stamp(1)]);
-        let second = DirectoryStamps::add(dir.path(), stamp(2));
-        assert_eq!(second.all(), [stamp(1), stamp(2)]);
-        second.keep_last();
-        assert_eq!(DirectoryStamps::add(dir.path(), stamp(3)).all(), [stamp(2), stamp(3)]);
-    }
-
-    #[test]
-    fn the_number_of_stamps_is_limited() {
-        let dir = tempfile::tempdir().unwrap();
-        for id in 0..3 * DIRECTORY_STAMPS_MAX {
-            let stamps = DirectoryStamps::add(dir.path(), stamp(id));
-            assert!(stamps.all().len() <= DIRECTORY_STAMPS_MAX);
-            assert_eq!((stamps.all().first(), stamps.all().last()), (Some(&stamp(0)), Some(&stamp(id))));
+/// Pairs the first directory with the current content of the others. If a disk is full, its
+/// previous stamps remain valid.
+pub(crate) fn renew_pairs(first: &DirectoryFacts, others: &[DirectoryFacts]) {
+    let Some(first_id) = first.id().filter(|_| !others.is_empty()) else { return };
+    let new = DirectoryStamp(Uuid::new_v4());
+    let mut of_first = first.pairs.intact().cloned().unwrap_or_default();
+    for (id, other) in others.iter().filter_map(|other| Some((other.id()?, other))) {
+        let expected = first.stamps_shared_with(other).last().copied();
+        let mut of_other = other.pairs.intact().cloned().unwrap_or_default();
+        of_other.insert(first_id, expected.into_iter().chain([new]).collect());
+        if write_pairs(&other.path, &of_other) {
+            of_first.insert(id, vec![new]);
+        } else if expected.is_some_and(|stamp| !other.stamps_shared_with(first).contains(&stamp)) {
+            // The next start must not report the same loss again.
+            of_first.remove(&id);
         }
     }
+    write_pairs(&first.path, &of_first);
+}
 
-    #[test]
-    fn a_damaged_file_has_no_stamps() {
-        let dir = tempfile::tempdir().unwrap();
-        DirectoryStamps::add(dir.path(), stamp(1));
-        std::fs::write(dir.path().join(FILE_NAME), "rot").unwrap();
-        assert_eq!(DirectoryStamps::add(dir.path(), stamp(2)).all(), [stamp(2)]);
-    }
+fn write_pairs(dir: &Path, pairs: &PairedStamps) -> bool {
+    let lines = pairs.iter().flat_map(|(id, all)| all.iter().map(move |stamp| format!("{id} {stamp}\n")));
+    is_written(files::write(dir, PAIRS, &lines.collect::<String>()))
 }

@@ -86,7 +86,7 @@ impl DiskCheck {
         let check = move |path: &Path| {
             // A write requires a sync, so it is attempted only if a log has reported a problem.
             let error = check_disk(path, refused.contains(path)).err();
-            error.filter(|error| error.is_disk_failure() && !error.is_shortage())
+            error.filter(|error| !error.is_shortage())
         };
         let mut checked = Vec::new();
         for (path, state) in self.checks.run(log_dirs.available(), check, CHECK_TIMEOUT).await {

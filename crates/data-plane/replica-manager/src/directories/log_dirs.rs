@@ -7,6 +7,7 @@ use std::{
 };
 
 use common::{PartitionId, TopicId};
+use data_dirs::RunStamps;
 use runtime::lock::abort_if_poisoned;
 use tokio::sync::Notify;
 
@@ -52,6 +53,7 @@ struct Shared {
 #[derive(Debug, Default)]
 struct State {
     dirs: Vec<LogDir>,
+    stamps: RunStamps,
     moves: BTreeMap<ReplicaId, MoveState>,
 }
 
@@ -67,6 +69,16 @@ impl LogDirs {
     /// Sets the directories when the broker starts.
     pub fn set(&self, dirs: Vec<LogDir>) {
         self.lock().dirs = dirs;
+    }
+
+    /// Sets the stamps when the broker starts.
+    pub fn set_stamps(&self, stamps: RunStamps) {
+        self.lock().stamps = stamps;
+    }
+
+    /// Returns the stamps of this process and of the previous one.
+    pub fn stamps(&self) -> RunStamps {
+        self.lock().stamps
     }
 
     pub fn all(&self) -> Vec<LogDir> {

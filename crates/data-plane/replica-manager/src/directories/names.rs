@@ -2,13 +2,11 @@
 
 use commit_log::journal::LogId;
 use common::{PartitionId, TopicId, TopicName};
+pub(crate) use data_dirs::PARTITION_METADATA;
 use uuid::Uuid;
 
 /// The longest file name that common file systems support, in bytes.
 const NAME_BYTES_MAX: usize = 255;
-
-/// The file in a replica's directory that contains the topic id.
-pub(crate) const PARTITION_METADATA: &str = "partition.metadata";
 
 /// The first line of the file. A different version number indicates a different format.
 const FORMAT_LINE: &str = "version: 0";
