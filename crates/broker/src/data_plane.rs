@@ -146,6 +146,7 @@ impl DataPlane {
         self.records.report_pools(pools);
         pools.add_budget(&self.body_memory);
         self.services.partitions.services().report_pools(pools);
+        self.services.partitions.cleaner().report_pools(pools);
     }
 
     pub(crate) fn kafka_ports(&self) -> Vec<u16> {
@@ -196,7 +197,8 @@ fn start_tier(
     let Some((url, cache_bytes)) = settings.tier_storage() else { return Ok(()) };
     let tier = TieredStorage {
         broker_id: settings.broker_id,
-        partitions: partitions.clone(),
+        partitions: (**partitions).clone(),
+        tiers: Arc::clone(partitions.tiers()),
         image: Arc::clone(image),
         link: link.clone(),
         metadata: metadata.clone(),

@@ -86,6 +86,10 @@ pub struct Follower {
     partition_epoch: PartitionEpoch,
     /// The highest value received from any leader. Decreases only if the log is truncated below it.
     high_watermark: Offset,
+    /// The offset below which the current leader has deleted the records of this log.
+    leader_start: Option<Offset>,
+    /// The log start on disk, while a later one is being written.
+    stored_start: Option<Offset>,
 }
 
 impl Follower {
@@ -103,6 +107,8 @@ impl Follower {
             leader_epoch: metadata.partition.leader_epoch,
             partition_epoch: metadata.partition.partition_epoch,
             high_watermark: high_watermark.clamp(log.log_start(), log.log_end()),
+            leader_start: None,
+            stored_start: None,
         }
     }
 
@@ -116,7 +122,11 @@ impl Follower {
         let before = (self.leader, self.leader_epoch);
         self.partition_epoch = partition.partition_epoch;
         (self.leader, self.leader_epoch) = (partition.leader, partition.leader_epoch);
-        before != (self.leader, self.leader_epoch)
+        let has_changed = before != (self.leader, self.leader_epoch);
+        if has_changed {
+            self.leader_start = None;
+        }
+        has_changed
     }
 
     pub fn set_settings(&mut self, settings: ReplicaSettings) {
@@ -189,10 +199,29 @@ impl Follower {
         self.high_watermark = before.max(high_watermark.min(log.log_end())).max(log.log_start());
         // The leader deletes only committed records.
         let start = log_start.min(self.high_watermark);
+        self.leader_start = Some(start).filter(|start| *start > log.log_start());
         FollowerProgress {
             high_watermark: Some(self.high_watermark).filter(|current| *current > before),
-            log_start: Some(start).filter(|start| *start > log.log_start()),
+            log_start: self.leader_start,
         }
+    }
+
+    /// Returns the start of the leader's log, if this log still has older records.
+    pub fn pending_start(&self, log: &impl ReplicaLog) -> Option<Offset> {
+        self.leader_start.filter(|start| *start > log.log_start())
+    }
+
+    /// Keeps reporting the current log start until [`end_deletion`](Self::end_deletion). A client's
+    /// deletion completes with the reported value, so it must survive a crash. Returns `false` if
+    /// another deletion is in progress.
+    pub fn begin_deletion(&mut self, log: &impl ReplicaLog) -> bool {
+        let is_first = self.stored_start.is_none();
+        self.stored_start.get_or_insert_with(|| log.log_start());
+        is_first
+    }
+
+    pub fn end_deletion(&mut self) {
+        self.stored_start = None;
     }
 
     /// Adjusts the high watermark after the log was truncated or reset, or after its start moved.
@@ -243,7 +272,7 @@ impl Follower {
             leader_epoch: self.leader_epoch,
             fetch_offset,
             last_fetched_epoch: last_epoch.filter(|_| log_start < fetch_offset),
-            log_start,
+            log_start: self.stored_start.map_or(log_start, |stored| stored.min(log_start)),
             high_watermark: self.high_watermark,
         })
     }

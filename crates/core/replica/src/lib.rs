@@ -10,10 +10,12 @@
 //! - [`Leader`]: follower fetches, high watermark, ISR changes, fencing, acknowledgements.
 //! - [`Follower`]: what to fetch next, and how a response changes the log.
 //! - [`UnsureReplica`]: when a replica can lead after it has discarded the end of its log.
+//! - [`deletion_limit`]: which records may be deleted, and why the others stay.
 //! - [`Positions`]: `log start <= last stable offset <= high watermark <= log end`, checked.
 //!
 //! `OVERVIEW.md` lists the rules and explains why no acknowledged record is lost.
 
+mod deletion;
 mod epochs;
 mod follower;
 mod leader;
@@ -21,8 +23,13 @@ mod log;
 mod partition_metadata;
 mod positions;
 mod replica;
+mod tier_range;
 mod unsure;
 
+pub use deletion::{
+    CleanupSettings, Deletion, DeletionFacts, Expiry, HOLD_DELAY_MAX, Hold, Holds, KeptBecause,
+    deletion_limit,
+};
 pub use epochs::EpochEnd;
 pub use follower::{FetchPosition, Follower, FollowerProgress, LeaderResponse, LogAction};
 pub use leader::{
@@ -33,4 +40,5 @@ pub use log::ReplicaLog;
 pub use partition_metadata::{PartitionMetadata, ReplicaSettings};
 pub use positions::{Isolation, Positions};
 pub use replica::{Replica, RoleChange};
+pub use tier_range::{TierRange, TierSearch, TierStart};
 pub use unsure::{LogComparison, UnsureReplica};

@@ -14,9 +14,12 @@ use http_api::{
     holds::{CleanupHold, HoldReason, HoldReport},
     paths,
 };
-use replica_manager::disk_health;
+use replica_manager::{Hold, HoldCoverage, disk_health};
 use runtime::{TaskKind, Tasks};
-use settings::broker_config::{LOG_CLEANER_BACKOFF_MS, LOG_RETENTION_CHECK_INTERVAL_MS};
+use settings::{
+    broker_config::{LOG_CLEANER_BACKOFF_MS, LOG_RETENTION_CHECK_INTERVAL_MS},
+    topic_config::is_read_only,
+};
 use tokio::{
     sync::watch,
     time::{Instant, timeout},
@@ -79,7 +82,7 @@ pub async fn local_report(service: &QueueService) -> HoldReport {
 
 /// Starts the task that collects holds. Call this before the broker has metadata.
 pub(crate) fn start_hold_collection(tasks: &Tasks, service: &Arc<QueueService>) {
-    service.partitions.services().cleanup_holds().begin_collection();
+    service.partitions.cleaner().holds().begin_collection();
     let collector = HoldCollector {
         service: Arc::clone(service),
         known: BTreeMap::new(),
@@ -89,6 +92,16 @@ pub(crate) fn start_hold_collection(tasks: &Tasks, service: &Arc<QueueService>) 
     tasks.spawn(TaskKind::Background, "partition.holds", move |stop| async move {
         let _ = stop.or(collector.run()).await;
     });
+}
+
+fn describe(hold: &CleanupHold) -> Hold {
+    let (is_temporary, description) = match &hold.reason {
+        HoldReason::ShareGroup(id) => {
+            (true, format!("share group {id:?} may need them as dead letters").into())
+        }
+        HoldReason::Delayed => (false, "the queue of this delay topic has not read them".into()),
+    };
+    Hold { offset: hold.offset, is_temporary, description }
 }
 
 struct HoldCollector {
@@ -116,9 +129,9 @@ impl HoldCollector {
 
     async fn collect(&mut self) {
         let service = Arc::clone(&self.service);
-        let holds = service.partitions.services().cleanup_holds();
+        let holds = service.partitions.cleaner().holds();
         holds.set_disk_almost_full(
-            holds.is_delayed_by_groups() && disk_health::check_disks(&service.partitions).await.degraded,
+            holds.is_delaying() && disk_health::check_disks(&service.partitions).await.degraded,
         );
         holds.begin_collection();
         let metadata = service.image.read(Clone::clone);
@@ -151,7 +164,10 @@ impl HoldCollector {
             HoldReason::Delayed => !is_complete,
         });
         let known = self.merge(reports.into_values().flat_map(|report| report.holds));
-        holds.finish_collection(known.iter().cloned(), is_usable.then_some(metadata));
+        // A restore creates a delay topic before its queue, and keeps both read-only meanwhile.
+        let is_restoring = metadata.topic(JOBS_TOPIC).is_some_and(|jobs| is_read_only(&jobs.configs));
+        let collected = known.iter().map(|hold| ((hold.topic_id, hold.partition), describe(hold))).collect();
+        holds.finish_collection(collected, is_usable.then_some(HoldCoverage { metadata, is_restoring }));
         for hold in &known {
             service.shares.advance_share_hold(hold);
         }

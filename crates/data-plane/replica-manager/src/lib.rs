@@ -8,6 +8,7 @@ mod cleanup;
 pub mod directories;
 pub mod disk_health;
 mod durability;
+mod holds;
 mod maintenance;
 mod manager;
 mod metrics;
@@ -21,11 +22,10 @@ pub mod testing;
 mod tests;
 mod tier;
 
-pub use cleanup::{
-    compaction_pauses::CompactionPauses,
-    holds::{CleanupHolds, ExpiredRecords},
-};
+pub use cleanup::{cleaner::Cleaner, compaction_pauses::CompactionPauses};
 pub use durability::journal_metrics::JournalCollector;
+pub use holds::{CleanupHolds, ExpiredRecords, HoldCoverage};
+pub use maintenance::open_transactions::OpenTransactions;
 pub use manager::Partitions;
 pub use metrics::PartitionCollector;
 pub use partition::{
@@ -37,6 +37,7 @@ pub use partition::{
 pub use reconciler::PartitionReconciler;
 pub use recovery::status::RecoveryStatus;
 pub use recovery::unsure::UnsureReplicaTask;
+pub use replica::Hold;
 pub use serve::{
     confirmations::ReplicationTimes,
     decompression::{Decompression, DecompressionBusy, DecompressionJob, ReservedMemory},
@@ -52,4 +53,4 @@ pub use serve::{
     },
     throttle::{Quota, Throttles},
 };
-pub use tier::{TierSize, TieredStorage};
+pub use tier::{TierSize, TieredStorage, Tiers};

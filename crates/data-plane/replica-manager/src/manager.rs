@@ -6,8 +6,11 @@ use commit_log::disk::Disk;
 use metadata_cache::broker_config::LiveConfig;
 
 use crate::{
+    cleanup::cleaner::Cleaner,
+    maintenance::open_transactions::OpenTransactions,
     partition::{PartitionSettings, PartitionTable},
     recovery::status::RecoveryStatus,
+    tier::Tiers,
 };
 
 /// The entry point for other crates. Clones share the replicas.
@@ -15,13 +18,27 @@ use crate::{
 pub struct Partitions {
     table: PartitionTable,
     recovery: Arc<RecoveryStatus>,
+    cleaner: Arc<Cleaner>,
+    open_transactions: Arc<OpenTransactions>,
 }
 
 impl Partitions {
     /// Creates a broker's services without any replicas. The logs are on `disk`.
     pub fn new(settings: PartitionSettings, config: LiveConfig, disk: Arc<dyn Disk>) -> Self {
         let table = PartitionTable::new(settings, config, disk);
-        Self { table, recovery: Arc::default() }
+        Self { table, recovery: Arc::default(), cleaner: Arc::default(), open_transactions: Arc::default() }
+    }
+
+    pub fn cleaner(&self) -> &Arc<Cleaner> {
+        &self.cleaner
+    }
+
+    pub fn tiers(&self) -> &Arc<Tiers> {
+        &self.cleaner.tiers
+    }
+
+    pub fn open_transactions(&self) -> &OpenTransactions {
+        &self.open_transactions
     }
 
     pub fn recovery(&self) -> &Arc<RecoveryStatus> {

@@ -63,10 +63,10 @@ struct StageCounts {
     offline: i64,
 }
 
-impl Partition {
+impl PartitionCollector {
     /// Returns what the metrics need to know about a partition that needs no maintenance.
-    pub(crate) fn summarize(&self, state: &mut PartitionState) -> IdleReplica {
-        let metrics = self.collect(state, &mut StageCounts::default());
+    pub(crate) fn summarize(&self, partition: &Partition, state: &mut PartitionState) -> IdleReplica {
+        let metrics = self.collect(partition, state, &mut StageCounts::default());
         let Some(metrics) = metrics.filter(|it| it.tier.is_none() && it.largest_lag() == 0) else {
             return IdleReplica { kind: IdleKind::Unsummarized, size_bytes: 0 };
         };
@@ -78,8 +78,13 @@ impl Partition {
         IdleReplica { kind, size_bytes: metrics.size_bytes }
     }
 
-    fn collect(&self, state: &mut PartitionState, counts: &mut StageCounts) -> Option<PartitionMetrics> {
-        let now_ms = self.services().monotonic_ms();
+    fn collect(
+        &self,
+        partition: &Partition,
+        state: &mut PartitionState,
+        counts: &mut StageCounts,
+    ) -> Option<PartitionMetrics> {
+        let now_ms = partition.services().monotonic_ms();
         counts.offline += i64::from(state.storage_error().is_some());
         match &state.stage {
             Stage::Opening => counts.opening += 1,
@@ -88,8 +93,9 @@ impl Partition {
             Stage::Running(_) | Stage::Removed => {}
         }
         let waiting = i64::try_from(state.acks.len()).unwrap_or(i64::MAX);
-        let tier = state.tier_size();
-        let Running { log, replica, oldest_transaction, .. } = state.running().ok()?;
+        let tier = self.0.tiers().size_in(partition, state);
+        let oldest_transaction = self.0.open_transactions().oldest(partition);
+        let Running { log, replica, .. } = state.running().ok()?;
         let lag = match replica {
             Replica::Leader(_) => None,
             Replica::Follower(follower) => Some((follower.high_watermark() - log.log_end()).max(0)),
@@ -111,7 +117,7 @@ impl Partition {
         };
         let size_bytes = i64::try_from(log.size_bytes()).unwrap_or(i64::MAX);
         Some(PartitionMetrics {
-            name: self.name().clone(),
+            name: partition.name().clone(),
             size_bytes,
             log_start: log.log_start().0,
             led,
@@ -311,7 +317,7 @@ impl Collector for PartitionCollector {
         let mut counts = StageCounts::default();
         let (visited, skipped) = self.0.select_for_metrics(SERIES_MAX);
         let partitions: Vec<PartitionMetrics> =
-            visited.iter().filter_map(|it| it.collect(&mut it.peek(), &mut counts)).collect();
+            visited.iter().filter_map(|it| self.collect(it, &mut it.peek(), &mut counts)).collect();
         encode_sums(&partitions, &counts, &skipped, &mut encoder)?;
         encode_tiers(&partitions, &mut encoder)?;
         let (mut partitions, omitted) =

@@ -22,7 +22,6 @@ use settings::topic_config::TopicConfig;
 
 use crate::{
     Partitions,
-    cleanup::{compaction, segment_age},
     directories::FEW_LOGS,
     durability::{flush::CHECKPOINT_THREADS, high_watermarks::HighWatermarks, journals::Journals},
     maintenance::{paced_io, task::MaintenanceTask},
@@ -62,10 +61,9 @@ impl PartitionReconciler {
         services.flush.start(tasks, "partition.flush", services.settings.flush_threads, Partition::flush);
         services.checkpoints.start(tasks, "partition.checkpoint", CHECKPOINT_THREADS, Partition::checkpoint);
         Journals::start(tasks, &services);
-        compaction::start(tasks, partitions);
+        partitions.cleaner().start(tasks, partitions);
         paced_io::start(tasks, &services);
         scrub::start(tasks, partitions);
-        segment_age::start(tasks, partitions);
         let reconciler = Self {
             partitions: partitions.clone(),
             image: Arc::clone(image),

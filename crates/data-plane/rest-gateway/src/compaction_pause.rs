@@ -32,6 +32,6 @@ pub(super) async fn post(
     JsonBody(request): JsonBody<PauseCompactionRequest>,
 ) -> Json<PauseCompactionResponse> {
     let limit = Duration::from_millis(request.limit_ms.min(PAUSE_MS_MAX));
-    let expired = context.partitions.services().compaction_pauses().set(request.id, limit);
+    let expired = context.partitions.cleaner().compaction_pauses().set(request.id, limit);
     Json(PauseCompactionResponse { expired })
 }

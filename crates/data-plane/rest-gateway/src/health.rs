@@ -283,8 +283,9 @@ fn groups(groups: &Groups) -> Check {
 fn transactions(transactions: &Transactions, partitions: &Partitions) -> Check {
     let (coordinated, errors) = (transactions.coordinated(), transactions.load_errors());
     let check = coordinators("transactions", TRANSACTION_STATE_TOPIC, coordinated, &errors);
-    let late =
-        |partition: &Arc<Partition>| Some((partition.name().to_string(), partition.late_transaction()?));
+    let late = |partition: &Arc<Partition>| {
+        Some((partition.name().to_string(), partitions.open_transactions().late(partition)?))
+    };
     let late: Vec<_> = partitions.active().iter().filter_map(late).collect();
     let Some((name, first)) = late.iter().min() else { return check };
     let detail = format!(
@@ -350,7 +351,7 @@ fn paused_cleanup(partitions: &Partitions) -> Option<Check> {
 
 /// The broker still serves its local records, so this check never fails.
 fn tiered_storage(partitions: &Partitions) -> Option<Check> {
-    Some(Check { degraded: true, ..check("tier", true, partitions.tier_problem()?) })
+    Some(Check { degraded: true, ..check("tier", true, partitions.tiers().problem(partitions)?) })
 }
 
 /// The broker stays ready, because the replicas that it waits for must be able to reach it.

@@ -91,7 +91,7 @@ fn with_local_state(mut replicas: Vec<ReplicaStatus>, partitions: &Partitions) -
         let Some(partition) = partitions.get_by_id(replica.topic_id, replica.partition) else { continue };
         replica.storage_error =
             partition.storage_error().or_else(|| partitions.recovery().describe_damage(&partition));
-        let size = partition.tier_size();
+        let size = partitions.tiers().size(&partition);
         replica.tier =
             size.map(|TierSize { copied_bytes, waiting_bytes }| TierStatus { copied_bytes, waiting_bytes });
     }

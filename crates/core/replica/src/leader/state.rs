@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use common::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionEpoch};
 
 use super::isr::{IsrChange, IsrProposal};
-use crate::{PartitionMetadata, Positions, ReplicaLog, ReplicaSettings};
+use crate::{PartitionMetadata, Positions, ReplicaLog, ReplicaSettings, TierStart};
 
 /// The work that the caller has to do after an event.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -90,6 +90,7 @@ pub struct Leader {
     pub(super) high_watermark: Offset,
     /// Whether this broker has a session with the controller.
     pub(super) in_session: bool,
+    pub tier_start: TierStart,
 }
 
 impl Leader {
@@ -127,6 +128,7 @@ impl Leader {
             followers: BTreeMap::new(),
             high_watermark: high_watermark.clamp(log.log_start(), log.log_end()),
             in_session: true,
+            tier_start: TierStart::default(),
         };
         leader.update_followers(now_ms);
         let became_ready = leader.is_ready();

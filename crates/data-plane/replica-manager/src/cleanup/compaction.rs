@@ -11,15 +11,13 @@ use std::{sync::Arc, time::Duration};
 use commit_log::{CompactionJob, CompactionOptions, LogError};
 use common::Offset;
 use futures_util::future::join_all;
+use replica::Deletion;
 use runtime::{StopSignal, TaskKind, Tasks, blocking, budget::memory_limit};
 use settings::{broker_config, topic_config::TopicConfig};
 use tokio::time::{Instant, timeout};
 
-use crate::{
-    Partitions,
-    partition::{COMPACTED_TIMESTAMP, Partition, state::Running},
-    tier::range::TierRange,
-};
+use super::cleaner::Cleaner;
+use crate::partition::{COMPACTED_TIMESTAMP, Partition, PartitionTable};
 
 /// The number of partitions whose other replicas are queried together.
 const QUERIES_MAX: usize = 64;
@@ -28,105 +26,80 @@ const QUERIES_MAX: usize = 64;
 /// round grows with the number of partitions.
 const BACKOFF_MIN: Duration = Duration::from_millis(100);
 
-pub(crate) fn start(tasks: &Tasks, partitions: &Partitions) {
-    let partitions = partitions.clone();
-    tasks.spawn(TaskKind::Background, "partition.compact", move |stop| async move {
-        let pause =
-            || partitions.services().config.get(broker_config::LOG_CLEANER_BACKOFF_MS).max(BACKOFF_MIN);
-        while stop.or(tokio::time::sleep(pause())).await.is_some() {
-            compact_all(partitions.compacted_or_tiered(), &stop).await;
-            partitions.services().integrity().compaction_round();
-        }
-    });
-}
-
-async fn compact_all(mut partitions: Vec<Arc<Partition>>, stop: &StopSignal) {
-    // These plans are discarded, because the settings can change before a partition has its turn.
-    let due = blocking::run(move || {
-        partitions.retain(|partition| partition.peek().desired.config.cleanup_policy.compact);
-        partitions.retain(|partition| partition.plan_compaction().is_some());
-        partitions
-    });
-    for due in due.await.chunks(QUERIES_MAX) {
-        let queries = due.iter().cloned().map(|partition| async move {
-            let limit = partition.services.settings.session_timeout;
-            let progress = timeout(limit, partition.compacted_on_other_replicas()).await;
-            (partition, progress.ok().flatten().unwrap_or(Offset(0)))
-        });
-        let Some(due) = stop.or(join_all(queries)).await else { return };
-        let stop = stop.clone();
-        let compactions = blocking::run(move || {
-            for (partition, on_others) in due {
-                partition.compact(on_others, &stop);
+impl Cleaner {
+    pub(super) fn start_compaction(self: &Arc<Self>, tasks: &Tasks, partitions: &PartitionTable) {
+        let cleaner = Arc::clone(self);
+        let partitions = partitions.clone();
+        tasks.spawn(TaskKind::Background, "partition.compact", move |stop| async move {
+            let pause =
+                || partitions.services().config.get(broker_config::LOG_CLEANER_BACKOFF_MS).max(BACKOFF_MIN);
+            while stop.or(tokio::time::sleep(pause())).await.is_some() {
+                cleaner.compact_all(partitions.compacted_or_tiered(), &stop).await;
+                partitions.services().integrity().compaction_round();
             }
         });
-        compactions.await;
-    }
-}
-
-impl Partition {
-    /// Returns the offset up to which all other replicas are compacted. `None` if it is unknown.
-    async fn compacted_on_other_replicas(&self) -> Option<Offset> {
-        let known = self.lock().desired.metadata.partition.clone();
-        if known.isr.len() < known.replicas.len() {
-            return None;
-        }
-        let peers = self.services.peers()?;
-        let mut others = known.replicas.clone();
-        others.retain(|id| *id != self.services.settings.broker_id);
-        let mut lowest = Offset(i64::MAX);
-        // After its response, a replica can restore obsolete records from one that compacts them
-        // before its own response. The second round detects this.
-        for _ in 0..2 {
-            let query = |id: &_| peers.offset(*id, self.name(), known.leader_epoch, COMPACTED_TIMESTAMP);
-            let queries: Vec<_> = others.iter().map(query).collect();
-            for offset in join_all(queries).await {
-                lowest = lowest.min(offset?);
-            }
-        }
-        // A replica that was added or emptied in the meantime may have copied older records.
-        let latest = peers.latest_metadata(self.name(), Instant::now()).await?;
-        (latest.partition_epoch == known.partition_epoch).then_some(lowest)
     }
 
-    /// Returns the options with which the log may be compacted now. There are none while `config`
-    /// may be outdated.
-    fn allowed_compaction(&self, config: &TopicConfig) -> Option<CompactionOptions> {
-        let buffer_bytes = self.services.config.get(broker_config::LOG_CLEANER_DEDUPE_BUFFER_SIZE);
-        // A smaller buffer only takes more rounds.
-        let buffer_bytes = buffer_bytes.min((memory_limit() / 64).max(1 << 20));
-        compaction_options(config, buffer_bytes).filter(|_| self.services.has_current_settings())
+    async fn compact_all(self: &Arc<Self>, mut partitions: Vec<Arc<Partition>>, stop: &StopSignal) {
+        let cleaner = Arc::clone(self);
+        // These plans are discarded: the settings can change before a partition has its turn.
+        let due = blocking::run(move || {
+            partitions.retain(|partition| partition.peek().desired.config.cleanup_policy.compact);
+            partitions.retain(|partition| cleaner.plan_compaction(partition).is_some());
+            partitions
+        });
+        for due in due.await.chunks(QUERIES_MAX) {
+            let queries = due.iter().cloned().map(|partition| async move {
+                let limit = partition.services.settings.session_timeout;
+                let progress = timeout(limit, compacted_on_other_replicas(&partition)).await;
+                (partition, progress.ok().flatten().unwrap_or(Offset(0)))
+            });
+            let Some(due) = stop.or(join_all(queries)).await else { return };
+            let stop = stop.clone();
+            let cleaner = Arc::clone(self);
+            let compactions = blocking::run(move || {
+                for (partition, on_others) in due {
+                    cleaner.compact(&partition, on_others, &stop);
+                }
+            });
+            compactions.await;
+        }
     }
 
     /// Plans a compaction if the topic requires one and there is enough to remove. Blocks.
-    fn plan_compaction(self: &Arc<Self>) -> Option<(CompactionJob, CompactionOptions)> {
-        let now = self.services.now();
-        let mut state = self.peek();
-        let settings = self.allowed_compaction(&state.desired.config)?;
-        // Without its tombstone, a key's older value in object storage would be the latest one.
-        if TierRange::of(&state.desired).copied().is_some() {
+    fn plan_compaction(&self, partition: &Arc<Partition>) -> Option<(CompactionJob, CompactionOptions)> {
+        let now = partition.services.now();
+        let mut state = partition.peek();
+        let settings = compaction_options(partition, &state.desired.config);
+        // Read under the lock, so that every job stops at a high watermark from before the pause.
+        let is_backup_running = self.compaction_pauses().is_paused();
+        let facts = state.deletion_facts(partition, Deletion::Compaction { is_backup_running })?;
+        let (limit, _) = self.holds().release(partition.name(), &state.desired, facts);
+        if limit == Offset(0) {
             return None;
         }
-        // Checked under the lock, so that every job stops at a high watermark from before the
-        // pause.
-        if self.services.compaction_pauses().is_paused() {
-            return None;
-        }
-        let Running { log, replica, .. } = state.running().ok()?;
-        let end = self.services.cleanup_holds().limit_compaction(self.name(), replica.high_watermark());
-        let planned = log.plan_compaction(&settings, now.wall.confirmed_ms(), end);
+        let planned = state.running().ok()?.log.plan_compaction(&settings, now.wall.confirmed_ms(), limit);
         drop(state);
         if let Err(LogError::Damaged(damage)) = &planned {
-            self.report_damage(damage);
+            partition.report_damage(damage);
         }
         // A fenced log does not change. The reason was logged when it was fenced.
         planned.ok()?.map(|job| (job, settings))
     }
 
+    /// A job can take minutes, in which a reader may arrive or an operator may revert a setting.
+    fn is_still_allowed(&self, partition: &Partition, planned: &CompactionOptions, end: Offset) -> bool {
+        let state = partition.lock();
+        // A backup that began after the plan includes all records of the job.
+        let facts = state.deletion_facts(partition, Deletion::Compaction { is_backup_running: false });
+        facts.is_some_and(|facts| self.holds().limit(partition.name(), &state.desired, facts).0 >= end)
+            && compaction_options(partition, &state.desired.config) == *planned
+    }
+
     /// Compacts the log if that is due. All other replicas are compacted up to `on_others`. Holds
     /// the lock only briefly. Blocks.
-    pub(crate) fn compact(self: &Arc<Self>, on_others: Offset, stop: &StopSignal) {
-        let Some((mut job, planned)) = self.plan_compaction() else { return };
+    pub(crate) fn compact(&self, partition: &Arc<Partition>, on_others: Offset, stop: &StopSignal) {
+        let Some((mut job, planned)) = self.plan_compaction(partition) else { return };
         job.keep_for_replicas(on_others);
         let (mut read_bytes, mut kept_bytes) = (0, 0);
         while !stop.is_requested()
@@ -134,9 +107,9 @@ impl Partition {
         {
             let mut step = match step {
                 Ok(step) => step,
-                Err(LogError::Damaged(damage)) => return self.report_damage(&damage),
+                Err(LogError::Damaged(damage)) => return partition.report_damage(&damage),
                 Err(error) => {
-                    let partition = self.name();
+                    let partition = partition.name();
                     tracing::error!(
                         event = "partition.not_compacted", %partition,
                         "compaction failed: {error}",
@@ -146,29 +119,27 @@ impl Partition {
             };
             read_bytes += step.read_bytes;
             kept_bytes += step.kept_bytes;
-            let permit = self.services.cleanup_holds().permit_swap(self.name(), job.end());
-            // A job can take minutes, in which an operator may revert a wrong setting.
-            let allowed = self.allowed_compaction(&self.lock().desired.config);
-            if permit.is_none() || allowed != Some(planned) {
+            let _swapping = self.holds().begin_swap(partition.name());
+            if !self.is_still_allowed(partition, &planned, job.end()) {
                 step.cancel();
             }
-            let mut state = self.lock();
+            let mut state = partition.lock();
             let Ok(running) = state.running() else { return };
             let swap = match running.log.start_swap(step) {
                 Ok(Some(swap)) => swap,
                 // The log was truncated, or the step was canceled. The next round starts over.
                 Ok(None) => return,
-                Err(error) => return self.storage_failed(&mut state, &error),
+                Err(error) => return partition.storage_failed(&mut state, &error),
             };
             drop(state);
             let swapped = swap.run();
-            let mut state = self.lock();
+            let mut state = partition.lock();
             let Ok(running) = state.running() else { return };
             if let Err(error) = swapped.and_then(|()| running.log.finish_swap()) {
-                return self.storage_failed(&mut state, &error);
+                return partition.storage_failed(&mut state, &error);
             }
         }
-        let partition = self.name();
+        let partition = partition.name();
         tracing::info!(
             event = "partition.compacted", %partition, read_bytes, kept_bytes,
             keeps_tombstones = on_others == Offset(0),
@@ -177,17 +148,41 @@ impl Partition {
     }
 }
 
-/// Returns the compaction options, or `None` if the topic is not compacted. `buffer_bytes` is the
-/// memory for keys: 32 MiB holds 1.2 million keys, and a log with more is compacted in several
-/// rounds.
-fn compaction_options(config: &TopicConfig, buffer_bytes: usize) -> Option<CompactionOptions> {
-    (config.cleanup_policy.compact && !config.is_cleanup_paused).then_some(CompactionOptions {
+/// Returns the offset up to which all other replicas are compacted. `None` if it is unknown.
+async fn compacted_on_other_replicas(partition: &Partition) -> Option<Offset> {
+    let known = partition.lock().desired.metadata.partition.clone();
+    if known.isr.len() < known.replicas.len() {
+        return None;
+    }
+    let peers = partition.services.peers()?;
+    let mut others = known.replicas.clone();
+    others.retain(|id| *id != partition.services.settings.broker_id);
+    let mut lowest = Offset(i64::MAX);
+    // After its response, a replica can restore obsolete records from one that compacts them
+    // before its own response. The second round detects this.
+    for _ in 0..2 {
+        let query = |id: &_| peers.offset(*id, partition.name(), known.leader_epoch, COMPACTED_TIMESTAMP);
+        let queries: Vec<_> = others.iter().map(query).collect();
+        for offset in join_all(queries).await {
+            lowest = lowest.min(offset?);
+        }
+    }
+    // A replica that was added or emptied in the meantime may have copied older records.
+    let latest = peers.latest_metadata(partition.name(), Instant::now()).await?;
+    (latest.partition_epoch == known.partition_epoch).then_some(lowest)
+}
+
+fn compaction_options(partition: &Partition, config: &TopicConfig) -> CompactionOptions {
+    let buffer_bytes = partition.services.config.get(broker_config::LOG_CLEANER_DEDUPE_BUFFER_SIZE);
+    // 32 MiB holds 1.2 million keys. A smaller buffer only takes more rounds.
+    let buffer_bytes = buffer_bytes.min((memory_limit() / 64).max(1 << 20));
+    CompactionOptions {
         delete_retention_ms: config.delete_retention_ms,
         min_lag_ms: config.min_compaction_lag_ms,
         max_lag_ms: config.max_compaction_lag_ms,
         min_dirty_ratio: config.min_cleanable_dirty_ratio,
         buffer_bytes,
-    })
+    }
 }
 
 #[cfg(test)]
@@ -215,7 +210,7 @@ mod tests {
         while partition.flush() {}
         assert!(!partition.checkpoint());
         let before = partition.lock().running().unwrap().log.size_bytes();
-        partition.compact(Offset(i64::MAX), &StopSignal::never());
+        Cleaner::default().compact(&partition, Offset(i64::MAX), &StopSignal::never());
         let mut state = partition.lock();
         let log = &state.running().unwrap().log;
         assert!(log.size_bytes() * 4 < before, "{} of {before} bytes are left", log.size_bytes());
@@ -223,7 +218,7 @@ mod tests {
     }
 
     /// Checks that a compaction removes nothing if `event` occurs while it runs.
-    fn assert_canceled_by(event: fn(&Arc<Partition>)) {
+    fn assert_canceled_by(event: fn(&Cleaner, &Arc<Partition>)) {
         let disk = SimDisk::new();
         let partition = leader(&disk, &[("cleanup.policy", "compact"), ("segment.bytes", "1024")]);
         for round in 0..100_u8 {
@@ -233,30 +228,32 @@ mod tests {
         assert!(!partition.checkpoint());
         let size = || partition.lock().running().unwrap().log.size_bytes();
         let (before, other) = (size(), Arc::clone(&partition));
-        disk.interrupt_after(1, move || event(&other));
-        partition.compact(Offset(i64::MAX), &StopSignal::never());
+        let cleaner = Arc::new(Cleaner::default());
+        let shared = Arc::clone(&cleaner);
+        disk.interrupt_after(1, move || event(&shared, &other));
+        cleaner.compact(&partition, Offset(i64::MAX), &StopSignal::never());
         assert!(!disk.cancel_interruption());
         assert_eq!(size(), before);
     }
 
     #[test]
     fn a_running_compaction_keeps_the_records_of_a_new_reader() {
-        assert_canceled_by(|it| it.services.cleanup_holds().hold_for_read(it.name(), Offset(0)));
+        assert_canceled_by(|cleaner, it| cleaner.holds().hold_for_read(it.name(), Offset(0)));
     }
 
     #[test]
     fn compaction_removes_nothing_without_a_session() {
-        assert_canceled_by(|it| it.services.set_session(None));
+        assert_canceled_by(|_, it| it.services.set_session(None));
     }
 
     #[test]
     fn compaction_removes_nothing_with_outdated_settings() {
-        assert_canceled_by(|it| it.services.set_settings_expiry(None));
+        assert_canceled_by(|_, it| it.services.set_settings_expiry(None));
     }
 
     #[test]
     fn a_running_compaction_stops_when_the_cleanup_is_paused() {
-        assert_canceled_by(|it| Arc::make_mut(&mut it.lock().desired.config).is_cleanup_paused = true);
+        assert_canceled_by(|_, it| Arc::make_mut(&mut it.lock().desired.config).is_cleanup_paused = true);
     }
 
     #[test]

@@ -7,9 +7,8 @@ use commit_log::{Log, RequestProducer};
 use common::{Offset, TopicId};
 
 use crate::{
-    Partitions,
     partition::{
-        Partition,
+        Partition, PartitionTable,
         producer_memory::{PRODUCER_BYTES, ProducerPools},
     },
     serve::produce::RETRIES_MS,
@@ -45,7 +44,7 @@ struct RankedRequest {
 }
 
 /// Frees a part of the pool. Blocks.
-pub(crate) fn evict_producers(partitions: &Partitions) {
+pub(crate) fn evict_producers(partitions: &PartitionTable) {
     let services = partitions.services();
     if services.producers.states.used() > services.producers.max_bytes {
         evict(&services.producers, &partitions.all(), services.monotonic_ms());
@@ -123,7 +122,7 @@ fn evict_requests(
     evicted.sort_unstable_by_key(|it| it.replica);
     for members in evicted.chunk_by(|one, other| one.replica == other.replica) {
         if let Some(partition) = members.first().and_then(|it| replicas.get(it.replica)) {
-            partition.evict_with(|log| log.evict_requests(members.iter().map(|it| it.request)));
+            evict_with(partition, |log| log.evict_requests(members.iter().map(|it| it.request)));
         }
     }
 }
@@ -134,42 +133,42 @@ fn evict_others(replicas: &[Arc<Partition>], scope: EvictionScope, excess: usize
         return;
     }
     let mut counts: Vec<_> =
-        replicas.iter().filter_map(|it| Some((it.evictable_producers(scope, now_ms)?, it))).collect();
+        replicas.iter().filter_map(|it| Some((scope.producers(it, now_ms)?, it))).collect();
     counts.sort_by_key(|((count, _), _)| *count);
     let mut room = counts.iter().map(|((count, _), _)| count).sum::<usize>().saturating_sub(excess);
     for (remaining, ((count, end), partition)) in (1..=counts.len()).rev().zip(counts) {
         let kept = count.min(room / remaining);
         room -= kept;
         if kept < count {
-            partition.evict_with(|log| log.evict_producers(end, count - kept));
+            evict_with(partition, |log| log.evict_producers(end, count - kept));
         }
     }
 }
 
-impl Partition {
+impl EvictionScope {
     /// Returns the number of producers in a scope, and the offset below which their batches are.
-    fn evictable_producers(&self, scope: EvictionScope, now_ms: i64) -> Option<(usize, Offset)> {
-        let mut state = self.peek();
+    fn producers(self, partition: &Partition, now_ms: i64) -> Option<(usize, Offset)> {
+        let mut state = partition.peek();
         let is_imported = state.desired.config.read_only;
         let running = state.running().ok()?;
-        let end = match scope {
-            EvictionScope::Idle if !is_imported => running.producers.idle_below(now_ms),
-            EvictionScope::Committed => running.replica.high_watermark(),
-            EvictionScope::Idle | EvictionScope::All => Offset(i64::MAX),
+        let end = match self {
+            Self::Idle if !is_imported => running.producers.idle_below(now_ms),
+            Self::Committed => running.replica.high_watermark(),
+            Self::Idle | Self::All => Offset(i64::MAX),
         };
         Some((running.log.evictable_producers(end), end))
     }
+}
 
-    fn evict_with(self: &Arc<Self>, remove: impl FnOnce(&mut Log)) {
-        let mut state = self.lock();
-        let checkpoint_queued = state.checkpoint_queued;
-        let Ok(running) = state.running() else { return };
-        remove(&mut running.log);
-        running.producers.update(&self.services.producers, &running.log);
-        if !checkpoint_queued && running.log.fence().is_none() && running.log.checkpoint_due() {
-            state.checkpoint_queued = true;
-            self.services.checkpoints.push(Arc::clone(self));
-        }
+fn evict_with(partition: &Arc<Partition>, remove: impl FnOnce(&mut Log)) {
+    let mut state = partition.lock();
+    let checkpoint_queued = state.checkpoint_queued;
+    let Ok(running) = state.running() else { return };
+    remove(&mut running.log);
+    running.producers.update(&partition.services.producers, &running.log);
+    if !checkpoint_queued && running.log.fence().is_none() && running.log.checkpoint_due() {
+        state.checkpoint_queued = true;
+        partition.services.checkpoints.push(Arc::clone(partition));
     }
 }
 

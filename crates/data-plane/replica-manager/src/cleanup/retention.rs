@@ -2,175 +2,162 @@
 
 use std::sync::Arc;
 
-use commit_log::{LogError, LogStartJob};
-use replica::Replica;
+use commit_log::{LogError, LogStartJob, RetentionOptions};
+use common::Offset;
+use replica::{Deletion, DeletionFacts, Expiry, KeptBecause, Replica, deletion_limit};
 use settings::broker_config;
 
-use crate::{
-    partition::{
-        Partition, PartitionError,
-        options::{SEGMENTS_PER_PASS, total_retention},
-        state::Running,
-    },
-    tier::range::TierRange,
+use super::cleaner::Cleaner;
+use crate::partition::{
+    Partition,
+    options::{retention, total_retention},
+    state::{DesiredState, LogView, PartitionState, Running},
 };
 
-/// The maximum number of passes. Each one deletes a few segments, and appends run between them.
-const PASSES_MAX: usize = 8;
+/// The maximum number of retention passes for one partition in one round.
+const PASSES_MAX: usize = 32;
 
-impl Partition {
-    /// Deletes some records that exceed the topic's retention limits. Returns whether there may be
-    /// more. Nothing is deleted by age while the wall clock is unconfirmed. Blocks.
-    ///
-    /// A leader deletes nothing while it may have missed a longer retention.
-    /// A follower deletes only what its leader has deleted.
-    pub(crate) fn apply_retention(self: &Arc<Self>) -> bool {
-        let now = self.services.now();
-        let expiration = i64::from(self.services.config.get(broker_config::PRODUCER_ID_EXPIRATION_MS));
-        let mut state = self.lock();
-        let is_start_unknown = self.awaits_tier_search(&mut state);
-        let tier = TierRange::of(&state.desired).with_storage(self.services.tier_reader().is_some());
-        // Without copies in object storage, the local log holds all records of the partition.
-        let total = if tier.is_used() { None } else { total_retention(&state.desired.config) };
-        let Ok(Running {
-            log, replica, retention, deletion_guard, leader_log_start, stored_log_start, ..
-        }) = state.running()
-        else {
-            return false;
-        };
-        if log.fence().is_some() || is_start_unknown || stored_log_start.is_some() {
-            return false;
-        }
-        log.expire_producers(now.monotonic_ms, expiration);
-        let job = match &*replica {
-            Replica::Leader(_) if !self.services.has_current_settings() => Ok(None),
-            Replica::Leader(leader) => {
-                let range = log.log_start()..log.log_end();
-                let end = tier.deletable_end(&range, leader.high_watermark(), |offset| log.epoch_at(offset));
-                let start = tier.log_start(range.start).min(end);
-                let expired = total.map(|total| log.expired_end(&total, now.wall.confirmed_ms(), end));
-                let holds = self.services.cleanup_holds();
-                let end = match expired.transpose() {
-                    // Clients can still read the records from object storage.
-                    Ok(_) if tier.is_used() => end,
-                    Ok(expired) => holds.limit_retention(self.name(), expired.unwrap_or_default()),
-                    Err(error) => {
-                        drop(state);
-                        return self.advance_log_start(Err(error)).is_ok();
-                    }
-                };
-                match total.as_ref().or(retention.as_ref()) {
-                    // Records that are deleted in object storage are deleted here, too. This
-                    // also applies to topics without retention, such as read-only ones.
-                    _ if start > range.start => log.plan_log_start(start),
-                    Some(retention) => {
-                        let now_ms = now.wall.confirmed_ms();
-                        let check = now_ms.map(|now_ms| log.plan_age_check(retention, now_ms));
-                        if let Some(Ok(Some(_))) = check {
-                            self.services.age_checks.add(self);
-                        }
-                        let end = match tier.copied().map(|_| log.expired_end(retention, now_ms, end)) {
-                            Some(Ok(expired)) if expired > range.start => {
-                                Ok(deletion_guard.limit(self, tier, expired).max(range.start))
-                            }
-                            Some(other) => other,
-                            None => Ok(end),
-                        };
-                        end.and_then(|end| log.plan_retention(retention, now_ms, end))
-                    }
-                    None => Ok(None),
-                }
-            }
-            Replica::Follower(follower) => {
-                let own = log.log_start();
-                leader_log_start.take_if(|(epoch, start)| *epoch != follower.leader_epoch() || *start <= own);
-                let start = leader_log_start.map(|(_, start)| deletion_guard.limit(self, tier, start));
-                let start = start.map(|it| it.min(follower.high_watermark())).filter(|it| *it > own);
-                *stored_log_start = start.map(|_| own);
-                start.map_or(Ok(None), |start| log.plan_log_start(start))
-            }
-        };
-        let is_follower_deletion = stored_log_start.is_some();
-        drop(state);
-        self.finish_retention(job, is_follower_deletion)
+type PlannedDeletion = Result<Option<LogStartJob>, LogError>;
+
+impl Cleaner {
+    /// Deletes records that exceed the retention limits. After a limited number of passes, the rest
+    /// waits for the next round. Blocks.
+    pub(crate) fn run_retention_passes(&self, partition: &Arc<Partition>) {
+        let _ = (0..PASSES_MAX).all(|_| self.apply_retention(partition));
     }
 
-    /// Runs the job of a retention pass. Returns whether it has deleted segments. Blocks.
-    fn finish_retention(
-        self: &Arc<Self>,
-        job: Result<Option<LogStartJob>, LogError>,
-        is_follower_deletion: bool,
-    ) -> bool {
-        let segments = self.advance_log_start(job).unwrap_or(0);
-        if is_follower_deletion && let Ok(running) = self.lock().running() {
-            running.stored_log_start = None;
-            self.wake_readers();
+    /// Deletes some records below the [`deletion_limit`]. Returns whether there may be more.
+    /// Blocks.
+    pub(crate) fn apply_retention(&self, partition: &Arc<Partition>) -> bool {
+        let services = &partition.services;
+        let expiration = i64::from(services.config.get(broker_config::PRODUCER_ID_EXPIRATION_MS));
+        let mut state = partition.lock();
+        let Ok(Running { log, replica, .. }) = state.running() else { return false };
+        if log.fence().is_some() {
+            return false;
+        }
+        log.expire_producers(services.monotonic_ms(), expiration);
+        let mut is_following = false;
+        let job = match replica.as_follower() {
+            None => self.plan_on_leader(partition, &mut state),
+            Some(follower) => match follower.pending_start(&LogView(log)) {
+                None => Ok(None),
+                Some(leader_start) => {
+                    is_following = follower.begin_deletion(&LogView(log));
+                    if !is_following {
+                        return false;
+                    }
+                    self.plan_start(partition, &mut state, Deletion::Follow { leader_start })
+                }
+            },
+        };
+        drop(state);
+        let segments = partition.advance_log_start(job).unwrap_or(0);
+        if is_following
+            && let Ok(Running { replica: Replica::Follower(follower), .. }) = partition.lock().running()
+        {
+            follower.end_deletion();
+            partition.wake_readers();
         }
         if segments > 0 {
-            tracing::info!(event = "partition.retained", partition = %self.name(), segments, "deleted old segments");
+            let partition = partition.name();
+            tracing::info!(event = "partition.retained", %partition, segments, "deleted old segments");
         }
         segments > 0
     }
 
-    /// Whether the log begins with records that were deleted in object storage. Clients cannot read
-    /// them, so they must be removed soon, or a search by timestamp would keep finding them. On a
-    /// follower, these are the records that its leader has deleted.
-    pub(crate) fn has_deleted_records(&self) -> bool {
-        let mut state = self.lock();
-        let tier = TierRange::of(&state.desired);
-        match state.running() {
-            Ok(Running { log, replica: Replica::Leader(_), .. }) => {
-                tier.log_start(log.log_start()) > log.log_start()
-            }
-            Ok(follower) => follower.leader_log_start.is_some(),
-            Err(_) => false,
-        }
+    /// Whether a follower may continue at the start of its leader's log. If not, ask again later.
+    pub(crate) fn permits_skip(&self, partition: &Arc<Partition>, leader_start: Offset) -> bool {
+        let mut state = partition.lock();
+        state.running().is_ok_and(|running| leader_start < running.log.log_end())
+            || self.confirmed_limit(partition, &state, Deletion::Skip { leader_start }) >= leader_start
     }
 
-    /// Runs `job`, which moves the start of the log, and then deletes some of the segments below
-    /// it. Returns the number of deleted segments. Blocks.
-    pub(crate) fn advance_log_start(
-        self: &Arc<Self>,
-        job: Result<Option<LogStartJob>, LogError>,
-    ) -> Result<usize, PartitionError> {
-        let mut moved = match job {
-            Ok(Some(job)) => job.run().map(|_| true),
-            job => job.map(|_| false),
-        };
-        if matches!(moved, Ok(true))
-            && let Ok(Running { log, .. }) = self.lock().running()
-            && log.log_start() == log.log_end()
-        {
-            moved = log.retire_last_segment().map(|()| true);
+    fn plan_on_leader(&self, partition: &Arc<Partition>, state: &mut PartitionState) -> PlannedDeletion {
+        if let Some(job) = self.plan_start(partition, state, Deletion::BelowTierStart)? {
+            return Ok(Some(job));
         }
-        if moved.is_ok() {
-            // Segments that recovery would read are not deleted.
-            while self.checkpoint() {}
+        let now_ms = partition.services.now().wall.confirmed_ms();
+        let limits = local_limits(partition, &state.desired);
+        let Some(facts) = self.retention_facts(partition, state, now_ms)? else { return Ok(None) };
+        let (limit, reason) = self.holds().release(partition.name(), &state.desired, facts);
+        if reason == KeptBecause::StartUnknown {
+            partition.services.tier.requests.add(partition);
         }
-        let mut deleted = 0;
-        for _ in 0..PASSES_MAX {
-            let mut state = self.lock();
-            let Running { log, .. } = state.running()?;
-            match moved.and_then(|moved| Ok((moved, log.delete_obsolete_segments(SEGMENTS_PER_PASS)?))) {
-                Ok((moved, segments)) => {
-                    if moved {
-                        self.handle_log_change(&mut state);
-                        self.wake_readers();
-                    }
-                    deleted += segments;
-                    if segments < SEGMENTS_PER_PASS {
-                        break;
-                    }
-                }
-                Err(error) => {
-                    self.storage_failed(&mut state, &error);
-                    return Err(error.into());
-                }
+        let (Some(limits), Ok(Running { log, .. })) = (limits, state.running()) else { return Ok(None) };
+        if let Some(Ok(Some(_))) = now_ms.map(|now_ms| log.plan_age_check(&limits, now_ms)) {
+            self.age_checks.add(partition);
+        }
+        if let KeptBecause::CopiesUnconfirmed { end } = reason {
+            // Only whole segments are worth a request to the store.
+            let end = log.expired_end(&limits, now_ms, end)?;
+            if end > limit.max(log.log_start()) {
+                self.tiers.guard.request(partition, end);
             }
-            moved = Ok(false);
         }
-        Ok(deleted)
+        if limit < log.log_start() || limit == Offset(0) {
+            return Ok(None);
+        }
+        log.plan_retention(&limits, now_ms, limit)
     }
+
+    /// Plans to move the start of the log to the limit of `deletion`, also within a segment.
+    fn plan_start(
+        &self,
+        partition: &Arc<Partition>,
+        state: &mut PartitionState,
+        deletion: Deletion,
+    ) -> PlannedDeletion {
+        let limit = self.confirmed_limit(partition, state, deletion);
+        state.running().map_or(Ok(None), |running| running.log.plan_log_start(limit))
+    }
+
+    /// Returns the limit of `deletion`, and requests the confirmation that would raise it.
+    fn confirmed_limit(
+        &self,
+        partition: &Arc<Partition>,
+        state: &PartitionState,
+        deletion: Deletion,
+    ) -> Offset {
+        let Some(facts) = self.facts(partition, state, deletion) else { return Offset(0) };
+        let (limit, reason) = deletion_limit(&facts);
+        if let KeptBecause::CopiesUnconfirmed { end } = reason {
+            self.tiers.guard.request(partition, end);
+        }
+        limit
+    }
+
+    /// Collects the facts for the retention of a leader. Blocks.
+    pub(super) fn retention_facts(
+        &self,
+        partition: &Partition,
+        state: &mut PartitionState,
+        now_ms: Option<i64>,
+    ) -> Result<Option<DeletionFacts>, LogError> {
+        let limits = local_limits(partition, &state.desired);
+        let Ok(Running { log, replica, .. }) = state.running() else { return Ok(None) };
+        let end =
+            limits.map_or(Ok(Offset(0)), |it| log.expired_end(&it, now_ms, replica.high_watermark()))?;
+        let expiry = Expiry { end, is_clock_confirmed: now_ms.is_some() };
+        Ok(self.facts(partition, state, Deletion::Retention(expiry)))
+    }
+
+    fn facts(
+        &self,
+        partition: &Partition,
+        state: &PartitionState,
+        deletion: Deletion,
+    ) -> Option<DeletionFacts> {
+        let confirmed_copies = self.tiers.guard.confirmed_end(partition);
+        Some(DeletionFacts { confirmed_copies, ..state.deletion_facts(partition, deletion)? })
+    }
+}
+
+/// Returns the retention limits of the local log. Without copies in object storage, it holds all
+/// records of the partition.
+pub(super) fn local_limits(partition: &Partition, desired: &DesiredState) -> Option<RetentionOptions> {
+    let tier = desired.tier().with_storage(partition.services.tier.reader().is_some());
+    if tier.is_used() { retention(&desired.config) } else { total_retention(&desired.config) }
 }
 
 #[cfg(test)]
@@ -178,7 +165,6 @@ mod tests {
     use std::time::Duration;
 
     use commit_log::disk::sim::SimDisk;
-    use common::Offset;
     use record_batch::BatchBuilder;
     use replica::Acks;
     use tokio::time::Instant;
@@ -198,7 +184,7 @@ mod tests {
         (0..40).for_each(|_| produce(&partition));
         let start_after_retention = |session_ends| {
             partition.services.set_session(session_ends);
-            partition.run_retention_passes();
+            Cleaner::default().run_retention_passes(&partition);
             partition.lock().running().unwrap().log.log_start()
         };
         assert_eq!(start_after_retention(None), Offset(0));

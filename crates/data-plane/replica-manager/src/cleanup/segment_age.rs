@@ -5,59 +5,51 @@ use std::sync::Arc;
 
 use runtime::{TaskKind, Tasks, blocking};
 
-use crate::{
-    Partitions,
-    partition::{Partition, state::Running},
-};
+use super::{cleaner::Cleaner, retention::local_limits};
+use crate::partition::{Partition, state::Running};
 
-/// Starts the task that reads the records of old segments, one segment at a time.
-pub(crate) fn start(tasks: &Tasks, partitions: &Partitions) {
-    let services = Arc::clone(partitions.services());
-    tasks.spawn(TaskKind::Background, "partition.timestamps", move |stop| async move {
-        while let Some(waiting) = stop.or(services.age_checks.take()).await {
-            for partition in waiting {
-                blocking::run(move || partition.check_age()).await;
-                if stop.is_requested() {
-                    return;
+impl Cleaner {
+    /// Starts the task that reads the records of old segments, one segment at a time.
+    pub(super) fn start_age_checks(self: &Arc<Self>, tasks: &Tasks) {
+        let cleaner = Arc::clone(self);
+        tasks.spawn(TaskKind::Background, "partition.timestamps", move |stop| async move {
+            while let Some(waiting) = stop.or(cleaner.age_checks.take()).await {
+                for partition in waiting {
+                    let cleaner = Arc::clone(&cleaner);
+                    blocking::run(move || cleaner.check_age(&partition)).await;
+                    if stop.is_requested() {
+                        return;
+                    }
                 }
             }
-        }
-    });
-}
+        });
+    }
 
-impl Partition {
     /// Reads the records of the first segment if its header timestamps cannot tell whether it has
     /// expired. Then applies retention. Blocks.
-    fn check_age(self: &Arc<Self>) {
-        let Some(now_ms) = self.services.now().wall.confirmed_ms() else { return };
+    fn check_age(&self, partition: &Arc<Partition>) {
+        let Some(now_ms) = partition.services.now().wall.confirmed_ms() else { return };
         let check = {
-            let mut state = self.lock();
-            let Ok(Running { log, retention: Some(retention), .. }) = state.running() else { return };
-            log.plan_age_check(retention, now_ms)
+            let mut state = partition.lock();
+            let Some(limits) = local_limits(partition, &state.desired) else { return };
+            let Ok(Running { log, .. }) = state.running() else { return };
+            log.plan_age_check(&limits, now_ms)
         };
         let Ok(Some(check)) = check else { return };
         match check.run() {
             Ok(checked) => {
-                if let Ok(running) = self.lock().running() {
+                if let Ok(running) = partition.lock().running() {
                     running.log.complete_age_check(checked);
                 }
-                self.apply_retention();
+                self.apply_retention(partition);
             }
             Err(error) => {
-                let partition = self.name();
+                let partition = partition.name();
                 tracing::warn!(
                     event = "partition.age_unknown", %partition,
                     "cannot read timestamps: {error}",
                 );
             }
-        }
-    }
-
-    /// Corrects the timestamps that were recorded while the wall clock was wrong. See
-    /// [`commit_log::Log::clock_corrected`].
-    pub(crate) fn correct_clock(&self, now_ms: i64) {
-        if let Ok(running) = self.lock().running() {
-            running.log.clock_corrected(now_ms);
         }
     }
 }

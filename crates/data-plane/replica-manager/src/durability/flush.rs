@@ -150,6 +150,7 @@ mod tests {
 
     use super::*;
     use crate::{
+        Cleaner,
         partition::PartitionEvent,
         serve::follow::NextFetch,
         testing,
@@ -279,7 +280,7 @@ mod tests {
                 }
             }
             while partition.checkpoint() {}
-            while partition.apply_retention() {}
+            while Cleaner::default().apply_retention(&partition) {}
             let mut state = partition.lock();
             let log = &state.running().unwrap().log;
             assert!(log.size_bytes() < 4_000, "{} bytes are left", log.size_bytes());

@@ -16,4 +16,5 @@ pub(crate) mod high_watermarks;
 pub(crate) mod journal_metrics;
 mod journal_writer;
 pub(crate) mod journals;
+mod log_start;
 pub(crate) mod sync_threads;

@@ -1,10 +1,12 @@
 //! Monitors long-running transactions, which block `read_committed` consumers and log compaction.
 
+use std::sync::Arc;
+
 use common::Offset;
 use replica::Replica;
 
 use crate::{
-    partition::{Partition, PartitionName, state::Running},
+    partition::{Partition, PartitionName, partition_map::PartitionMap, state::Running},
     serve::produce::RETRIES_MS,
 };
 
@@ -33,39 +35,44 @@ impl OldestTransaction {
     }
 }
 
-impl Partition {
+/// The oldest transaction of each partition that has an open one.
+#[derive(Debug, Default)]
+pub struct OpenTransactions(pub(super) PartitionMap<Option<OldestTransaction>>);
+
+impl OpenTransactions {
     /// Returns the first offset of a transaction that its coordinator should have ended long ago.
     /// Only the leader reports it.
-    pub fn late_transaction(&self) -> Option<Offset> {
-        let now_ms = self.services().now().monotonic_ms;
-        let mut state = self.peek();
-        let running = state.running().ok()?;
-        let oldest = running.oldest_transaction.filter(|_| matches!(running.replica, Replica::Leader(_)))?;
-        oldest.is_late(now_ms).then_some(oldest.first)
+    pub fn late(&self, partition: &Partition) -> Option<Offset> {
+        let oldest = self.oldest(partition)?;
+        partition.peek().running().ok()?.replica.as_leader()?;
+        oldest.is_late(partition.services.monotonic_ms()).then_some(oldest.first)
     }
-}
 
-impl Running {
+    pub(crate) fn oldest(&self, partition: &Partition) -> Option<OldestTransaction> {
+        self.0.read(partition, |oldest| *oldest)
+    }
+
     /// Records the oldest transaction, and logs a warning if it has been open for too long.
-    pub(crate) fn watch_transactions(&mut self, partition: &PartitionName, now_ms: i64) {
-        let Some(open) = self.log.oldest_transaction() else {
-            self.oldest_transaction = None;
-            return;
+    pub(super) fn watch(&self, partition: &Arc<Partition>, running: &Running, now_ms: i64) {
+        let Some(open) = running.log.oldest_transaction() else {
+            return self.0.remove(partition.name().id());
         };
-        let known = self.oldest_transaction.filter(|known| known.first == open.first);
+        let known = self.oldest(partition).filter(|known| known.first == open.first);
         let new = OldestTransaction { first: open.first, since_ms: now_ms, is_reported: false };
         let mut oldest = known.unwrap_or(new);
-        if oldest.is_late(now_ms) && !oldest.is_reported && matches!(self.replica, Replica::Leader(_)) {
+        if oldest.is_late(now_ms) && !oldest.is_reported && matches!(running.replica, Replica::Leader(_)) {
             oldest.is_reported = true;
             tracing::warn!(
-                event = "partition.transaction_late", %partition, producer = %open.producer,
+                event = "partition.transaction_late", partition = %partition.name(), producer = %open.producer,
                 epoch = open.epoch, offset = %open.first,
                 "a transaction is still open; find the cause with `kafka-transactions.sh find-hanging`",
             );
         }
-        self.oldest_transaction = Some(oldest);
+        self.0.update(partition, |known| *known = Some(oldest));
     }
+}
 
+impl Running {
     /// Allows consumers to read past lost batches if no other replica can restore them. Returns
     /// whether that changes what they can read.
     pub(crate) fn accept_final_loss(
@@ -91,8 +98,6 @@ impl Running {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use commit_log::{TransactionVersion::V1, disk::sim::SimDisk};
     use record_batch::{BatchBuilder, ProducerId, ProducerStamp};
     use replica::Acks;
@@ -119,22 +124,22 @@ mod tests {
         for (since_ms, late) in [(now_ms, None), (now_ms - LATE_MS, Some(Offset(0)))] {
             let mut state = partition.lock();
             let running = state.running().unwrap();
-            running.oldest_transaction = None;
-            running.watch_transactions(partition.name(), since_ms);
+            let open = OpenTransactions::default();
+            open.watch(&partition, running, since_ms);
             drop(state);
-            assert_eq!(partition.late_transaction(), late);
+            assert_eq!(open.late(&partition), late);
         }
     }
 
     #[test]
     fn a_transaction_is_late_after_twenty_minutes() {
         let partition = partition_with_transaction();
-        let name = partition.name().clone();
+        let open = OpenTransactions::default();
         let mut state = partition.lock();
         let running = state.running().unwrap();
         for (now_ms, is_late) in [(500, false), (1_500, false), (500 + LATE_MS, true)] {
-            running.watch_transactions(&name, now_ms);
-            let oldest = running.oldest_transaction.unwrap();
+            open.watch(&partition, running, now_ms);
+            let oldest = open.oldest(&partition).unwrap();
             assert_eq!((oldest.open_ms(now_ms), oldest.is_late(now_ms)), (now_ms - 500, is_late));
             assert_eq!(oldest.is_reported, is_late);
         }

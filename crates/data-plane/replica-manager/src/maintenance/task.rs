@@ -18,10 +18,11 @@ use crate::{
     cleanup::{eviction::evict_producers, segment_limit::SegmentCounts},
     directories::ReplicaId,
     durability::high_watermarks::HighWatermarks,
+    metrics::PartitionCollector,
     partition::{
         Partition, PartitionError, Services,
         activity::Sweep,
-        state::{LogView, PartitionState, Running},
+        state::{LogView, Running},
     },
 };
 
@@ -47,9 +48,6 @@ const WRITING_ROUNDS: u32 = 3;
 /// How many small segments all logs together may end in one round soon after their predecessors.
 const RAPID_SEGMENTS_PER_ROUND: usize = 128;
 
-/// The maximum number of retention passes for one partition in one round.
-const PASSES_MAX: usize = 32;
-
 /// The maximum number of segment files that are deleted per lock acquisition, so that clients do
 /// not wait long.
 const DELETED_FILES_PER_ROUND: usize = 16;
@@ -66,11 +64,12 @@ pub(crate) struct MaintenanceTask {
     /// Whether the wall clock was not confirmed in the last round.
     clock_was_unconfirmed: bool,
     retention_at: Instant,
-    /// The number of the latest retention check. Among many partitions, it reaches the idle ones
-    /// with the sweep.
-    retention_check: u32,
+    /// The partitions that the latest retention check has not reached. Among many partitions, it
+    /// reaches the idle ones with the sweep.
+    unchecked: BTreeSet<ReplicaId>,
     rounds: u32,
     sweep: Sweep,
+    metrics: PartitionCollector,
     segments: SegmentCounts,
     /// The partitions with recent commits, and the last round that found one.
     writing: BTreeMap<ReplicaId, u32>,
@@ -94,9 +93,10 @@ impl MaintenanceTask {
             clock_was_unconfirmed: true,
             retention_at: Instant::now() + services.settings.retention_check_interval,
             services,
-            retention_check: 0,
+            unchecked: BTreeSet::new(),
             rounds: 0,
             sweep: Sweep::default(),
+            metrics: PartitionCollector(partitions.clone()),
             segments: SegmentCounts::default(),
             writing: BTreeMap::new(),
         }
@@ -130,7 +130,7 @@ impl MaintenanceTask {
 
     /// Returns the partitions that the next round visits, including removed ones.
     fn select(&mut self, needs_all: bool) -> BTreeSet<ReplicaId> {
-        let mut ids = self.services.active.lock().clone();
+        let mut ids = self.services.activity.active().clone();
         ids.extend(self.writing.keys());
         ids.extend(self.sweep.advance(|| {
             let mut all = self.partitions.ids();
@@ -151,11 +151,12 @@ impl MaintenanceTask {
     /// Returns a partition, or forgets it if it was removed.
     fn find(&mut self, id: ReplicaId) -> Option<Arc<Partition>> {
         // Under this lock, a replica that is created again cannot lose its activation.
-        let mut active = self.services.active.lock();
+        let mut active = self.services.activity.active();
         let found = self.partitions.get_by_id(id.0, id.1);
         if found.is_none() {
             active.remove(&id);
             self.segments.remove(id);
+            self.partitions.open_transactions().0.remove(id);
             self.high_watermarks.set(id, Offset(0));
         }
         found
@@ -173,7 +174,7 @@ impl MaintenanceTask {
     }
 
     /// Records the state of a partition. Each later change activates it again.
-    fn end_visit(&mut self, partition: &Partition) {
+    fn end_visit(&mut self, partition: &Arc<Partition>) {
         let (id, mut state) = (partition.name().id(), partition.peek());
         if let Ok(Running { log, replica, .. }) = state.running() {
             if replica.high_watermark() > self.high_watermarks.get(id.0, id.1) {
@@ -182,32 +183,42 @@ impl MaintenanceTask {
             self.high_watermarks.set(id, replica.high_watermark());
             self.segments.visit(id, log);
         }
-        partition.deactivate_if_idle(&mut state);
+        if let Ok(running) = state.running() {
+            self.partitions.open_transactions().watch(partition, running, self.services.monotonic_ms());
+        }
+        self.services
+            .activity
+            .deactivate_if_idle(id, &mut state, |state| self.metrics.summarize(partition, state));
     }
 
     fn run_round(mut self, retain: bool) -> Self {
         let now_ms = self.services.now().wall.confirmed_ms();
         let clock_corrected_ms = now_ms.filter(|_| self.clock_was_unconfirmed);
         self.clock_was_unconfirmed = now_ms.is_none();
-        self.retention_check = self.retention_check.wrapping_add(retain.into());
+        if retain {
+            self.unchecked.extend(self.partitions.ids());
+            self.partitions.tiers().prune();
+        }
         let has_few = self.partitions.count() <= FEW_PARTITIONS;
         let ids = self.select((retain && has_few) || clock_corrected_ms.is_some());
         self.writing.retain(|_, round| self.rounds.wrapping_sub(*round) <= WRITING_ROUNDS);
         let (count, writers) = (self.partitions.count(), self.writing.len());
         self.services.files.allow_rapid_segments(RAPID_SEGMENTS_PER_ROUND);
         for id in ids {
+            let is_unchecked = self.unchecked.remove(&id);
             let Some(partition) = self.find(id) else { continue };
             partition.run_periodic(self.tail_bytes(id, count, writers));
-            if let Some(now_ms) = clock_corrected_ms {
-                partition.correct_clock(now_ms);
+            if let Some(now_ms) = clock_corrected_ms
+                && let Ok(running) = partition.lock().running()
+            {
+                running.log.clock_corrected(now_ms);
             }
-            let last_check = std::mem::replace(&mut partition.peek().retention_check, self.retention_check);
-            if retain || (!has_few && last_check != self.retention_check) || partition.has_deleted_records() {
-                partition.run_retention_passes();
+            if is_unchecked || partition.peek().has_deleted_records() {
+                self.partitions.cleaner().run_retention_passes(&partition);
             }
             self.end_visit(&partition);
         }
-        self.services.segments.update(&mut self.segments, count);
+        self.partitions.cleaner().segments.update(&mut self.segments, count);
         // Slow rounds leave no time between them.
         evict_producers(&self.partitions);
         self.rounds = self.rounds.wrapping_add(1);
@@ -219,12 +230,6 @@ impl MaintenanceTask {
 }
 
 impl Partition {
-    /// Deletes records that exceed the retention limits. After a limited number of passes, the rest
-    /// waits for the next round. Blocks.
-    pub(crate) fn run_retention_passes(self: &Arc<Self>) {
-        let _ = (0..PASSES_MAX).all(|_| self.apply_retention());
-    }
-
     /// Runs the periodic work that does not delete records. `tail_bytes` is the partition's share
     /// of the cache for recent batches.
     pub(crate) fn run_periodic(self: &Arc<Self>, tail_bytes: usize) {
@@ -237,7 +242,6 @@ impl Partition {
         let queued = state.flush_queued;
         let replicas = state.desired.metadata.partition.replicas.len();
         let Ok(running) = state.running() else { return };
-        running.watch_transactions(self.name(), now.monotonic_ms);
         let high_watermark = running.replica.high_watermark();
         running.producers.sweep(&self.services.producers, &running.log, high_watermark, now.monotonic_ms);
         if running.accept_final_loss(self.name(), replicas, now.monotonic_ms) {
@@ -259,19 +263,14 @@ impl Partition {
             let effects = leader.tick(&LogView(log), now.monotonic_ms);
             self.apply_effects(&mut state, effects);
             if is_cut_off {
-                self.reject_waiting_clients(&mut state);
+                // Clients would otherwise wait for a follower that may never come back.
+                state.acks.fail(&PartitionError::NotLeader);
+                self.wake_readers();
             }
         }
         if flush {
             self.queue_flush(&mut state);
         }
-    }
-
-    /// Fails all waiting requests, so that clients look for another leader. They would otherwise
-    /// wait for a follower that may never come back.
-    fn reject_waiting_clients(&self, state: &mut PartitionState) {
-        state.acks.fail(&PartitionError::NotLeader);
-        self.wake_readers();
     }
 }
 

@@ -1,6 +1,6 @@
 //! Tracks which partitions need maintenance, so that idle ones cost no time.
 //!
-//! A partition becomes active when it is [locked](Partition::lock), so code that changes it cannot
+//! A partition becomes active when it is [locked](super::Partition::lock), so code that changes it cannot
 //! forget to report the change. Each round visits the active partitions, and deactivates those
 //! that wait for nothing. Work that can be a minute late, such as releasing memory, is left to a
 //! [`Sweep`] of all partitions.
@@ -14,10 +14,10 @@ use replica::Replica;
 use runtime::lock::abort_if_poisoned;
 
 use super::{
-    Partition,
-    state::{LogView, PartitionState, Stage},
+    idle_replicas::{IdleReplica, IdleReplicas, SkippedReplicas},
+    state::{DesiredState, LogView, PartitionState, Stage},
 };
-use crate::{directories::ReplicaId, tier::range::TierRange};
+use crate::directories::ReplicaId;
 
 /// The maximum number of rounds between two visits of an idle partition.
 const SWEEP_ROUNDS_MAX: usize = 60;
@@ -25,14 +25,14 @@ const SWEEP_ROUNDS_MAX: usize = 60;
 /// A sweep visits this many partitions in a round even if it then ends early.
 const SWEEP_STEP_MIN: usize = 200;
 
-/// The partitions that a background task visits. It can contain removed ones.
+/// The partitions that background tasks visit. The sets can contain removed ones.
 #[derive(Debug, Default)]
-pub(crate) struct PartitionSet(Mutex<BTreeSet<ReplicaId>>);
-
-impl PartitionSet {
-    pub(crate) fn lock(&self) -> MutexGuard<'_, BTreeSet<ReplicaId>> {
-        abort_if_poisoned(self.0.lock())
-    }
+pub(crate) struct Activity {
+    active: Mutex<BTreeSet<ReplicaId>>,
+    /// All other partitions. Lock it while holding `active`, so that each is in one of the two.
+    idle: Mutex<IdleReplicas>,
+    /// The partitions that have used compaction or object storage in this process.
+    compacted_or_tiered: Mutex<BTreeSet<ReplicaId>>,
 }
 
 /// Visits all partitions, a part of them in each round.
@@ -53,37 +53,59 @@ impl Sweep {
     }
 }
 
-impl Partition {
+impl Activity {
+    pub(crate) fn active(&self) -> MutexGuard<'_, BTreeSet<ReplicaId>> {
+        abort_if_poisoned(self.active.lock())
+    }
+
+    pub(super) fn compacted_or_tiered(&self) -> MutexGuard<'_, BTreeSet<ReplicaId>> {
+        abort_if_poisoned(self.compacted_or_tiered.lock())
+    }
+
+    /// Returns the partitions that a scrape of the metrics visits, and the sums over all others.
+    pub(super) fn select_for_metrics(&self, series_max: usize) -> (Vec<ReplicaId>, SkippedReplicas) {
+        let active = self.active();
+        let (mut ids, skipped) = abort_if_poisoned(self.idle.lock()).select(series_max);
+        ids.extend(active.iter());
+        drop(active);
+        (ids, skipped)
+    }
+
     /// Makes the next round visit this partition.
-    pub(crate) fn activate(&self, state: &mut PartitionState) {
+    pub(crate) fn activate(&self, id: ReplicaId, state: &mut PartitionState) {
         if !std::mem::replace(&mut state.is_active, true) {
-            let mut active = self.services.active.lock();
-            active.insert(self.name().id());
+            let mut active = self.active();
+            active.insert(id);
             if let Some(replica) = state.idle.take() {
-                abort_if_poisoned(self.services.idle.lock()).remove(self.name().id(), replica);
+                abort_if_poisoned(self.idle.lock()).remove(id, replica);
             }
         }
     }
 
     /// Makes the tasks for compaction and object storage visit this partition, if it may need them.
-    pub(crate) fn list_if_compacted_or_tiered(&self, state: &PartitionState) {
-        let (config, partition) = (&state.desired.config, &state.desired.metadata.partition);
+    pub(crate) fn list_if_compacted_or_tiered(&self, id: ReplicaId, desired: &DesiredState) {
+        let (config, partition) = (&desired.config, &desired.metadata.partition);
         let has_tier = config.remote_storage_enable || partition.tier.is_some();
         // Recovered metadata may not show that the partition has objects.
         let is_recovered = config.is_cleanup_paused || partition.tier_recovery.is_some();
         if config.cleanup_policy.compact || has_tier || is_recovered {
-            self.services.compacted_or_tiered.lock().insert(self.name().id());
+            self.compacted_or_tiered().insert(id);
         }
     }
 
     /// Ends the visits, unless the partition waits for something.
-    pub(crate) fn deactivate_if_idle(&self, state: &mut PartitionState) {
+    pub(crate) fn deactivate_if_idle(
+        &self,
+        id: ReplicaId,
+        state: &mut PartitionState,
+        summarize: impl FnOnce(&mut PartitionState) -> IdleReplica,
+    ) {
         if !state.needs_maintenance() && std::mem::take(&mut state.is_active) {
-            let replica = self.summarize(state);
+            let replica = summarize(state);
             state.idle = Some(replica);
-            let mut active = self.services.active.lock();
-            active.remove(&self.name().id());
-            abort_if_poisoned(self.services.idle.lock()).insert(self.name().id(), replica);
+            let mut active = self.active();
+            active.remove(&id);
+            abort_if_poisoned(self.idle.lock()).insert(id, replica);
         }
     }
 }
@@ -101,11 +123,8 @@ impl PartitionState {
         let is_waiting = self.acks.len() > 0
             || log.durable().offset().min(running.replica.high_watermark()) < log.log_end()
             || matches!(&running.replica, Replica::Leader(leader) if leader.needs_tick(&LogView(log)))
-            || log.oldest_transaction().is_some()
-            || running.oldest_transaction.is_some();
-        let has_deletions = log.stored_segment_count() > log.segment_count()
-            || running.leader_log_start.is_some()
-            || TierRange::of(&self.desired).log_start(log.log_start()) > log.log_start();
+            || log.oldest_transaction().is_some();
+        let has_deletions = log.stored_segment_count() > log.segment_count() || self.has_deleted_records();
         has_fault || is_waiting || has_deletions
     }
 }

@@ -17,7 +17,6 @@ use super::{
     Partition, PartitionError,
     state::{OpenFailure, PartitionState, Stage},
 };
-use crate::tier::range::TierRange;
 
 const REASON: &str =
     "a thread panicked while it changed the partition: restart the broker to read the log from disk";
@@ -155,7 +154,7 @@ impl PartitionState {
 
     /// Whether a new log would start where this one ends, because object storage has all records.
     pub(super) fn is_copied_completely(&mut self) -> bool {
-        let tier = TierRange::of(&self.desired);
+        let tier = self.desired.tier();
         self.running().is_ok_and(|running| tier.restarts_at(running.log.log_end()))
     }
 

@@ -10,6 +10,7 @@
 
 pub(crate) mod acks;
 pub(crate) mod activity;
+mod deletion_facts;
 pub(crate) mod error;
 pub(crate) mod error_codes;
 mod faults;
@@ -21,11 +22,13 @@ pub(crate) mod lookup;
 pub(crate) mod options;
 #[expect(clippy::module_inception, reason = "the file defines the type that the module is named after")]
 pub(crate) mod partition;
+pub(crate) mod partition_map;
 pub(crate) mod peers;
 pub(crate) mod producer_memory;
 pub(crate) mod services;
 pub(crate) mod state;
 pub(crate) mod table;
+pub(crate) mod tier_access;
 pub(crate) mod watchers;
 
 pub use acks::{AckResult, PendingAck};

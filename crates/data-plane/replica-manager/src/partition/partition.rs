@@ -17,16 +17,13 @@ use tokio::{
 use super::{
     PartitionError, Services,
     acks::{AckCondition, AckQueue},
-    options::{log_options, retention, unsynced_records_max},
+    options::{log_options, unsynced_records_max},
     producer_memory::ProducerMemory,
     state::{DesiredState, LogView, OpenFailure, PartitionState, Running, Stage},
     watchers::{ChangedPartitions, EventMark, Watch, Watchers},
 };
 use crate::{
-    durability::clean_mark::CleanMark,
-    recovery::unsure::role_metadata,
-    serve::prepare::RequiredWork,
-    tier::{copy::TierProgress, guard::DeletionGuard, range::TierRange},
+    durability::clean_mark::CleanMark, recovery::unsure::role_metadata, serve::prepare::RequiredWork,
 };
 
 /// Memory for the latest batches of a log that was just opened, in bytes. The maintenance task
@@ -68,9 +65,6 @@ pub struct Partition {
     pub(crate) clean_mark: CleanMark,
     /// Held while the log is opened, so that its files are not deleted meanwhile.
     opening: Mutex<()>,
-    /// Held while records are copied to object storage or deleted there. Most partitions never
-    /// need it.
-    pub(crate) tier_progress: OnceLock<Box<tokio::sync::Mutex<TierProgress>>>,
     /// The latest time at which this leader provably had no successor. Held during a check.
     pub(crate) leadership_proof: tokio::sync::Mutex<Option<(LeaderEpoch, Instant)>>,
     /// Readers that wait for committed records.
@@ -100,7 +94,6 @@ impl Partition {
             checkpoint_queued: false,
             is_active: false,
             idle: None,
-            retention_check: 0,
             files: LogFiles::Unknown,
             closed_by_panic: false,
             data_dir_failure: None,
@@ -115,7 +108,6 @@ impl Partition {
             decompressing: OnceLock::new(),
             clean_mark: CleanMark::default(),
             opening: Mutex::new(()),
-            tier_progress: OnceLock::new(),
             leadership_proof: tokio::sync::Mutex::default(),
             committed: Watchers::default(),
             appended: Watchers::default(),
@@ -163,7 +155,7 @@ impl Partition {
             let desired = &self.lock().desired;
             // With tiers, each replica has its own start.
             let can_refetch_start =
-                desired.metadata.partition.replicas.len() > 1 && !TierRange::of(desired).is_used();
+                desired.metadata.partition.replicas.len() > 1 && !desired.tier().is_used();
             LogOptions { can_refetch_start, ..log_options(&desired.config, TAIL_BYTES) }
         };
         let (files, known) = (Arc::clone(&self.services.files), std::mem::take(&mut self.lock().files));
@@ -226,7 +218,7 @@ impl Partition {
         let high_watermark = high_watermark.max(log.highest_compacted());
         let (replica, effects) =
             Replica::new(me, settings, metadata, &LogView(&log), high_watermark, now.monotonic_ms);
-        let (retention, unsynced_records_max) = (retention(&config), unsynced_records_max(&config));
+        let unsynced_records_max = unsynced_records_max(&config);
         let is_damaged = !log.missing().is_empty();
         self.clean_mark.update(&log);
         let running = Running {
@@ -234,21 +226,13 @@ impl Partition {
             log,
             replica,
             producers: ProducerMemory::new(&self.services.producers),
-            retention,
             unsynced_records_max,
             disk_error: None,
             in_role_since_ms: now.monotonic_ms,
             rebuild_check: None,
             is_older_copy,
             unsure,
-            oldest_transaction: None,
-            delete_before: None,
-            copied_bytes: None,
             has_served_consumers: false,
-            copy_error: None,
-            deletion_guard: DeletionGuard::default(),
-            leader_log_start: None,
-            stored_log_start: None,
             follower_sessions: Vec::new(),
         };
         state.stage = Stage::Running(Box::new(running));
@@ -274,14 +258,8 @@ impl Partition {
         let now = self.services.now();
         let settings = self.services.replica_settings(&desired.config, &desired.metadata);
         self.work.set(&desired.config);
-        let holds = self.services.cleanup_holds();
-        if desired.metadata.partition.leader_epoch != state.desired.metadata.partition.leader_epoch {
-            holds.begin_leader_epoch(&self.name);
-        } else if desired.config != state.desired.config {
-            holds.forget_expired(&self.name);
-        }
         state.desired = desired.clone();
-        self.list_if_compacted_or_tiered(state);
+        self.services.activity.list_if_compacted_or_tiered(self.name.id(), &state.desired);
         let Ok(running) = state.running() else { return RoleChange::None };
         let mut options = log_options(&desired.config, running.log.options().tail_bytes);
         options.small_segments_max = running.log.options().small_segments_max;
@@ -289,7 +267,6 @@ impl Partition {
             running.log.set_options(options);
         }
         running.log.set_restored_in(desired.metadata.partition.restored_in);
-        running.retention = retention(&desired.config);
         running.unsynced_records_max = unsynced_records_max(&desired.config);
         let me = self.services.settings.broker_id;
         running.is_older_copy &= desired.metadata.relies_on(me);
@@ -304,7 +281,6 @@ impl Partition {
         if change != RoleChange::None {
             running.in_role_since_ms = now.monotonic_ms;
             running.log.clear_transaction_guards();
-            (running.delete_before, running.copied_bytes) = (None, None);
         }
         if matches!(change, RoleChange::SteppedDown | RoleChange::Elected) {
             tracing::debug!(
@@ -505,7 +481,7 @@ impl Partition {
     /// first.
     pub(crate) fn lock(&self) -> MutexGuard<'_, PartitionState> {
         let mut state = self.peek();
-        self.activate(&mut state);
+        self.services.activity.activate(self.name.id(), &mut state);
         state
     }
 
@@ -515,7 +491,7 @@ impl Partition {
         self.state.lock().unwrap_or_else(|poisoned| {
             self.state.clear_poison();
             let mut state = self.close_after_panic(poisoned.into_inner());
-            self.activate(&mut state);
+            self.services.activity.activate(self.name.id(), &mut state);
             state
         })
     }

@@ -23,14 +23,10 @@ use runtime::{
     lock::abort_if_poisoned,
 };
 use settings::topic_config::{FlushPolicy, TopicConfig};
-use tiered_storage::TierReader;
 use tokio::{sync::Notify, time::Instant};
 
-use super::{
-    IntegrityMetrics, Partition, Peers, ProducerPools, activity::PartitionSet, idle_replicas::IdleReplicas,
-};
+use super::{IntegrityMetrics, Partition, Peers, ProducerPools, activity::Activity, tier_access::TierAccess};
 use crate::{
-    cleanup::{compaction_pauses::CompactionPauses, holds::CleanupHolds, segment_limit::SegmentPool},
     directories::LogDirs,
     disk_health::{DiskSpace, MIN_FREE_BYTES_DEFAULT},
     durability::{journals::Journals, sync_threads::SyncThreads},
@@ -93,30 +89,15 @@ pub struct Services {
     pub(crate) repairs: PartitionQueue,
     /// Followers that need a read from their leader before they can empty their log.
     pub(crate) rebuild_checks: PartitionQueue,
-    /// Followers that still have records which their leader has deleted.
-    pub(crate) follower_deletions: PartitionQueue,
-    pub(crate) age_checks: PartitionQueue,
+    /// Partitions whose log start can move before the next retention check.
+    pub(crate) deletions: PartitionQueue,
     /// Whether the replicas that were on disk at the start have been added to the table.
     pub(crate) has_all_partitions: AtomicBool,
-    pub(crate) active: PartitionSet,
-    /// All other partitions. Lock it while holding `active`, so that each is in one of the two.
-    pub(crate) idle: Mutex<IdleReplicas>,
-    /// The partitions that have used compaction or object storage in this process.
-    pub(crate) compacted_or_tiered: PartitionSet,
-    pub(crate) segments: SegmentPool,
+    pub(crate) activity: Activity,
     pub(crate) unsure: UnsureReplicas,
-    /// Partitions whose records in object storage have to be deleted.
-    pub(crate) tier_requests: PartitionQueue,
-    /// Partitions whose objects have to be confirmed before local records are deleted.
-    pub(crate) tier_confirmations: PartitionQueue,
-    /// Why the last check of the object store's identity failed.
-    pub(crate) tier_store_error: Mutex<Option<String>>,
-    /// Unset if object storage is not configured.
-    pub(crate) tier_reader: OnceLock<TierReader>,
+    pub(crate) tier: TierAccess,
     pub(crate) integrity: IntegrityMetrics,
     pub(crate) confirmations: Confirmations,
-    compaction_pauses: CompactionPauses,
-    cleanup_holds: CleanupHolds,
     log_dirs: LogDirs,
     /// Notified when a partition changes its role.
     pub(crate) role_changed: Notify,
@@ -167,22 +148,13 @@ impl Services {
             role_changes: PartitionQueue::default(),
             repairs: PartitionQueue::default(),
             rebuild_checks: PartitionQueue::default(),
-            follower_deletions: PartitionQueue::default(),
-            age_checks: PartitionQueue::default(),
+            deletions: PartitionQueue::default(),
             has_all_partitions: AtomicBool::new(false),
-            active: PartitionSet::default(),
-            idle: Mutex::default(),
-            compacted_or_tiered: PartitionSet::default(),
-            segments: SegmentPool::default(),
+            activity: Activity::default(),
             unsure: UnsureReplicas::default(),
-            tier_requests: PartitionQueue::default(),
-            tier_confirmations: PartitionQueue::default(),
-            tier_store_error: Mutex::default(),
-            tier_reader: OnceLock::new(),
+            tier: TierAccess::default(),
             integrity: IntegrityMetrics::default(),
             confirmations: Confirmations::default(),
-            compaction_pauses: CompactionPauses::default(),
-            cleanup_holds: CleanupHolds::default(),
             log_dirs: LogDirs::default(),
             role_changed: Notify::new(),
             internal_role_changed: Notify::new(),
@@ -227,7 +199,6 @@ impl Services {
     pub fn report_pools(&self, pools: &mut PoolCollector) {
         self.decompression.report_pools(pools);
         self.producers.report_pools(pools);
-        self.segments.report(pools);
     }
 
     /// Returns the limits for decompression.
@@ -257,23 +228,9 @@ impl Services {
         &self.repairs
     }
 
-    pub fn compaction_pauses(&self) -> &CompactionPauses {
-        &self.compaction_pauses
-    }
-
-    /// Returns the records that retention and compaction must not remove yet.
-    pub fn cleanup_holds(&self) -> &CleanupHolds {
-        &self.cleanup_holds
-    }
-
     /// Returns the data directories, and the moves of replicas between them.
     pub fn log_dirs(&self) -> &LogDirs {
         &self.log_dirs
-    }
-
-    /// Returns the reader for object storage. `None` if `remote.storage.url` is not set.
-    pub(crate) fn tier_reader(&self) -> Option<&TierReader> {
-        self.tier_reader.get()
     }
 
     /// Returns the metrics of scrubbing and repair.

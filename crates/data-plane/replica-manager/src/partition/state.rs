@@ -3,20 +3,16 @@
 
 use std::{path::PathBuf, sync::Arc};
 
-use commit_log::{Log, LogFiles, RetentionOptions};
+use commit_log::{Log, LogFiles};
 use common::{BrokerId, LeaderEpoch, Offset};
 use replica::{Leader, PartitionMetadata, Replica, ReplicaLog, UnsureReplica};
 use settings::topic_config::TopicConfig;
-use tiered_storage::TierError;
 
 use super::{
     PartitionError, Services, acks::AckQueue, idle_replicas::IdleReplica, producer_memory::ProducerMemory,
     services::Now,
 };
-use crate::{
-    maintenance::open_transactions::OldestTransaction, recovery::rebuild_check::RebuildCheck,
-    serve::lead::FollowerSession, tier::guard::DeletionGuard,
-};
+use crate::{recovery::rebuild_check::RebuildCheck, serve::lead::FollowerSession};
 
 /// The state that the cluster metadata specifies for a replica.
 #[derive(Debug, Clone)]
@@ -41,8 +37,6 @@ pub(crate) struct PartitionState {
     pub(crate) is_active: bool,
     /// The values for the metrics of the partition while it is not active.
     pub(crate) idle: Option<IdleReplica>,
-    /// The number of the last retention check that included the partition.
-    pub(crate) retention_check: u32,
     /// Valid only for the first attempt to open the log.
     pub(crate) files: LogFiles,
     /// Whether the partition was just closed after a panic. Its fetcher must be notified that it
@@ -76,7 +70,6 @@ pub(crate) struct Running {
     pub(crate) log: Log,
     pub(crate) replica: Replica,
     pub(crate) producers: ProducerMemory,
-    pub(crate) retention: Option<RetentionOptions>,
     /// The maximum number of unsynced records (`flush.messages`).
     pub(crate) unsynced_records_max: Option<i64>,
     /// The error that persists after reopening the log.
@@ -95,19 +88,6 @@ pub(crate) struct Running {
     pub(crate) rebuild_check: Option<Box<RebuildCheck>>,
     /// Whether a consumer has read from this follower since its last checkpoint (KIP-392).
     pub(crate) has_served_consumers: bool,
-    pub(crate) oldest_transaction: Option<OldestTransaction>,
-    /// The offset below which a client has asked to delete the records of a tiered log.
-    pub(crate) delete_before: Option<Offset>,
-    /// The size of the partition's records in object storage. Known to the leader after its first
-    /// check.
-    pub(crate) copied_bytes: Option<u64>,
-    /// Why the leader's last check of the object store failed.
-    pub(crate) copy_error: Option<Box<TierError>>,
-    pub(crate) deletion_guard: DeletionGuard,
-    /// The start of the leader's log in a leader epoch, if this follower still has older records.
-    pub(crate) leader_log_start: Option<(LeaderEpoch, Offset)>,
-    /// The log start that this follower reports while it writes a later one to disk.
-    pub(crate) stored_log_start: Option<Offset>,
     /// The session of each follower, and the id of its subscription to this partition.
     pub(crate) follower_sessions: Vec<(Arc<FollowerSession>, u64)>,
 }

@@ -88,22 +88,19 @@ impl PartitionTable {
     /// Returns the partitions that are in use. They include all with a failed or damaged log, or
     /// with an open transaction.
     pub fn active(&self) -> Vec<Arc<Partition>> {
-        let ids = self.services().active.lock().clone();
+        let ids = self.services().activity.active().clone();
         self.resolve(&ids)
     }
 
     /// Returns the partitions that may need compaction or object storage.
     pub(crate) fn compacted_or_tiered(&self) -> Vec<Arc<Partition>> {
-        let ids = self.services().compacted_or_tiered.lock().clone();
+        let ids = self.services().activity.compacted_or_tiered().clone();
         self.resolve(&ids)
     }
 
     /// Returns the partitions that a scrape of the metrics visits, and the sums over all others.
     pub(crate) fn select_for_metrics(&self, series_max: usize) -> (Vec<Arc<Partition>>, SkippedReplicas) {
-        let active = self.services().active.lock();
-        let (mut ids, skipped) = abort_if_poisoned(self.services().idle.lock()).select(series_max);
-        ids.extend(active.iter());
-        drop(active);
+        let (ids, skipped) = self.services().activity.select_for_metrics(series_max);
         (self.resolve(&ids.into_iter().collect_tree()), skipped)
     }
 
@@ -200,7 +197,7 @@ impl PartitionTable {
         table.ids.insert(name.topic.clone(), name.topic_id);
         drop(table);
         // This also activates the partition, which the metrics would miss otherwise.
-        partition.list_if_compacted_or_tiered(&partition.lock());
+        self.services().activity.list_if_compacted_or_tiered(name.id(), &partition.lock().desired);
         Some(partition)
     }
 
@@ -227,7 +224,7 @@ impl PartitionTable {
         }
         drop(table);
         removed.close_removed();
-        self.services().compacted_or_tiered.lock().remove(&(topic_id, partition));
+        self.services().activity.compacted_or_tiered().remove(&(topic_id, partition));
     }
 
     /// Waits until logs have to be opened, and returns them.

@@ -30,7 +30,6 @@ use crate::{
         state::{DesiredState, LogView, PartitionState, Running},
     },
     serve::follow::FetchOutcome,
-    tier::range::TierRange,
 };
 
 impl Partition {
@@ -104,15 +103,8 @@ impl Partition {
     ) -> Result<Option<FetchOutcome>, PartitionError> {
         let LeaderResponse::Records { high_watermark, log_start } = *response else { return Ok(None) };
         let is_relied_on = state.desired.metadata.relies_on(self.services.settings.broker_id);
-        let tier = TierRange::of(&state.desired);
-        let Running {
-            log,
-            replica: Replica::Follower(follower),
-            may_be_restored,
-            deletion_guard,
-            rebuild_check,
-            ..
-        } = state.running()?
+        let Running { log, replica: Replica::Follower(follower), may_be_restored, rebuild_check, .. } =
+            state.running()?
         else {
             return Ok(None);
         };
@@ -124,10 +116,7 @@ impl Partition {
         if !*may_be_restored || !Batch::has_gaps(end, records) {
             return Ok(None);
         }
-        if is_relied_on
-            || deletion_guard.limit(self, tier, log_start) < log_start
-            || !self.check_before_rebuild(rebuild_check, position, log_start)
-        {
+        if is_relied_on || !self.check_before_rebuild(rebuild_check, position, log_start) {
             return Ok(Some(FetchOutcome::NoProgress));
         }
         // Earlier fetches cannot add this replica to the ISR: they end below the high watermark.

@@ -7,10 +7,7 @@ use commit_log::{FillError, Log, LogError};
 use common::Offset;
 use replica::Replica;
 
-use crate::{
-    partition::{Partition, PartitionError, state::Running},
-    tier::range::TierRange,
-};
+use crate::partition::{Partition, PartitionError, state::Running};
 
 impl Partition {
     /// Returns the first range of missing records.
@@ -42,7 +39,7 @@ impl Partition {
     /// deletes only what a leader has deleted. Blocks.
     pub(crate) fn adopt_log_start(self: &Arc<Self>, start: Offset) -> Result<(), PartitionError> {
         let mut state = self.lock();
-        let is_tiered = TierRange::of(&state.desired).is_used();
+        let is_tiered = state.desired.tier().is_used();
         let Running { log, replica: Replica::Leader(leader), .. } = state.running()? else { return Ok(()) };
         if is_tiered || !lacks_start(log) || start <= log.log_start() || start > leader.high_watermark() {
             return Ok(());

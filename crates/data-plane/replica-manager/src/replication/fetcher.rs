@@ -30,7 +30,7 @@ use super::{
     messages::{FollowerMessage, LeaderMessage},
     receiver::Receiver,
 };
-use crate::{partition::Services, serve::throttle::Quota};
+use crate::{cleanup::cleaner::Cleaner, partition::Services, serve::throttle::Quota};
 
 /// The back-off after a failure (`replica.fetch.backoff.ms`). A new leader epoch ends it.
 pub(super) const BACK_OFF: BackOff = BackOff::new(Duration::from_millis(20), Duration::from_secs(1));
@@ -45,6 +45,7 @@ pub(super) struct FetcherContext {
     pub(super) image: SharedImage,
     pub(super) link: ControllerHandle,
     pub(super) suspicions: SuspicionReporter,
+    pub(super) cleaner: Arc<Cleaner>,
     pub(super) services: Arc<Services>,
     pub(super) metrics: ReplicationMetrics,
 }
@@ -148,7 +149,12 @@ impl Fetcher {
         let queued_bytes_max = usize::try_from(options.response_bytes_max).unwrap_or(usize::MAX);
         let (mut input, output) = stream.split();
         let mut inbox = Inbox::new(ConnectionOptions::default().response_bytes_max);
-        let mut receiver = Receiver::new(self.leader, Arc::clone(&self.assignment), metrics.clone());
+        let mut receiver = Receiver::new(
+            self.leader,
+            Arc::clone(&self.assignment),
+            Arc::clone(&self.context.cleaner),
+            metrics.clone(),
+        );
         let mut heartbeat = pin!(sleep(options.heartbeat_interval));
         let (mut is_heartbeat_due, mut received_at) = (true, Instant::now());
         loop {

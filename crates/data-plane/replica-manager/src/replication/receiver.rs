@@ -28,6 +28,7 @@ use super::{
     turns::{Turns, VISITS_PER_ROUND},
 };
 use crate::{
+    cleanup::cleaner::Cleaner,
     partition::{ChangedPartitions, Partition, PartitionError, Watch},
     serve::follow::{FetchOutcome, NextFetch},
 };
@@ -92,6 +93,7 @@ pub(super) struct Receiver {
     pub(super) throttled_bytes: usize,
     leader: BrokerId,
     assignment: Arc<Assignment>,
+    cleaner: Arc<Cleaner>,
     metrics: ReplicationMetrics,
     subscriptions: HashMap<SubscriptionId, Box<Subscription>>,
     ids: BTreeMap<PartitionKey, SubscriptionId>,
@@ -109,7 +111,12 @@ pub(super) struct Receiver {
 }
 
 impl Receiver {
-    pub(super) fn new(leader: BrokerId, assignment: Arc<Assignment>, metrics: ReplicationMetrics) -> Self {
+    pub(super) fn new(
+        leader: BrokerId,
+        assignment: Arc<Assignment>,
+        cleaner: Arc<Cleaner>,
+        metrics: ReplicationMetrics,
+    ) -> Self {
         assignment.restart();
         Self {
             outbox: Outbox::default(),
@@ -117,6 +124,7 @@ impl Receiver {
             throttled_bytes: 0,
             leader,
             assignment,
+            cleaner,
             metrics,
             subscriptions: HashMap::new(),
             ids: BTreeMap::new(),
@@ -163,7 +171,7 @@ impl Receiver {
             } else if !is_small || needs_sync(&subscription.partition, &message, &records) {
                 self.in_sync_jobs.add(id);
             } else {
-                let result = apply(&subscription.partition, received, &message, &records);
+                let result = apply(&self.cleaner, &subscription.partition, received, &message, &records);
                 return self.record_result(id, result);
             }
         }
@@ -336,9 +344,11 @@ impl Receiver {
         let Stage::Active { received, .. } = subscription.stage else { return };
         let messages = subscription.queued.replace(Vec::new()).unwrap_or_default();
         let partition = Arc::clone(&subscription.partition);
+        let cleaner = Arc::clone(&self.cleaner);
         self.jobs.push(blocking::run(move || {
             let bytes = memory_of(&messages);
-            let apply_next = |received, (message, records)| apply(&partition, received, &message, &records);
+            let apply_next =
+                |received, (message, records)| apply(&cleaner, &partition, received, &message, &records);
             FinishedJob { id, bytes, result: messages.into_iter().try_fold(received, apply_next) }
         }));
     }
@@ -413,6 +423,7 @@ impl Interruption {
 
 /// Applies a message to a log that ends at `received`. Returns its new end.
 fn apply(
+    cleaner: &Cleaner,
     partition: &Arc<Partition>,
     received: FetchPosition,
     message: &LeaderMessage,
@@ -424,6 +435,11 @@ fn apply(
         LeaderMessage::Refused { is_temporary, .. } => return Err(Interruption::Refused { is_temporary }),
         _ => return Err(Interruption::NotAppended(FetchOutcome::NoProgress)),
     };
+    if let LeaderResponse::OutOfRange { log_start } = response
+        && !cleaner.permits_skip(partition, log_start)
+    {
+        return Err(Interruption::NotAppended(FetchOutcome::NoProgress));
+    }
     if !records.is_empty() && partition.has_clean_mark() {
         partition.remove_clean_mark();
     }

@@ -12,7 +12,7 @@ use metadata_cache::{
     image::SharedImage,
 };
 use metadata_client::MetadataClient;
-use runtime::{StopSignal, TaskKind, Tasks, blocking, lock::abort_if_poisoned};
+use runtime::{StopSignal, TaskKind, Tasks, lock::abort_if_poisoned};
 
 use super::{
     ReplicationMetrics, ReplicationOptions,
@@ -22,10 +22,7 @@ use super::{
     repair::Repairer,
     session,
 };
-use crate::{
-    Partitions,
-    partition::{Peers, Services},
-};
+use crate::{Partitions, partition::Peers};
 
 /// The components that replication uses.
 #[derive(Debug)]
@@ -86,11 +83,15 @@ pub fn start(replication: Replication, tasks: &Tasks) -> ReplicationMetrics {
     let suspicions =
         SuspicionReporter { broker_id: options.broker_id, link: link.clone(), http, tasks: tasks.clone() };
     let (services_, metrics_) = (Arc::clone(&services), metrics.clone());
-    let context = FetcherContext { options, image, link, suspicions, services: services_, metrics: metrics_ };
-    tasks.spawn(TaskKind::Replication, "replication.deletion", {
-        let services = Arc::clone(&services);
-        move |stop| follow_deletions(services, stop)
-    });
+    let context = FetcherContext {
+        cleaner: Arc::clone(partitions.cleaner()),
+        options,
+        image,
+        link,
+        suspicions,
+        services: services_,
+        metrics: metrics_,
+    };
     let checker = Repairer {
         context: context.clone(),
         status: Arc::clone(partitions.recovery()),
@@ -102,18 +103,6 @@ pub fn start(replication: Replication, tasks: &Tasks) -> ReplicationMetrics {
     let router = Router { context, partitions, fetchers: Mutex::default(), tasks: tasks.clone() };
     tasks.spawn(TaskKind::Replication, "replication.router", move |stop| router.run(stop));
     metrics
-}
-
-/// Deletes the records that leaders have deleted, one partition at a time.
-async fn follow_deletions(services: Arc<Services>, stop: StopSignal) {
-    while let Some(partitions) = stop.or(services.follower_deletions.take()).await {
-        for partition in partitions {
-            if stop.is_requested() {
-                return;
-            }
-            blocking::run(move || partition.follow_deletion()).await;
-        }
-    }
 }
 
 impl Router {

@@ -86,7 +86,7 @@ impl BrokerPair {
             FollowerHandshake { broker_id: PEER, broker_epoch: EPOCH, buffer_bytes: 3 * WINDOW_BYTES };
         let memory = Budget::new("test", 100 << 20).account(Owner::Follower(PEER), Class::Replication);
         let sender = Sender::new(Arc::new(leaders.clone()), follower, memory);
-        let receiver = Receiver::new(PEER, Arc::clone(&assignment), Default::default());
+        let receiver = Receiver::new(PEER, Arc::clone(&assignment), Arc::default(), Default::default());
         Self { leaders, followers, assignment, sender, receiver, visits: 0, transfers: Vec::new() }
     }
 

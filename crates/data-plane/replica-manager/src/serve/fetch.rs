@@ -9,12 +9,9 @@ use record_batch::{BatchHeader, HEADER_BYTES};
 use replica::{EpochEnd, Isolation, Positions, Replica};
 use tiered_storage::TierRecords;
 
-use crate::{
-    partition::{
-        Partition, PartitionError,
-        state::{LogView, Running},
-    },
-    tier::range::TierRange,
+use crate::partition::{
+    Partition, PartitionError,
+    state::{LogView, Running},
 };
 
 /// A consumer, which reads only committed records.
@@ -133,11 +130,10 @@ impl Partition {
     ) -> Result<PlannedRead, PartitionError> {
         let now = self.services.now();
         let mut state = self.lock();
-        let tier = TierRange::of(&state.desired);
+        let tier = state.desired.tier();
         // A search that finds no manifest never ends, so then only the pause makes consumers wait.
-        let is_start_unknown =
-            state.desired.config.is_cleanup_paused && self.may_have_unlisted_copies(&mut state);
-        let may_be_trimmed = self.awaits_tier_search(&mut state);
+        let is_start_unknown = state.desired.config.is_cleanup_paused && state.may_have_unlisted_copies(self);
+        let may_be_trimmed = state.awaits_tier_search(self);
         let running = state.running()?;
         running.replica.check_epoch(leader_epoch)?;
         let (log, leader) = running.serving_leader(&self.services, now)?;
@@ -154,7 +150,7 @@ impl Partition {
         let local_start = positions.log_start();
         if is_start_unknown && from < log_start || may_be_trimmed && from < local_start {
             // After OFFSET_OUT_OF_RANGE, the consumer would skip these records.
-            self.services.tier_requests.add(self);
+            self.services.tier.requests.add(self);
             return Err(PartitionError::OffsetNotAvailable);
         }
         if log_start != local_start && from < log_start.max(local_start) {

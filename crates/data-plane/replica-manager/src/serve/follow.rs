@@ -8,12 +8,9 @@ use common::{BrokerId, Offset};
 use replica::{FetchPosition, LeaderResponse, LogAction, Replica};
 use settings::broker_config;
 
-use crate::{
-    partition::{
-        Partition, PartitionError,
-        state::{LogView, PartitionState, Running},
-    },
-    tier::range::TierRange,
+use crate::partition::{
+    Partition, PartitionError,
+    state::{LogView, PartitionState, Running},
 };
 
 /// The replica's next request to its leader.
@@ -81,8 +78,7 @@ impl Partition {
             is_listed || (is_moving_here && self.services.config.get(broker_config::AUTO_BALANCE_ENABLE));
         // A replica that is about to be recreated must not rejoin the ISR.
         let is_leaving = state.data_dir_failure.is_some() && !in_isr;
-        let Ok(Running { log, replica: Replica::Follower(follower), stored_log_start, .. }) = state.running()
-        else {
+        let Ok(Running { log, replica: Replica::Follower(follower), .. }) = state.running() else {
             return NextFetch::Idle;
         };
         if is_leaving {
@@ -96,9 +92,7 @@ impl Partition {
             Some(_) => return NextFetch::Idle,
         };
         match next {
-            Some(mut position) => {
-                // DeleteRecords completes with this value, so it must survive a crash.
-                position.log_start = position.log_start.min(stored_log_start.unwrap_or(position.log_start));
+            Some(position) => {
                 state.fetched_in = Some(position.leader_epoch);
                 NextFetch::Fetch { position, throttled }
             }
@@ -108,7 +102,8 @@ impl Partition {
     }
 
     /// Applies the response to a fetch from `position`. Blocks if the log has to be truncated.
-    /// With [`LeaderResponse::OutOfRange`], `records` is the leader's producer snapshot.
+    /// With [`LeaderResponse::OutOfRange`], `records` is the leader's producer snapshot, and the
+    /// caller first asks `Cleaner::permits_skip`.
     pub fn apply_fetch(
         self: &Arc<Self>,
         position: &FetchPosition,
@@ -120,19 +115,9 @@ impl Partition {
         if let Some(outcome) = self.rebuild_if_overtaken(&mut state, position, response, records)? {
             return Ok(outcome);
         }
-        let tier = TierRange::of(&state.desired);
-        let Running { log, replica: Replica::Follower(follower), deletion_guard, leader_log_start, .. } =
-            state.running()?
-        else {
+        let Running { log, replica: Replica::Follower(follower), .. } = state.running()? else {
             return Ok(FetchOutcome::NoProgress);
         };
-        // A replica that can read the older records nowhere must not count as a copy of them.
-        if let LeaderResponse::OutOfRange { log_start } = *response
-            && log_start >= log.log_end()
-            && deletion_guard.limit(self, tier, log_start) < log_start
-        {
-            return Ok(FetchOutcome::NoProgress);
-        }
         let (result, outcome) = match follower.on_response(position, response, &LogView(log)) {
             LogAction::Append => {
                 let LeaderResponse::Records { high_watermark, log_start } = *response else {
@@ -141,17 +126,16 @@ impl Partition {
                 if !records.is_empty() {
                     log.append_replicated(records).map_err(|error| self.append_error(error))?;
                 }
+                let pending_start = follower.pending_start(&LogView(log));
                 let progress = follower.on_append(high_watermark, log_start, &LogView(log));
                 if let Some(high_watermark) = progress.high_watermark {
                     log.note_replicated(high_watermark);
                     // Consumers can wait for records on a follower (KIP-392).
                     self.wake_readers();
                 }
-                if let Some(start) = progress.log_start.map(|start| (position.leader_epoch, start))
-                    && leader_log_start.replace(start) != Some(start)
-                {
+                if progress.log_start > pending_start {
                     // A deletion needs several syncs, for which the next records must not wait.
-                    self.services.follower_deletions.add(self);
+                    self.services.deletions.add(self);
                 }
                 let outcome =
                     follower.position(&LogView(log)).map_or(FetchOutcome::NoProgress, FetchOutcome::Appended);
@@ -168,13 +152,6 @@ impl Partition {
         follower.on_truncate(&LogView(log));
         self.finish_change(&mut state, result)?;
         Ok(outcome)
-    }
-
-    /// Deletes the records that the leader has deleted. The maintenance task retries this. Blocks.
-    pub(crate) fn follow_deletion(self: &Arc<Self>) {
-        if self.has_deleted_records() {
-            self.run_retention_passes();
-        }
     }
 
     /// Finishes a change to the log: an append, a truncation or a reset.
@@ -220,6 +197,7 @@ mod tests {
 
     use super::*;
     use crate::{
+        Cleaner,
         partition::PartitionEvent,
         testing::{ME, partition},
     };
@@ -252,14 +230,15 @@ mod tests {
         follower.apply_fetch(&position, &response, &batch).unwrap();
         while follower.flush() {}
         assert_eq!(log_start(), Offset(0));
-        assert!(follower.has_deleted_records());
+        assert!(follower.lock().has_deleted_records());
         let during_write = log_start.clone();
         disk.interrupt_after(0, move || assert_eq!(during_write(), Offset(0)));
-        follower.services.follower_deletions.take().now_or_never().unwrap()[0].follow_deletion();
+        Cleaner::default()
+            .run_retention_passes(&follower.services.deletions.take().now_or_never().unwrap()[0]);
         assert!(!disk.cancel_interruption());
         assert_eq!(log_start(), Offset(1));
         while follower.flush() {}
-        follower.apply_retention();
+        Cleaner::default().apply_retention(&follower);
         assert_eq!(follower.lock().running().unwrap().log.size_bytes(), 0);
     }
 

@@ -11,10 +11,7 @@ use record_batch::{
     encode_without_records,
 };
 
-use crate::{
-    partition::{Partition, PartitionError, options::retention_limits, state::PartitionState},
-    tier::range::TierRange,
-};
+use crate::partition::{Partition, PartitionError, options::retention_limits, state::PartitionState};
 
 impl Partition {
     /// Appends batches at their original offsets. `end` is the log end offset that the caller
@@ -161,7 +158,7 @@ impl Partition {
     /// Returns [`PartitionError`] if this broker does not lead the partition.
     pub fn is_start_replicated(&self) -> Result<bool, PartitionError> {
         let (now, mut state) = (self.services.now(), self.lock());
-        let is_tiered = TierRange::of(&state.desired).is_used();
+        let is_tiered = state.desired.tier().is_used();
         let (log, leader) = state.running()?.serving_leader(&self.services, now)?;
         let mut in_sync = leader.followers().filter(|(id, _)| leader.may_be_in_isr(*id));
         Ok(is_tiered || in_sync.all(|(_, follower)| follower.log_start >= log.log_start()))

@@ -14,6 +14,7 @@
 
 pub(crate) mod confirmations;
 mod coordinator_log;
+mod copied;
 pub(crate) mod decompression;
 pub(crate) mod fetch;
 pub(crate) mod follow;

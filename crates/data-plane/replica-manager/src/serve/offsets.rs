@@ -9,12 +9,9 @@ use record_batch::ProducerId;
 use replica::{EpochEnd, Isolation, Replica};
 
 use super::decompression::DecompressionJob;
-use crate::{
-    partition::{
-        Partition, PartitionError, PartitionName,
-        state::{LogView, Running},
-    },
-    tier::range::TierRange,
+use crate::partition::{
+    Partition, PartitionError, PartitionName,
+    state::{LogView, Running},
 };
 
 /// Memory for a search by timestamp, in bytes. It reads up to 1 MiB of batches and decompresses
@@ -70,8 +67,8 @@ impl Partition {
     ) -> Result<OffsetLookup, PartitionError> {
         let now = self.services.now();
         let mut state = self.lock();
-        let tier = TierRange::of(&state.desired);
-        let is_start_unknown = self.awaits_tier_search(&mut state);
+        let tier = state.desired.tier();
+        let is_start_unknown = state.awaits_tier_search(self);
         let running = state.running()?;
         running.replica.check_epoch(leader_epoch)?;
         let (log, leader) = running.serving_leader(&self.services, now)?;
@@ -88,8 +85,15 @@ impl Partition {
                 let start = log.log_start().max(tier.log_start(log.log_start()));
                 return Ok(OffsetLookup::Known(start, log.epoch_at(start)));
             }
-            OffsetSpec::LatestTiered => return Ok(tier.last_copied()),
-            OffsetSpec::EarliestPendingUpload => return Ok(tier.first_not_copied(log.log_start())),
+            OffsetSpec::LatestTiered => {
+                let last =
+                    tier.copied().map(|it| OffsetLookup::Known(Offset(it.end.0 - 1), Some(it.end_epoch)));
+                return Ok(last.unwrap_or(OffsetLookup::NONE));
+            }
+            OffsetSpec::EarliestPendingUpload if !tier.copies => return Ok(OffsetLookup::NONE),
+            OffsetSpec::EarliestPendingUpload => {
+                return Ok(OffsetLookup::Known(tier.copied_end(log.log_start()), None));
+            }
             OffsetSpec::Compacted => return Ok(OffsetLookup::Known(log.compacted_for_replicas(), None)),
             OffsetSpec::Latest => {
                 let latest = leader.latest_offset(isolation, &LogView(log))?;
@@ -196,8 +200,8 @@ impl Partition {
         if policy.compact && !policy.delete {
             return Err(PartitionError::OnlyCompacted);
         }
-        let tier = TierRange::of(&state.desired).with_storage(self.services.tier_reader().is_some());
-        let is_start_unknown = self.awaits_tier_search(&mut state);
+        let tier = state.desired.tier().with_storage(self.services.tier.reader().is_some());
+        let is_start_unknown = state.awaits_tier_search(self);
         let running = state.running()?;
         let (log, leader) = running.serving_leader(&self.services, now)?;
         let high_watermark = leader.high_watermark();
@@ -212,9 +216,9 @@ impl Partition {
         if tier.is_used() && before > log_start {
             // The controllers store the start of a tiered log. The local log start does not move
             // until they have done so.
-            self.tier_reader()?;
-            running.delete_before = running.delete_before.max(Some(before));
-            self.services.tier_requests.add(self);
+            self.services.tier.require_reader()?;
+            leader.tier_start.requested = leader.tier_start.requested.max(Some(before));
+            self.services.tier.requests.add(self);
             return Ok((before, log_start));
         }
         if is_start_unknown {

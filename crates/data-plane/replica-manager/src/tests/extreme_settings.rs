@@ -15,6 +15,7 @@ use settings::{
 };
 
 use crate::{
+    Cleaner,
     partition::Partition,
     testing::{ME, partition},
 };
@@ -52,8 +53,8 @@ fn use_partition(topic: &Configs, started: &[&str]) {
         assert!(until_done(&|| partition.checkpoint()), "checkpoints never end");
     }
     partition.run_periodic(usize::MAX);
-    assert!(until_done(&|| partition.apply_retention()), "retention never ends");
-    partition.compact(Offset(i64::MAX), &StopSignal::never());
+    assert!(until_done(&|| Cleaner::default().apply_retention(&partition,)), "retention never ends");
+    Cleaner::default().compact(&partition, Offset(i64::MAX), &StopSignal::never());
     partition.run_periodic(0);
     assert_eq!(partition.storage_error(), None);
     partition.close().unwrap();

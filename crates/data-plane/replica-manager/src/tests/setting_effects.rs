@@ -17,10 +17,11 @@ use tiered_storage::TierReader;
 use uuid::Uuid;
 
 use crate::{
+    Cleaner,
     partition::{Partition, PartitionError, state::DesiredState},
     serve::fetch::Reader,
     testing::{ME, leader, partition},
-    tier::copy::TierProgress,
+    tier::{Tiers, tiers::TierProgress},
 };
 
 /// A setting, two of its values, further settings, and the probe.
@@ -267,11 +268,11 @@ fn after_compaction(settings: &Configs) -> String {
     produce(b"gone", None);
     (0..40).for_each(|_| produce(b"key", Some(&[7; 100])));
     sync(&partition);
-    partition.compact(Offset(i64::MAX), &StopSignal::never());
+    Cleaner::default().compact(&partition, Offset(i64::MAX), &StopSignal::never());
     (0..20).for_each(|n: u8| produce(&[n], Some(&[7; 100])));
     (0..12).for_each(|_| produce(b"key", Some(&[7; 100])));
     sync(&partition);
-    partition.compact(Offset(i64::MAX), &StopSignal::never());
+    Cleaner::default().compact(&partition, Offset(i64::MAX), &StopSignal::never());
     let bytes = read(&partition);
     let mut keys = String::new();
     for batch in Batch::all(&bytes) {
@@ -287,13 +288,13 @@ fn after_compaction(settings: &Configs) -> String {
 fn after_retention(settings: &Configs) -> String {
     let partition = leader_with_configs(settings);
     let reader = TierReader::new(SimulatedStorage::new().into(), &Tasks::new(), 0);
-    partition.services.tier_reader.set(reader).unwrap();
+    partition.services.tier.reader.set(reader).unwrap();
     let a_minute_ago = i64::try_from(unix_ms()).unwrap() - 60_000;
     for _ in 0..40 {
         partition.produce(record(a_minute_ago, b"key", Some(&[7; 100])), Acks::All).unwrap();
     }
     sync(&partition);
-    while partition.apply_retention() {}
+    while Cleaner::default().apply_retention(&partition) {}
     log_start(&partition).to_string()
 }
 
@@ -310,8 +311,9 @@ fn after_local_retention(settings: &Configs) -> String {
     let pointer = TierPointer { manifest, end, ..TierPointer::empty(Offset(0)) };
     metadata.partition.tier = Some(Box::new(pointer));
     partition.assign(DesiredState { metadata, config });
-    partition.record_confirmation(pointer, Some(end), Ok(()));
-    while partition.apply_retention() {}
+    let cleaner = Cleaner::default();
+    cleaner.tiers.guard.record(&partition, pointer, Some(end), Ok(()));
+    while cleaner.apply_retention(&partition) {}
     log_start(&partition).to_string()
 }
 
@@ -323,7 +325,7 @@ fn copies_records(settings: &Configs) -> String {
         partition.produce(record(a_minute_ago, b"key", Some(&[7; 100])), Acks::All).unwrap();
     }
     sync(&partition);
-    let plan = partition.plan_tiering(&TierProgress::default()).unwrap();
+    let plan = Tiers::default().plan(&partition, &TierProgress::default()).unwrap();
     plan.needs_copy().unwrap().to_string()
 }
 

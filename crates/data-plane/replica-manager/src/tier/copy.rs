@@ -13,8 +13,11 @@ use runtime::{TaskKind, Tasks, blocking, budget::memory_headroom};
 use tiered_storage::{PointerStore, PublishError, TierError, TierReader, TierWriter};
 use tokio::time::{Instant, MissedTickBehavior};
 
-use super::source::{LeaderLog, TierPlan};
-use crate::{Partitions, partition::Partition};
+use super::{
+    source::{LeaderLog, TierPlan},
+    tiers::{TierProgress, Tiers},
+};
+use crate::partition::{Partition, PartitionTable};
 
 /// The number of partitions whose records are copied at the same time.
 const COPIES_MAX: usize = 4;
@@ -37,7 +40,8 @@ const RECEIVE_CHECK_INTERVAL: Duration = Duration::from_millis(10);
 pub struct TieredStorage {
     pub broker_id: BrokerId,
     /// The replicas of this broker.
-    pub partitions: Partitions,
+    pub partitions: PartitionTable,
+    pub tiers: Arc<Tiers>,
     /// The metadata image, which lists the deleted topics.
     pub image: SharedImage,
     /// The link to the controller, which provides the broker epoch.
@@ -48,25 +52,6 @@ pub struct TieredStorage {
     pub interval: Duration,
     /// The object store that a simulation substitutes for the real one.
     pub simulated_store: Option<object_storage::SimulatedStorage>,
-}
-
-/// The tiering state that a partition keeps between checks.
-#[derive(Debug, Default)]
-pub(crate) struct TierProgress {
-    /// The leader epoch in which this broker published `pointer`.
-    leader_epoch: Option<LeaderEpoch>,
-    /// The metadata image may be older than this pointer. No other broker can publish one in the
-    /// same leader epoch.
-    pointer: Option<TierPointer>,
-    /// Whether the unpublished objects of former leaders have been deleted.
-    is_clean: bool,
-}
-
-impl TierProgress {
-    /// Returns the pointer that this broker published in this leader epoch.
-    pub(super) fn published_in(&self, leader_epoch: LeaderEpoch) -> Option<TierPointer> {
-        self.pointer.filter(|_| self.leader_epoch == Some(leader_epoch))
-    }
 }
 
 impl TieredStorage {
@@ -84,7 +69,7 @@ impl TieredStorage {
                 .next_to(&self.partitions.services().log_dirs().available()),
         };
         let reader = TierReader::new(storage, tasks, cache_bytes);
-        if self.partitions.services().tier_reader.set(reader).is_err() {
+        if self.partitions.services().tier.reader.set(reader).is_err() {
             return Ok(());
         }
         let store = self.clone();
@@ -103,7 +88,7 @@ impl TieredStorage {
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             ticks.tick().await;
-            if let Some(reader) = self.partitions.services().tier_reader()
+            if let Some(reader) = self.partitions.services().tier.reader()
                 && let Err(error) = reader.delete_leftovers().await
             {
                 tracing::warn!(event = "tier.not_deleted", "cannot delete an object: {error}");
@@ -117,7 +102,7 @@ impl TieredStorage {
     async fn serve_requests(self) {
         let services = Arc::clone(self.partitions.services());
         loop {
-            let requested = services.tier_requests.take().await;
+            let requested = services.tier.requests.take().await;
             self.check(requested, 1).await;
         }
     }
@@ -130,17 +115,19 @@ impl TieredStorage {
 
     async fn check_partition(&self, partition: Arc<Partition>, rounds_max: usize) {
         // Most partitions never need the memory for their progress.
-        if partition.tier_progress.get().is_none()
-            && partition.plan_tiering(&TierProgress::default()).is_none()
+        if self.tiers.progress.read(&partition, |_| Some(())).is_none()
+            && self.tiers.plan(&partition, &TierProgress::default()).is_none()
         {
             return;
         }
+        let progress = self.tiers.progress.update(&partition, |progress| Arc::clone(progress));
         // If the lock is taken, the other task is already working on this partition.
-        let Ok(mut progress) = partition.tier_progress.get_or_init(Box::default).try_lock() else { return };
+        let Ok(mut progress) = progress.try_lock() else { return };
         for _ in 0..rounds_max {
-            let Some(plan) = partition.plan_tiering(&progress) else { return };
+            let Some(plan) = self.tiers.plan(&partition, &progress) else { return };
+            let epoch = plan.leader_epoch;
             let result = self.run_round(&partition, plan, &mut progress).await;
-            partition.set_copy_error(result.as_ref().err());
+            self.tiers.record(&partition, epoch, |check| check.set_error(result.as_ref().err()));
             match result {
                 Ok(true) => {}
                 Ok(false) => return,
@@ -167,15 +154,18 @@ impl TieredStorage {
         plan: TierPlan,
         progress: &mut TierProgress,
     ) -> Result<bool, TierError> {
-        let Some(reader) = partition.services.tier_reader().cloned() else { return Ok(false) };
+        let Some(reader) = partition.services.tier.reader().cloned() else { return Ok(false) };
         if progress.leader_epoch != Some(plan.leader_epoch) {
             *progress = TierProgress { leader_epoch: Some(plan.leader_epoch), ..TierProgress::default() };
         }
+        let epoch = plan.leader_epoch;
+        let set_copied_bytes =
+            |bytes| self.tiers.record(partition, epoch, |check| check.copied_bytes = Some(bytes));
         let mut writer = TierWriter {
             topic: partition.name().topic.clone(),
-            partition: partition.tier_partition(),
+            partition: partition.name().in_tier(),
             leader_epoch: plan.leader_epoch,
-            pointer: plan.tier.pointer(),
+            pointer: plan.tier.pointer,
             reader,
             log: LeaderLog(Arc::clone(partition)),
             pointers: ControllerPointers {
@@ -186,14 +176,14 @@ impl TieredStorage {
         };
         if !plan.tier.is_disabled {
             check_pointer(&mut writer, &plan, progress.is_clean).await?;
-            if writer.pointer != plan.tier.pointer() {
+            if writer.pointer != plan.tier.pointer {
                 progress.is_clean = false;
                 progress.pointer = writer.pointer;
                 return Ok(true);
             }
         }
         if !plan.tier.is_used() && !plan.tier.is_disabled {
-            partition.set_copied_bytes(0);
+            set_copied_bytes(0);
             return Ok(false);
         }
         if !plan.is_continued && !plan.tier.is_disabled {
@@ -203,7 +193,7 @@ impl TieredStorage {
                 "the local log is not contiguous with the records in object storage; nothing is \
                  copied or deleted (see docs/operate/tiered-storage.md)",
             );
-            partition.set_copied_bytes(writer.copied_bytes().await?);
+            set_copied_bytes(writer.copied_bytes().await?);
             return Ok(false);
         }
         if !progress.is_clean && !plan.tier.is_disabled {
@@ -212,13 +202,12 @@ impl TieredStorage {
         }
         let has_more = step(&mut writer, plan).await?;
         progress.pointer = writer.pointer;
-        partition.set_copied_bytes(writer.copied_bytes().await?);
+        set_copied_bytes(writer.copied_bytes().await?);
         Ok(has_more)
     }
 }
 
-/// Deletes the expired records that no share group and no queue needs. Returns whether there were
-/// any.
+/// Deletes the expired records that are not held. Returns whether there were any.
 async fn expire(
     writer: &mut TierWriter<LeaderLog, ControllerPointers>,
     plan: &TierPlan,
@@ -228,11 +217,11 @@ async fn expire(
     }
     let expired = writer.expired_end(&plan.retention, plan.now_ms).await?.unwrap_or_default();
     let partition = &writer.pointers.partition;
-    let end = partition.services.cleanup_holds().limit_retention(partition.name(), expired);
+    let end = writer.pointers.storage.tiers.release_expired(partition, plan, expired);
     if end == expired {
         return writer.expire(&plan.retention, plan.now_ms).await;
     }
-    // The start offset of an idle group follows the expired records, and may never catch up.
+    // The hold of an idle reader follows the expired records, and may never catch up.
     let has_records = end > plan.tier.log_start(plan.log.start);
     if has_records {
         writer.delete_before(end).await?;
@@ -306,7 +295,7 @@ impl ControllerPointers {
     /// request objects that are about to be deleted.
     async fn await_received(&self, pointer: &TierPointer) {
         let deadline = Instant::now() + RECEIVE_TIMEOUT;
-        while !self.partition.reads_with(pointer) && Instant::now() < deadline {
+        while self.partition.peek().desired.tier().pointer != Some(*pointer) && Instant::now() < deadline {
             tokio::time::sleep(RECEIVE_CHECK_INTERVAL).await;
         }
     }

@@ -1,5 +1,5 @@
-//! The tasks that check whether this broker's object store is the cluster's, and the problems that
-//! they report.
+//! The tasks that check whether this broker's object store is the cluster's, and has the objects
+//! of its replicas.
 
 use std::{sync::Arc, time::Duration};
 
@@ -7,13 +7,12 @@ use common::{Offset, TierPointer};
 use futures_util::{StreamExt as _, stream};
 use metadata_client::api;
 use metadata_core::State;
-use replica::Replica;
-use runtime::{blocking, lock::abort_if_poisoned};
+use runtime::lock::abort_if_poisoned;
 use tiered_storage::{StoreIdentity, TierError, TierPartition};
 use tokio::time::{sleep, timeout};
 
-use super::{copy::TieredStorage, range::TierRange};
-use crate::{Partitions, partition::Partition};
+use super::copy::TieredStorage;
+use crate::partition::Partition;
 
 /// The maximum interval between two reads of the store's identity.
 const INTERVAL_MAX: Duration = Duration::from_secs(30);
@@ -47,12 +46,12 @@ impl TieredStorage {
     pub(super) async fn check_store(&self) -> Result<(), TierError> {
         let services = self.partitions.services();
         let identity = self.store_identity().await;
-        let result = match services.tier_reader() {
+        let result = match services.tier.reader() {
             Some(reader) if !identity.published.is_empty() => identity.confirm(reader).await,
             _ => Ok(()),
         };
         let error = result.as_ref().err().map(ToString::to_string);
-        *abort_if_poisoned(services.tier_store_error.lock()) = error;
+        *abort_if_poisoned(self.tiers.store_error.lock()) = error;
         result
     }
 
@@ -61,9 +60,8 @@ impl TieredStorage {
             if let Err(error) = self.check_store().await {
                 tracing::error!(event = "tier.not_identified", "{error}");
             }
-            for partition in self.partitions.compacted_or_tiered().iter().filter(|it| it.needs_confirmation())
-            {
-                self.partitions.services().tier_confirmations.add(partition);
+            for partition in self.partitions.compacted_or_tiered() {
+                self.tiers.guard.request_if_outdated(&partition);
             }
             sleep(self.interval.min(INTERVAL_MAX)).await;
         }
@@ -71,7 +69,7 @@ impl TieredStorage {
 
     pub(super) async fn serve_confirmations(self) {
         loop {
-            let requested = self.partitions.services().tier_confirmations.take().await;
+            let requested = self.tiers.guard.requests.take().await;
             let identity = self.check_store().await;
             let confirm = |partition| self.confirm_and_delete(partition, &identity);
             stream::iter(requested).for_each_concurrent(CONFIRMATIONS_MAX, confirm).await;
@@ -79,9 +77,9 @@ impl TieredStorage {
     }
 
     async fn confirm_and_delete(&self, partition: Arc<Partition>, identity: &Result<(), TierError>) {
-        let name = partition.tier_partition();
-        if partition.confirm_copies(identity, || self.latest_pointer(name)).await {
-            blocking::run(move || partition.run_retention_passes()).await;
+        let name = partition.name().in_tier();
+        if self.tiers.guard.confirm(&partition, identity, || self.latest_pointer(name)).await {
+            partition.services.deletions.add(&partition);
         }
     }
 
@@ -98,55 +96,5 @@ impl TieredStorage {
             let pointer = state.topic_by_id(name.topic_id)?.partitions.get(position)?.tier.as_deref();
             Some(pointer.copied().unwrap_or_else(|| TierPointer::empty(Offset(0))))
         })
-    }
-}
-
-impl Partitions {
-    /// Describes why this broker cannot copy records to object storage or find them there, with the
-    /// next step. `None` if no problem is known.
-    pub fn tier_problem(&self) -> Option<String> {
-        if let Some(error) = &*abort_if_poisoned(self.services().tier_store_error.lock()) {
-            return Some(format!("tiered storage has stopped, and records stay on the local disk: {error}"));
-        }
-        let problems: Vec<String> =
-            self.compacted_or_tiered().iter().filter_map(|it| it.tier_problem()).collect();
-        let first = problems.iter().min()?;
-        Some(format!("tiered storage has stopped for {} of its replicas; {first}", problems.len()))
-    }
-}
-
-impl Partition {
-    pub(super) fn tier_problem(&self) -> Option<String> {
-        let mut state = self.peek();
-        let tier = Some(TierRange::of(&state.desired)).filter(TierRange::is_used)?;
-        let name = self.name();
-        if tier.copied().is_some() && self.services.tier_reader().is_none() {
-            return Some(format!("{name} has records in object storage; restart with `remote.storage.url`"));
-        }
-        let running = state.running().ok()?;
-        let is_leader = matches!(running.replica, Replica::Leader(_));
-        let copy_error = running.copy_error.as_deref().filter(|_| is_leader);
-        let error =
-            copy_error.or_else(|| running.deletion_guard.error().filter(|_| tier.copied().is_some()))?;
-        let lost_end = match error {
-            TierError::LostObject { end, .. } => Some(*end),
-            _ => tier.copied().filter(|_| error.is_loss()).map(|pointer| pointer.end),
-        };
-        Some(match lost_end {
-            Some(end) => format!(
-                "{name}: {error}; give all brokers the same store, or restore this object. If it is lost, \
-                 `dmq topic trim {} --partition {} --before-offset {end}` deletes its records and all earlier ones",
-                name.topic, name.partition
-            ),
-            None => format!("{name}: {error}"),
-        })
-    }
-
-    /// Records the result of the leader's check. A change of the leader is not a problem.
-    pub(super) fn set_copy_error(&self, error: Option<&TierError>) {
-        let error = error.filter(|error| !matches!(error, TierError::Refused(_) | TierError::NotLeader));
-        if let Ok(running) = self.lock().running() {
-            running.copy_error = error.cloned().map(Box::new);
-        }
     }
 }

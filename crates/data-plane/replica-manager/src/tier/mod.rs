@@ -6,28 +6,22 @@
 //!        |--- object storage ---|----------- both ------------|----- local disk -----|
 //! ```
 //!
-//! - [`range`] has the rules: where the log begins, and what can be deleted.
-//! - [`read`] serves copied records.
+//! - [`tiers`] owns the state, and reports sizes and problems.
 //! - [`copy`] is the task that copies and deletes records, [`source`] its access to the local log.
 //! - [`guard`] keeps local records until this broker has found their objects.
-//! - [`identity`] checks the store on behalf of the guard, and reports problems.
-//! - [`election`] continues the log of a new leader that lacks copied records.
+//! - [`identity`] checks the store on behalf of the guard.
 //! - [`purge`] deletes the objects of deleted topics.
-//! - [`size`] reports how much is copied.
 //!
 //! The crate `tiered-storage` contains the formats and the order of all changes.
 
 pub(crate) mod copy;
-mod election;
 pub(crate) mod guard;
 mod identity;
 mod purge;
-pub(crate) mod range;
-mod read;
-mod size;
 mod source;
 #[cfg(test)]
 mod tests;
+pub(crate) mod tiers;
 
 pub use copy::TieredStorage;
-pub use size::TierSize;
+pub use tiers::{TierSize, Tiers};

@@ -36,7 +36,7 @@ impl TieredStorage {
     }
 
     async fn purge_topics(&self) -> Result<(), String> {
-        let Some(reader) = self.partitions.services().tier_reader() else { return Ok(()) };
+        let Some(reader) = self.partitions.services().tier.reader() else { return Ok(()) };
         let image = Arc::clone(&self.image);
         let is_unknown = move |id: TopicId| {
             image.read(|state| state.topic_by_id(id).is_none() && state.deleted_topics().get(id).is_none())

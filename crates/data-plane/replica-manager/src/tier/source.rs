@@ -5,16 +5,17 @@ use std::{ops::Range, sync::Arc};
 use bytes::Bytes;
 use commit_log::{AbortedTransaction, Log, LogError, ReadPlan, RetentionOptions};
 use common::{LeaderEpoch, Offset, TierRecovery};
-use replica::Replica;
+use replica::{Deletion, Expiry, TierRange, deletion_limit};
 use runtime::blocking;
+use settings::TopicConfig;
 use tiered_storage::{LocalLog, OBJECT_BYTES, TierError, TierRetention};
 
-use super::{copy::TierProgress, range::TierRange};
+use super::tiers::{TierProgress, Tiers};
 use crate::{
     partition::{
         Partition, PartitionError,
-        options::total_retention,
-        state::{LogView, PartitionState, Running},
+        options::{retention, total_retention},
+        state::LogView,
     },
     serve::fetch::ReadRecords,
 };
@@ -47,6 +48,8 @@ pub(crate) struct TierPlan {
     pub(super) retention: TierRetention,
     /// The wall clock, in ms since 1970.
     pub(super) now_ms: i64,
+    is_clock_confirmed: bool,
+    config: Arc<TopicConfig>,
 }
 
 impl TierPlan {
@@ -62,46 +65,22 @@ impl TierPlan {
     }
 }
 
-impl Partition {
-    /// Whether the metadata may be older than the records in object storage, and this leader has
-    /// not searched for them yet. The metadata may not even know that the topic is tiered.
-    pub(crate) fn may_have_unlisted_copies(&self, state: &mut PartitionState) -> bool {
-        (state.desired.config.is_cleanup_paused || has_recovery_gap(state)) && self.is_unsearched(state)
-    }
-
-    /// Whether the start of the log is unknown after a recovery of the metadata. It must then be
-    /// neither reported nor moved, and this requests the search in object storage.
-    pub(crate) fn awaits_tier_search(self: &Arc<Self>, state: &mut PartitionState) -> bool {
-        // After a loss, the operator must be able to trim the records that cannot be read.
-        let can_succeed = |it: &mut Running| {
-            matches!(it.replica, Replica::Leader(_)) && !it.copy_error.as_ref().is_some_and(|it| it.is_loss())
-        };
-        let awaits =
-            has_recovery_gap(state) && self.is_unsearched(state) && state.running().is_ok_and(can_succeed);
-        if awaits {
-            self.services.tier_requests.add(self);
-        }
-        awaits
-    }
-
-    fn is_unsearched(&self, state: &mut PartitionState) -> bool {
-        !state.desired.config.cleanup_policy.compact
-            && !self.name().topic.is_internal()
-            && self.services.tier_reader().is_some()
-            && state.running().is_ok_and(|it| it.log.log_start() > Offset(0) && it.copied_bytes.is_none())
-    }
-
+impl Tiers {
     /// Plans the pending work on the object store. Returns `None` if there is none, or if this
     /// broker is not the leader. While the wall clock may be wrong, no record counts as old.
-    pub(crate) fn plan_tiering(&self, progress: &TierProgress) -> Option<TierPlan> {
-        let now = self.services.now();
+    pub(crate) fn plan(&self, partition: &Arc<Partition>, progress: &TierProgress) -> Option<TierPlan> {
+        let now = partition.services.now();
         let confirmed_ms = now.wall.confirmed_ms();
-        let mut state = self.peek();
-        let mut tier = TierRange::of(&state.desired);
-        if !(tier.is_used() || self.may_have_unlisted_copies(&mut state)) || self.name().topic.is_internal() {
+        let mut state = partition.peek();
+        let mut tier = state.desired.tier();
+        if !(tier.is_used() || state.may_have_unlisted_copies(partition))
+            || partition.name().topic.is_internal()
+        {
             return None;
         }
-        if tier.is_disabled && !self.services.has_current_settings() {
+        if tier.is_disabled
+            && deletion_limit(&state.deletion_facts(partition, Deletion::DisabledTier)?).0 == Offset(0)
+        {
             return None;
         }
         let config = Arc::clone(&state.desired.config);
@@ -109,31 +88,30 @@ impl Partition {
         // The object store may end up holding the only copy of the records.
         let has_disk = state.data_dir_failure.is_none();
         let running = state.running().ok()?;
-        let (delete_before, local) = (running.delete_before, running.retention);
-        let (log, leader) = running.serving_leader(&self.services, now).ok()?;
+        let (log, leader) = running.serving_leader(&partition.services, now).ok()?;
         let leader_epoch = leader.leader_epoch();
         if let Some(pointer) = progress.published_in(leader_epoch) {
-            tier.set_pointer(pointer);
+            tier.pointer = Some(pointer);
         }
         let range = log.log_start()..log.log_end();
         let is_continued = tier.is_continued_by(&range, |offset| log.epoch_at(offset));
         let limit = leader.positions(&LogView(log)).last_stable();
         let copied_end = tier.copied_end(range.start);
-        let total = total_retention(&config).filter(|_| self.services.has_current_settings());
+        let total = total_retention(&config);
         let expired_end = |limits: Option<RetentionOptions>| match limits {
             Some(limits) => log.expired_end(&limits, confirmed_ms, limit).ok(),
             None => Some(range.start),
         };
         let lag =
             RetentionOptions { max_age_ms: config.remote_copy_lag_ms, max_bytes: None, segments_per_pass: 1 };
-        let is_overdue =
-            !has_disk || expired_end(local)? > copied_end || expired_end(Some(lag))? > copied_end;
+        let is_overdue = !has_disk
+            || expired_end(retention(&config))? > copied_end
+            || expired_end(Some(lag))? > copied_end;
         let expired = if tier.copied().is_none() { Some(expired_end(total)?) } else { None };
-        let expired = expired.map(|end| self.services.cleanup_holds().limit_retention(self.name(), end));
         // If the local log is not contiguous with the copied records, their end can be outside its
         // range.
         let waiting_from = copied_end.clamp(range.start, range.end);
-        Some(TierPlan {
+        let mut plan = TierPlan {
             leader_epoch,
             tier,
             recovery,
@@ -142,7 +120,7 @@ impl Partition {
             is_overdue,
             copy_lag_bytes: config.remote_copy_lag_bytes,
             waiting: plan_waiting(log, waiting_from..limit, OBJECT_BYTES).ok()?,
-            delete_before: delete_before.max(expired),
+            delete_before: leader.tier_start.requested,
             retention: TierRetention {
                 max_age_ms: total.and_then(|total| total.max_age_ms).filter(|_| confirmed_ms.is_some()),
                 max_bytes: total.and_then(|total| total.max_bytes),
@@ -150,17 +128,24 @@ impl Partition {
             },
             log: range,
             now_ms: now.wall.ms,
-        })
+            is_clock_confirmed: confirmed_ms.is_some(),
+            config,
+        };
+        drop(state);
+        plan.delete_before =
+            plan.delete_before.max(expired.map(|end| self.release_expired(partition, &plan, end)));
+        Some(plan)
     }
-}
 
-/// Whether a recovery has left open which records exist before the local log. Once that log starts
-/// later, the metadata decides again.
-fn has_recovery_gap(state: &mut PartitionState) -> bool {
-    let Some(recovery) = state.desired.metadata.partition.tier_recovery.as_deref().copied() else {
-        return false;
-    };
-    state.running().is_ok_and(|it| recovery.log_start.is_none_or(|start| it.log.log_start() <= start))
+    /// Returns the offset below which records may be deleted. Those below `end` exceed the
+    /// retention limits of `plan`.
+    pub(super) fn release_expired(&self, partition: &Arc<Partition>, plan: &TierPlan, end: Offset) -> Offset {
+        let expiry = Expiry { end, is_clock_confirmed: plan.is_clock_confirmed };
+        let state = partition.peek();
+        let facts = state.deletion_facts(partition, Deletion::TierRetention(expiry));
+        let facts = facts.filter(|_| state.desired.config == plan.config);
+        facts.map_or(Offset(0), |facts| self.holds.release(partition.name(), &state.desired, facts).0)
+    }
 }
 
 /// Plans a read of the records that are not copied yet. A read never exceeds its limit, so the

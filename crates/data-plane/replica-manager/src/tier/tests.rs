@@ -15,11 +15,11 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::{
-    copy::TierProgress,
-    range::TierRange,
-    source::{LeaderLog, plan_waiting, planned_bytes},
+    source::{LeaderLog, TierPlan, plan_waiting, planned_bytes},
+    tiers::{TierProgress, Tiers},
 };
 use crate::{
+    Cleaner,
     partition::{Partition, PartitionError, state::DesiredState},
     serve::{
         fetch::Reader,
@@ -80,10 +80,10 @@ fn tiered_leader() -> (Arc<Partition>, TierWriter<LeaderLog, Metadata>) {
 
 fn tier_writer(partition: &Arc<Partition>, storage: SimulatedStorage) -> TierWriter<LeaderLog, Metadata> {
     let reader = TierReader::new(storage.into(), &Tasks::new(), 1 << 20);
-    partition.services.tier_reader.set(reader.clone()).unwrap();
+    partition.services.tier.reader.set(reader.clone()).unwrap();
     TierWriter {
         topic: partition.name().topic.clone(),
-        partition: partition.tier_partition(),
+        partition: partition.name().in_tier(),
         leader_epoch: LeaderEpoch(0),
         pointer: None,
         reader,
@@ -92,12 +92,20 @@ fn tier_writer(partition: &Arc<Partition>, storage: SimulatedStorage) -> TierWri
     }
 }
 
-/// Applies retention, with the confirmation that it needs.
+fn next_plan(partition: &Arc<Partition>) -> Option<TierPlan> {
+    Tiers::default().plan(partition, &TierProgress::default())
+}
+
 async fn retain(partition: &Arc<Partition>) {
-    while partition.apply_retention() {}
-    let pointer = TierRange::of(&partition.lock().desired).pointer();
-    partition.confirm_copies(&Ok(()), || ready(pointer)).await;
-    while partition.apply_retention() {}
+    retain_with(&Cleaner::default(), partition).await;
+}
+
+/// Applies retention, with the confirmation that it needs.
+async fn retain_with(cleaner: &Cleaner, partition: &Arc<Partition>) {
+    while cleaner.apply_retention(partition) {}
+    let pointer = partition.lock().desired.tier().pointer;
+    cleaner.tiers.guard.confirm(partition, &Ok(()), || ready(pointer)).await;
+    while cleaner.apply_retention(partition) {}
 }
 
 fn offset(partition: &Arc<Partition>, spec: OffsetSpec) -> i64 {
@@ -126,7 +134,7 @@ async fn clients_read_records_that_are_no_longer_on_the_disk() {
     retain(&partition).await;
     assert_eq!(offset(&partition, OffsetSpec::EarliestLocal), 0, "nothing is copied yet");
 
-    let plan = partition.plan_tiering(&TierProgress::default()).expect("there is work");
+    let plan = next_plan(&partition).expect("there is work");
     assert!(plan.is_overdue);
     while writer.copy(plan.log.start, plan.limit, plan.now_ms).await.unwrap() {}
     retain(&partition).await;
@@ -142,10 +150,10 @@ async fn clients_read_records_that_are_no_longer_on_the_disk() {
 async fn deleted_records_wait_for_the_controllers() {
     let (partition, mut writer) = tiered_leader();
     writer.copy(Offset(0), Offset(30), 0).await.unwrap();
-    assert!(partition.reads_with(&writer.pointer.unwrap()));
+    assert_eq!(partition.lock().desired.tier().pointer, writer.pointer);
     assert_eq!(partition.delete_records(Some(Offset(10))), Ok((Offset(10), Offset(0))));
     assert_eq!(offset(&partition, OffsetSpec::Earliest), 0);
-    let plan = partition.plan_tiering(&TierProgress::default()).unwrap();
+    let plan = next_plan(&partition).unwrap();
     writer.delete_before(plan.delete_before.unwrap()).await.unwrap();
     assert_eq!(offset(&partition, OffsetSpec::Earliest), 10);
     let refused = read(&partition, 9).await;
@@ -159,11 +167,11 @@ async fn a_log_with_other_records_deletes_and_copies_nothing() {
     writer.copy(Offset(0), Offset(30), 0).await.unwrap();
     let copied = writer.pointer.unwrap();
     publish(&partition, TierPointer { end_epoch: LeaderEpoch(9), ..copied });
-    assert!(!partition.plan_tiering(&TierProgress::default()).unwrap().is_continued);
+    assert!(!next_plan(&partition).unwrap().is_continued);
     retain(&partition).await;
     assert_eq!(offset(&partition, OffsetSpec::EarliestLocal), 0);
     publish(&partition, copied);
-    assert!(partition.plan_tiering(&TierProgress::default()).unwrap().is_continued);
+    assert!(next_plan(&partition).unwrap().is_continued);
 }
 
 /// Elects the leader again, with this pointer in the metadata.
@@ -189,13 +197,13 @@ async fn a_leader_without_the_copied_records_continues_after_them() {
 
     // The next leader has an empty disk.
     let elected = leader(&SimDisk::new(), TIERED);
-    elected.services.tier_reader.set(writer.reader.clone()).unwrap();
+    elected.services.tier.reader.set(writer.reader.clone()).unwrap();
     elect(&elected, writer.pointer);
     produce_one(&elected);
     let offsets = [OffsetSpec::Earliest, OffsetSpec::EarliestLocal, OffsetSpec::Latest];
     assert_eq!(offsets.map(|spec| offset(&elected, spec)), [0, END, END + 1]);
     assert_eq!(read(&elected, 0).await.unwrap(), written);
-    assert!(elected.plan_tiering(&TierProgress::default()).unwrap().is_continued);
+    assert!(next_plan(&elected).unwrap().is_continued);
 }
 
 /// After an unclean election, the log can have records that a later leader has replaced.
@@ -255,7 +263,7 @@ async fn expired_records_are_deleted_without_a_copy() {
     partition.assign(DesiredState { metadata, config });
     retain(&partition).await;
     assert_eq!(offset(&partition, OffsetSpec::Earliest), 0, "the metadata has the start of the log");
-    let plan = partition.plan_tiering(&TierProgress::default()).unwrap();
+    let plan = next_plan(&partition).unwrap();
     assert_eq!(plan.delete_before, Some(Offset(END)));
     writer.delete_before(Offset(END)).await.unwrap();
     assert!(!writer.pointer.unwrap().has_objects());
@@ -284,7 +292,7 @@ async fn copied_records_are_kept_if_the_topic_becomes_compacted() {
     let cleanup_policy = CleanupPolicy { delete: false, compact: true };
     let config = Arc::new(TopicConfig { cleanup_policy, ..TopicConfig::clone(&config) });
     partition.assign(DesiredState { metadata, config });
-    let plan = partition.plan_tiering(&TierProgress::default()).unwrap();
+    let plan = next_plan(&partition).unwrap();
     assert!(!plan.tier.is_disabled && !plan.tier.copies);
 }
 
@@ -301,7 +309,7 @@ async fn copied_records_are_deleted_only_with_the_setting_that_allows_it() {
             ..TopicConfig::clone(&config)
         };
         partition.assign(DesiredState { metadata, config: Arc::new(config) });
-        let tier = partition.plan_tiering(&TierProgress::default()).unwrap().tier;
+        let tier = next_plan(&partition).unwrap().tier;
         assert!(!tier.copies);
         tier.is_disabled
     };
@@ -375,7 +383,7 @@ async fn an_outage_of_the_object_storage_leaves_no_gap() {
     assert!((1..=END / 2).contains(&local_start), "{local_start}");
 
     storage.recover();
-    let plan = partition.plan_tiering(&TierProgress::default()).unwrap();
+    let plan = next_plan(&partition).unwrap();
     assert!(plan.is_continued && plan.is_overdue);
     while writer.copy(plan.log.start, plan.limit, plan.now_ms).await.unwrap() {}
     retain(&partition).await;
@@ -426,7 +434,7 @@ async fn no_record_is_lost_while_settings_and_leaders_change() {
                     partition.assign(DesiredState { metadata, config: Arc::new(config) });
                 }
                 3 => {
-                    let plan = partition.plan_tiering(&TierProgress::default());
+                    let plan = next_plan(&partition);
                     if let Some(plan) = plan.filter(|plan| plan.tier.copies) {
                         assert!(plan.is_continued, "seed {seed}");
                         writer.copy(plan.log.start, plan.limit, plan.now_ms).await.unwrap();
@@ -448,9 +456,9 @@ async fn searches_do_not_find_deleted_records() {
     assert_eq!(offset(&partition, OffsetSpec::EarliestLocal), 10);
     let find = async || partition.find_since(1, Isolation::ReadUncommitted, None).await;
     assert_eq!(find().await, Err(PartitionError::OffsetNotAvailable));
-    assert!(partition.has_deleted_records());
+    assert!(partition.lock().has_deleted_records());
     retain(&partition).await;
-    assert!(!partition.has_deleted_records());
+    assert!(!partition.lock().has_deleted_records());
     assert_eq!(find().await.unwrap().map(|found| found.offset), Some(Offset(10)));
 }
 
@@ -463,9 +471,9 @@ async fn deleted_records_leave_the_disk_of_a_read_only_topic() {
     let DesiredState { metadata, config } = partition.lock().desired.clone();
     let config = Arc::new(TopicConfig { read_only: true, ..TopicConfig::clone(&config) });
     partition.assign(DesiredState { metadata, config });
-    assert!(partition.has_deleted_records());
+    assert!(partition.lock().has_deleted_records());
     retain(&partition).await;
-    assert!(!partition.has_deleted_records());
+    assert!(!partition.lock().has_deleted_records());
 }
 
 #[tokio::test]
@@ -481,10 +489,10 @@ async fn a_log_with_copied_records_is_not_compacted() {
     let before = size();
     let mut writer = tier_writer(&partition, testkit::simulated_storage());
     writer.copy(Offset(0), Offset(10), 0).await.unwrap();
-    partition.compact(Offset(i64::MAX), &StopSignal::never());
+    Cleaner::default().compact(&partition, Offset(i64::MAX), &StopSignal::never());
     assert_eq!(size(), before);
     writer.clear(Offset(0)..Offset(END)).await.unwrap();
-    partition.compact(Offset(i64::MAX), &StopSignal::never());
+    Cleaner::default().compact(&partition, Offset(i64::MAX), &StopSignal::never());
     assert!(size() < before);
 }
 
@@ -499,15 +507,16 @@ async fn a_leader_keeps_records_whose_objects_have_disappeared() {
         writer.copied_bytes().await.unwrap();
         let name = storage.names().into_iter().find(|name| name.contains(lost)).unwrap();
         let content = writer.reader.storage().get(&name).await.unwrap();
+        let cleaner = Cleaner::default();
         assert!(storage.lose(&name));
-        retain(&partition).await;
+        retain_with(&cleaner, &partition).await;
         assert_eq!(offset(&partition, OffsetSpec::EarliestLocal), 0);
-        assert!(partition.tier_problem().unwrap().contains(&name));
+        assert!(cleaner.tiers.problem_of(&partition).unwrap().contains(&name));
 
         writer.reader.storage().put(&name, content).await.unwrap();
-        retain(&partition).await;
+        retain_with(&cleaner, &partition).await;
         assert_eq!(offset(&partition, OffsetSpec::EarliestLocal), END);
-        assert_eq!(partition.tier_problem(), None);
+        assert_eq!(cleaner.tiers.problem_of(&partition), None);
     }
 }
 
@@ -526,17 +535,22 @@ async fn followers_and_new_replicas_skip_only_records_that_are_in_their_store() 
         for (reader, expected) in [(&writer.reader, END), (&other_store, 0)] {
             let replicas = [BrokerId(2), ME];
             let follower = testing::partition(&SimDisk::new(), &configs, &[], &replicas, &replicas);
-            follower.services.tier_reader.set(reader.clone()).unwrap();
+            follower.services.tier.reader.set(reader.clone()).unwrap();
             let start = || follower.lock().running().unwrap().log.log_start().0;
             let NextFetch::Fetch { position, .. } = follower.next_fetch() else { panic!("it follows") };
-            follower.apply_fetch(&position, &response, &records).unwrap();
-            while follower.flush() {}
-            follower.follow_deletion();
-            assert_eq!(start(), 0);
-            follower.confirm_copies(&Ok(()), || ready(writer.pointer)).await;
+            let cleaner = Cleaner::default();
             if response == deleted {
-                follower.run_retention_passes();
+                follower.apply_fetch(&position, &response, &records).unwrap();
             } else {
+                assert!(!cleaner.permits_skip(&follower, log_start));
+            }
+            while follower.flush() {}
+            cleaner.run_retention_passes(&follower);
+            assert_eq!(start(), 0);
+            cleaner.tiers.guard.confirm(&follower, &Ok(()), || ready(writer.pointer)).await;
+            if response == deleted {
+                cleaner.run_retention_passes(&follower);
+            } else if cleaner.permits_skip(&follower, log_start) {
                 follower.apply_fetch(&position, &response, &records).unwrap();
             }
             assert_eq!(start(), expected, "{response:?}");
@@ -562,9 +576,9 @@ async fn the_start_of_a_recovered_log_is_unknown_until_the_store_is_searched() {
     assert_eq!(read(&partition, 0).await, Err(PartitionError::OffsetNotAvailable));
     assert_eq!(partition.delete_records(Some(Offset(5))), Ok((Offset(5), Offset(0))), "not confirmed");
     retain(&partition).await;
-    assert!(partition.plan_tiering(&TierProgress::default()).is_some());
+    assert!(next_plan(&partition).is_some());
 
-    partition.set_copied_bytes(0);
+    Tiers::default().record(&partition, LeaderEpoch(0), |check| check.copied_bytes = Some(0));
     assert_eq!(offset(&partition, OffsetSpec::Earliest), 10);
     retain(&partition).await;
     assert_eq!(offset(&partition, OffsetSpec::Earliest), END);
@@ -580,7 +594,7 @@ async fn recovered_copies_are_not_read_until_the_store_is_searched_for_trims() {
     desired.metadata.partition.tier_recovery = Some(Box::new(recovery));
     partition.assign(desired);
     assert_eq!(read(&partition, 0).await, Err(PartitionError::OffsetNotAvailable));
-    partition.set_copied_bytes(1);
+    Tiers::default().record(&partition, LeaderEpoch(0), |check| check.copied_bytes = Some(1));
     read(&partition, 0).await.unwrap();
 }
 
@@ -597,7 +611,7 @@ async fn consumers_stop_waiting_for_a_search_that_finds_no_manifest() {
     assert_eq!(read(&partition, 0).await, Err(PartitionError::OffsetNotAvailable));
 
     let loss = TierError::Damaged { name: "manifest".to_owned(), reason: "it is empty".to_owned() };
-    partition.set_copy_error(Some(&loss));
+    Tiers::default().record(&partition, LeaderEpoch(0), |check| check.set_error(Some(&loss)));
     let result = read(&partition, 0).await;
     assert!(matches!(result, Err(PartitionError::OffsetOutOfRange { .. })), "{result:?}");
 }

@@ -35,7 +35,7 @@ impl GroupPartition {
         if is_held || !self.settings().holds_records() {
             return;
         }
-        let (holds, name) = (self.partition.services().cleanup_holds(), self.partition.name());
+        let (holds, name) = (self.services.partitions.cleaner().holds(), self.partition.name());
         let start = self.lock().records.start();
         holds.hold_for_read(name, start);
         holds.wait_for_swap(name).await;
@@ -46,7 +46,7 @@ impl GroupPartition {
     /// Finishes the expired records that no consumer has received.
     pub(crate) fn skip_expired(&self) {
         let (settings, now_ms) = (self.settings(), self.services.now_ms());
-        let expired = self.partition.services().cleanup_holds().expired(self.partition.name());
+        let expired = self.services.partitions.cleaner().holds().expired(&self.partition);
         if !settings.holds_records() || expired.end <= self.lock().records.start() {
             return;
         }
@@ -104,7 +104,7 @@ impl ShareManager {
     pub fn advance_share_hold(self: &Arc<Self>, hold: &CleanupHold) {
         if let HoldReason::ShareGroup(group_id) = &hold.reason
             && let Ok(partition) = self.replicas.requested(TopicRef::Id(hold.topic_id.0), hold.partition.0)
-            && hold.offset < partition.services().cleanup_holds().expired(partition.name()).end
+            && hold.offset < self.replicas.cleaner().holds().expired(&partition).end
         {
             self.load(&group_id.as_str().into(), partition);
         }

@@ -14,10 +14,7 @@ use replica::Acks;
 use runtime::worst_cases::SERIES_MAX;
 
 use super::*;
-use crate::{
-    metrics::PartitionCollector,
-    testing::{flush, leader},
-};
+use crate::testing::{flush, leader};
 
 const PARTITIONS: i32 = 1_200;
 
@@ -93,7 +90,7 @@ fn metrics_are_the_same_without_visits_to_idle_partitions() {
 fn only_the_sweep_visits_idle_partitions() {
     let mut task = idle_broker(&SimDisk::new());
     scrape(&task);
-    assert_eq!(task.partitions.tier_problem(), None);
+    assert_eq!(task.partitions.tiers().problem(&task.partitions), None);
     let rounds = [(); 6].map(|()| task.select(false));
     assert!(rounds.iter().all(|ids| ids.len() == 200));
     assert_eq!(rounds.iter().flatten().collect::<BTreeSet<_>>().len(), task.partitions.count());
@@ -112,7 +109,7 @@ fn a_partition_is_active_until_its_records_are_committed() {
     assert_eq!(partition.peek().running().unwrap().log.options().tail_bytes, TAIL_BYTES_MAX);
     task.partitions.remove(topic, id);
     task = task.run_round(false);
-    assert!(task.services.active.lock().is_empty() && task.high_watermarks.ids().next().is_none());
+    assert!(task.services.activity.active().is_empty() && task.high_watermarks.ids().next().is_none());
 }
 
 #[test]
@@ -142,7 +139,7 @@ fn a_retention_check_reaches_idle_partitions_with_the_sweep() {
     let mut task = idle_broker(&SimDisk::new());
     for round in 1..=6 {
         task = task.run_round(round == 1);
-        let checked = task.partitions.all().iter().filter(|it| it.peek().retention_check == 1).count();
+        let checked = task.partitions.count() - task.unchecked.len();
         assert_eq!(checked, round * 200);
     }
 }

@@ -3,15 +3,14 @@
 use std::{sync::Arc, time::Duration};
 
 use commit_log::AbortedTransactions;
-use common::{LeaderEpoch, Offset, TierPointer};
-use replica::Isolation;
-use tiered_storage::{TierPartition, TierPosition, TierReader};
+use common::{LeaderEpoch, Offset};
+use replica::{Isolation, TierRange};
+use tiered_storage::TierPosition;
 use tokio::{
     sync::Notify,
     time::{Instant, timeout, timeout_at},
 };
 
-use super::range::TierRange;
 use crate::{
     partition::{Partition, PartitionError, PartitionEvent},
     serve::{
@@ -28,24 +27,6 @@ const LOAD_TIMEOUT: Duration = Duration::from_secs(4);
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(20);
 
 impl Partition {
-    /// The name of the partition in object storage.
-    pub(crate) fn tier_partition(&self) -> TierPartition {
-        TierPartition { topic_id: self.name().topic_id, partition: self.name().partition }
-    }
-
-    /// Whether clients read copied records with this pointer.
-    pub(super) fn reads_with(&self, pointer: &TierPointer) -> bool {
-        self.lock().desired.metadata.partition.tier.as_deref() == Some(pointer)
-    }
-
-    /// Returns the reader of the object store.
-    pub(crate) fn tier_reader(&self) -> Result<&TierReader, PartitionError> {
-        self.services.tier_reader().ok_or_else(|| {
-            let reason = "the records are in object storage, but this broker has no `remote.storage.url`";
-            PartitionError::Storage(reason.to_owned())
-        })
-    }
-
     /// Plans a read below the start of the local log. `offsets` contains the start of the whole
     /// log. If the records are not in memory, they are loaded, and readers that
     /// [watch](Partition::watch) the partition are notified.
@@ -62,11 +43,13 @@ impl Partition {
             let range = offsets.log_start..offsets.high_watermark;
             return Err(PartitionError::OffsetOutOfRange { offset: from, range });
         };
-        let partition = self.tier_partition();
+        let partition = self.name().in_tier();
         let position = TierPosition { partition, pointer, leader_epoch, offset: from };
         let readers = Arc::clone(self);
         let records = self
-            .tier_reader()?
+            .services
+            .tier
+            .require_reader()?
             .read(&position, move || readers.wake_readers())
             .map_err(|error| PartitionError::Storage(error.to_string()))?;
         Ok(PlannedRead {
@@ -111,7 +94,7 @@ impl Partition {
     pub async fn find_copied(&self, timestamp_ms: i64) -> Result<Option<FoundOffset>, PartitionError> {
         let (pointer, range) = {
             let mut state = self.lock();
-            let tier = TierRange::of(&state.desired);
+            let tier = state.desired.tier();
             let local = state.running()?.log.log_start();
             let Some(pointer) = tier.copied() else { return Ok(None) };
             (pointer, tier.log_start(local)..local)
@@ -119,7 +102,12 @@ impl Partition {
         if range.is_empty() {
             return Ok(None);
         }
-        let found = self.tier_reader()?.find_timestamp(self.tier_partition(), &pointer, range, timestamp_ms);
+        let found = self.services.tier.require_reader()?.find_timestamp(
+            self.name().in_tier(),
+            &pointer,
+            range,
+            timestamp_ms,
+        );
         let found = timeout(SEARCH_TIMEOUT, found).await.map_err(|_| slow_storage())?;
         let found = found.map_err(|error| PartitionError::Storage(error.to_string()))?;
         Ok(found.map(|found| FoundOffset {

@@ -1,0 +1,57 @@
+//! Stores a new start of a log, and deletes the segments below it.
+
+use std::sync::Arc;
+
+use commit_log::{LogError, LogStartJob};
+
+use crate::partition::{Partition, PartitionError, options::SEGMENTS_PER_PASS, state::Running};
+
+/// The maximum number of passes. Each one deletes a few segments, and appends run between them.
+const PASSES_MAX: usize = 8;
+
+impl Partition {
+    /// Runs `job`, which moves the start of the log, and then deletes some of the segments below
+    /// it. Returns the number of deleted segments. Blocks.
+    pub(crate) fn advance_log_start(
+        self: &Arc<Self>,
+        job: Result<Option<LogStartJob>, LogError>,
+    ) -> Result<usize, PartitionError> {
+        let mut moved = match job {
+            Ok(Some(job)) => job.run().map(|_| true),
+            job => job.map(|_| false),
+        };
+        if matches!(moved, Ok(true))
+            && let Ok(Running { log, .. }) = self.lock().running()
+            && log.log_start() == log.log_end()
+        {
+            moved = log.retire_last_segment().map(|()| true);
+        }
+        if moved.is_ok() {
+            // Segments that recovery would read are not deleted.
+            while self.checkpoint() {}
+        }
+        let mut deleted = 0;
+        for _ in 0..PASSES_MAX {
+            let mut state = self.lock();
+            let Running { log, .. } = state.running()?;
+            match moved.and_then(|moved| Ok((moved, log.delete_obsolete_segments(SEGMENTS_PER_PASS)?))) {
+                Ok((moved, segments)) => {
+                    if moved {
+                        self.handle_log_change(&mut state);
+                        self.wake_readers();
+                    }
+                    deleted += segments;
+                    if segments < SEGMENTS_PER_PASS {
+                        break;
+                    }
+                }
+                Err(error) => {
+                    self.storage_failed(&mut state, &error);
+                    return Err(error.into());
+                }
+            }
+            moved = Ok(false);
+        }
+        Ok(deleted)
+    }
+}
