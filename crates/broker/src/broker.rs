@@ -318,6 +318,9 @@ fn state_collector(link: &ControllerHandle, image: &SharedImage, data_plane: &Da
 /// Opens the data directories. If the first disk has no space for the files of a new directory,
 /// retries until space is available.
 async fn open_data_dirs(settings: &Settings, tasks: &Tasks) -> Result<DataDirs, StartError> {
+    for dir in std::iter::once(&settings.data_dir).chain(&settings.more_data_dirs) {
+        replica_manager::disk_space::release_ballast_if_needed(dir, settings.min_free_bytes);
+    }
     let mut failures = 0;
     loop {
         let Settings { data_dir, more_data_dirs, cluster_id, broker_id, .. } = settings;

@@ -70,6 +70,7 @@ impl DataPlane {
         let partitions = Partitions::new(settings.partitions(), config, Arc::clone(&settings.log_disk));
         start_wall_clock(settings, tasks, http, image, data_dirs, &partitions);
         publish(data_dirs, partitions.services().log_dirs());
+        replica_manager::disk_space::start(tasks, &partitions).await;
         start_tier(settings, tasks, image, &partitions, link, &metadata)?;
         let directories = DirectoryMonitor::default();
         PartitionReconciler::start(tasks, &partitions, image, &data_dirs.first().path);

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use common::{BrokerId, Listener, endpoint::check_host, limits::BROKER_RACK_BYTES_MAX};
 use http_server::HostPattern;
-use replica_manager::disk_health::MIN_FREE_BYTES_DEFAULT;
+use replica_manager::disk_space::MIN_FREE_BYTES_DEFAULT;
 use settings::Quantity;
 
 use crate::listeners::is_any_address;
@@ -68,7 +68,7 @@ pub struct Options {
     #[arg(long, env = "DMQ_FILE_DELETE_DELAY_MS", default_value_t = 60_000, value_name = "TIME")]
     #[arg(value_parser = Quantity::Milliseconds.parser::<u64>(0..=u64::MAX))]
     pub file_delete_delay_ms: u64,
-    /// Report a disk as almost full when free space is below both this size and 5% of capacity.
+    /// Never treat a disk as almost full above this free space, nor as full above half of it.
     #[arg(long, env = "DMQ_MIN_FREE_BYTES", default_value_t = MIN_FREE_BYTES_DEFAULT, value_name = "SIZE")]
     #[arg(value_parser = Quantity::Bytes.parser::<u64>(0..=u64::MAX))]
     pub min_free_bytes: u64,

@@ -10,20 +10,44 @@ pub const CHECK: &str = "disk";
 /// Name of the readiness check that reports a failed data directory.
 pub const FAILED_CHECK: &str = "data-directory";
 
-/// Returns the readiness check for a disk that should have `needed` bytes free. A broker on a full
-/// disk still serves reads, so the check never fails.
-pub fn check(free_bytes: u64, total_bytes: u64, needed: u64) -> Check {
-    let (free, total) = (size(free_bytes), size(total_bytes));
-    let degraded = free_bytes < needed;
-    let detail = if degraded {
-        format!(
-            "the disk is almost full: {free} of {total} are free, and at least {} should be free",
-            size(needed)
-        )
-    } else {
-        format!("{free} of {total} are free")
+/// What an operator can do about a full disk.
+pub const REMEDY: &str = "lower a topic's retention, trim or delete a topic, or enlarge the disk";
+
+/// The resources of which a disk can run out.
+#[derive(Debug, Clone, Copy)]
+pub enum SpaceUnit {
+    Bytes,
+    Inodes,
+}
+
+/// The threshold below which the free space has fallen.
+#[derive(Debug, Clone, Copy)]
+pub enum Shortage {
+    AlmostFull { needed: u64 },
+    Full { reserve: u64 },
+}
+
+/// Returns the readiness check for the free space of a disk. A broker on a full disk still serves
+/// reads and deletions, so the check never fails.
+pub fn check(unit: SpaceUnit, free: u64, total: u64, shortage: Option<Shortage>) -> Check {
+    let amount = |value| match unit {
+        SpaceUnit::Bytes => size(value),
+        SpaceUnit::Inodes => format!("{value} inodes"),
     };
-    Check { name: CHECK.to_owned(), ok: true, detail, degraded }
+    let space = format!("{} of {} are free", amount(free), amount(total));
+    let detail = match shortage {
+        None => space,
+        Some(Shortage::AlmostFull { needed }) => {
+            format!("the disk is almost full: {space}, and at least {} should be free", amount(needed))
+        }
+        Some(Shortage::Full { reserve }) => {
+            format!(
+                "the disk is full: {space}, and producers are refused below {}; {REMEDY}",
+                amount(reserve)
+            )
+        }
+    };
+    Check { name: CHECK.to_owned(), ok: true, detail, degraded: shortage.is_some() }
 }
 
 /// Returns the readiness check for a data directory that has failed. The broker still serves the
@@ -40,14 +64,14 @@ mod tests {
     const GB: u64 = 1_000_000_000;
 
     #[test]
-    fn a_disk_is_almost_full_below_the_needed_space() {
-        let full = check(4_000, 100 * GB, 5 * GB);
+    fn a_shortage_degrades_the_check() {
+        let full = check(SpaceUnit::Bytes, 4_000, 100 * GB, Some(Shortage::AlmostFull { needed: 5 * GB }));
         assert!(full.ok && full.degraded);
         assert_eq!(
             full.detail,
             "the disk is almost full: 4.0 kB of 100 GB are free, and at least 5.0 GB should be free"
         );
-        assert!(!check(5 * GB, 100 * GB, 5 * GB).degraded);
-        assert_eq!(check(10 * GB, 4_000 * GB, 10 * GB).detail, "10 GB of 4.0 TB are free");
+        assert!(!check(SpaceUnit::Bytes, 5 * GB, 100 * GB, None).degraded);
+        assert_eq!(check(SpaceUnit::Bytes, 10 * GB, 4_000 * GB, None).detail, "10 GB of 4.0 TB are free");
     }
 }

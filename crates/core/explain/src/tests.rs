@@ -35,7 +35,8 @@ struct TestCluster {
 
 impl TestCluster {
     fn healthy() -> Self {
-        let ready = Readiness { ready: true, checks: vec![disk::check(50, 100, 5)] };
+        let ready =
+            Readiness { ready: true, checks: vec![disk::check(disk::SpaceUnit::Bytes, 50, 100, None)] };
         Self {
             cluster_id: "test",
             nodes: (1..=3).map(|id| (id, Ok(raft_status(id, id == 1)))).collect(),
@@ -266,7 +267,8 @@ fn full_disks_wrong_clocks_and_failed_checks_are_reported() {
     };
     let checks = vec![check("clock", true, true), check("logs", false, false), check("groups", true, false)];
     cluster.readiness.insert(BrokerId(101), Ok(Readiness { ready: false, checks }));
-    let checks = vec![disk::check(0, 100_000_000_000, 5_000_000_000)];
+    let shortage = disk::Shortage::AlmostFull { needed: 5_000_000_000 };
+    let checks = vec![disk::check(disk::SpaceUnit::Bytes, 0, 100_000_000_000, Some(shortage))];
     cluster.readiness.insert(BrokerId(102), Ok(Readiness { ready: true, checks }));
     cluster.readiness.insert(BrokerId(103), Err("no response".to_owned()));
     let problems = cluster.problems();

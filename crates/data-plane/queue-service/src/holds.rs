@@ -14,7 +14,7 @@ use http_api::{
     holds::{CleanupHold, HoldReason, HoldReport},
     paths,
 };
-use replica_manager::{Hold, HoldCoverage, disk_health};
+use replica_manager::{Hold, HoldCoverage, disk_space};
 use runtime::{TaskKind, Tasks};
 use settings::{
     broker_config::{LOG_CLEANER_BACKOFF_MS, LOG_RETENTION_CHECK_INTERVAL_MS},
@@ -131,7 +131,7 @@ impl HoldCollector {
         let service = Arc::clone(&self.service);
         let holds = service.partitions.cleaner().holds();
         holds.set_disk_almost_full(
-            holds.is_delaying() && disk_health::check_disks(&service.partitions).await.degraded,
+            holds.is_delaying() && disk_space::check_disks(&service.partitions).await.degraded,
         );
         holds.begin_collection();
         let metadata = service.image.read(Clone::clone);

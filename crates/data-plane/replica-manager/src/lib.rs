@@ -1,12 +1,13 @@
 //! The replicas on the disk of one broker. `OVERVIEW.md` explains how the parts work together.
 //!
 //! - [`directories`] creates and removes the directories of replicas to match the cluster metadata.
+//! - [`disk_space`] keeps a reserve on each disk, so that a full one can be freed.
 //! - [`Partition`] is one replica: produce, fetch, durability and maintenance.
 //! - [`replication`] fetches from partition leaders and sends ISR changes to the controllers.
 
 mod cleanup;
 pub mod directories;
-pub mod disk_health;
+pub mod disk_space;
 mod durability;
 mod holds;
 mod maintenance;
@@ -29,10 +30,10 @@ pub use maintenance::open_transactions::OpenTransactions;
 pub use manager::Partitions;
 pub use metrics::PartitionCollector;
 pub use partition::{
-    AckResult, COMPACTED_TIMESTAMP, ChangedPartitions, EventMark, FIRST_BATCH_BYTES, IntegrityMetrics,
-    LeaderHint, Partition, PartitionError, PartitionEvent, PartitionHistory, PartitionName, PartitionQueue,
-    PartitionSettings, PartitionTable, PendingAck, ProducerPools, ROLE_WAIT, RequestKind, Services,
-    THIS_REPLICA, TopicRef, Watch,
+    AckResult, COMPACTED_TIMESTAMP, ChangedPartitions, EventMark, FIRST_BATCH_BYTES, HAS_SPACE_TIMESTAMP,
+    IntegrityMetrics, LeaderHint, Partition, PartitionError, PartitionEvent, PartitionHistory, PartitionName,
+    PartitionQueue, PartitionSettings, PartitionTable, PendingAck, ProducerPools, ROLE_WAIT, RequestKind,
+    Services, THIS_REPLICA, TopicRef, Watch,
 };
 pub use reconciler::PartitionReconciler;
 pub use recovery::status::RecoveryStatus;

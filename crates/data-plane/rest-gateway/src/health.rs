@@ -26,7 +26,7 @@ use metadata_cache::{controller_handle::LinkStatus, startup_sync::SyncProgress, 
 use replica_manager::{
     Partition, Partitions,
     directories::{DirectoryStatus, LogDir},
-    disk_health::{check_disks, total_space},
+    disk_space::{check_disks, total_space},
 };
 use runtime::{clock, metrics};
 use schema_service::SchemaService;

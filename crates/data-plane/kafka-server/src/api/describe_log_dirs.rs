@@ -13,7 +13,7 @@ use kafka_wire::{
         describe_log_dirs::{DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic},
     },
 };
-use replica_manager::{directories::LogDir, disk_health::DiskSpace};
+use replica_manager::{directories::LogDir, disk_space::DiskSpace};
 
 use super::shared::RequestContext;
 

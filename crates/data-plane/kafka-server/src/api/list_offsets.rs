@@ -25,7 +25,10 @@ use kafka_wire::{
     },
 };
 use replica::Isolation;
-use replica_manager::{COMPACTED_TIMESTAMP, FoundOffset, OffsetSpec, PartitionError, THIS_REPLICA, TopicRef};
+use replica_manager::{
+    COMPACTED_TIMESTAMP, FoundOffset, HAS_SPACE_TIMESTAMP, OffsetSpec, PartitionError, THIS_REPLICA,
+    TopicRef, disk_space,
+};
 use tokio::time::{Instant, timeout_at};
 
 use super::shared::{
@@ -103,6 +106,8 @@ async fn find(
         -5 => OffsetSpec::LatestTiered,
         -6 => OffsetSpec::EarliestPendingUpload,
         COMPACTED_TIMESTAMP => OffsetSpec::Compacted,
+        HAS_SPACE_TIMESTAMP if disk_space::accepts_producers(&partition) => OffsetSpec::Latest,
+        HAS_SPACE_TIMESTAMP => return Err(ErrorCode::KAFKA_STORAGE_ERROR),
         timestamp if timestamp >= 0 => OffsetSpec::Since(timestamp),
         _ => return Err(ErrorCode::UNSUPPORTED_VERSION),
     };

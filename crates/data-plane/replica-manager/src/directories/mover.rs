@@ -14,7 +14,7 @@ use super::{
     log_dirs::{LogDirs, ReplicaId},
     names::{RenameReason, renamed_dir_name},
 };
-use crate::{Partitions, disk_health::DiskSpace};
+use crate::{Partitions, disk_space::DiskSpace};
 
 /// The number of passes over the files. Each one copies what changed during the previous one, so
 /// that little is left when the log is closed.

@@ -35,7 +35,7 @@ use super::{
     replica_dirs::{ReplicaDirs, is_in_any, is_moved},
     unused_logs::replay_unused,
 };
-use crate::{Partitions, disk_health::DiskSpace};
+use crate::{Partitions, disk_space};
 
 /// The back-off after disk errors.
 const BACK_OFF: BackOff = BackOff::new(Duration::from_secs(2), Duration::from_secs(30));
@@ -702,8 +702,7 @@ impl DirectoryReconciler {
         }
         let mut full = Vec::new();
         for root in self.dirs.roots() {
-            let space = DiskSpace::query(root).await;
-            if space.is_ok_and(|space| space.free_bytes < self.partitions.services().min_free_bytes(space)) {
+            if disk_space::confirm_shortage(self.partitions.services(), root).await {
                 full.push(Arc::clone(root));
             }
         }

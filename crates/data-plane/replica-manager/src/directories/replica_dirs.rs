@@ -24,6 +24,7 @@ use super::{
     roots::Roots,
     unused_logs::StoredJournals,
 };
+use crate::disk_space::admission::admit_new_replica;
 
 /// Up to this many logs are recovered and closed with syncs of their own.
 pub(crate) const FEW_LOGS: usize = 1_000;
@@ -375,7 +376,7 @@ impl ReplicaDirs {
         let is_new = restored.is_none();
         let root = match restored {
             Some(root) => root,
-            None => self.create(&name, topic_id)?,
+            None => self.create(&name, &replica.0, topic_id)?,
         };
         self.roots.add_replica(&root, is_new);
         if is_new {
@@ -608,10 +609,11 @@ impl ReplicaDirs {
 
     /// Creates a replica's directory, falling back to another disk if one fails. Returns the data
     /// directory that was used.
-    fn create(&mut self, name: &str, topic_id: TopicId) -> io::Result<Arc<Path>> {
+    fn create(&mut self, name: &str, topic: &TopicName, topic_id: TopicId) -> io::Result<Arc<Path>> {
         let mut last_error = io::Error::other("there is no data directory");
         for root in self.roots.for_new_replica() {
-            match self.create_in(&root, name, topic_id) {
+            let admitted = admit_new_replica(&root, topic, self.unsynced.len());
+            match admitted.and_then(|()| self.create_in(&root, name, topic_id)) {
                 Ok(()) => return Ok(root),
                 Err(error) => {
                     self.roots.record_failure(&root, &error);

@@ -7,7 +7,7 @@ use std::{
     sync::Arc,
 };
 
-use crate::disk_health::DiskSpace;
+use crate::disk_space::DiskSpace;
 
 /// Data directories with at least this percentage of the emptiest one's free space are equally
 /// suitable.

@@ -26,7 +26,7 @@ use super::{
     journal_writer::{BusyPartition, JournalWriter},
     sync_threads::SyncThreads,
 };
-use crate::{directories::read_log_id, disk_health::DiskSpace, partition::Services};
+use crate::{directories::read_log_id, disk_space::DiskSpace, partition::Services};
 
 /// The maximum size of a journal. It also takes at most 1/64 of its disk.
 const BYTES_MAX: u64 = 128 << 20;

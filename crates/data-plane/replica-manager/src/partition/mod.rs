@@ -38,7 +38,7 @@ pub use integrity::IntegrityMetrics;
 pub use lookup::{LeaderHint, ROLE_WAIT, TopicRef};
 pub use partition::{Partition, PartitionEvent, PartitionName};
 pub(crate) use peers::Peers;
-pub use peers::{COMPACTED_TIMESTAMP, THIS_REPLICA};
+pub use peers::{COMPACTED_TIMESTAMP, HAS_SPACE_TIMESTAMP, THIS_REPLICA};
 pub use producer_memory::{ProducerPools, RequestKind};
 pub use services::{PartitionQueue, PartitionSettings, Services};
 pub use table::PartitionTable;

@@ -363,7 +363,10 @@ impl Partition {
     /// yet. If the replica has to leave the ISR, that is the ISR without it.
     pub fn isr_proposal(&self) -> Option<IsrProposal> {
         let state = self.lock();
-        if let Some(leaving) = state.isr_without(self.services.settings.broker_id) {
+        let me = self.services.settings.broker_id;
+        let if_full =
+            || self.services.disks.withdrawals.proposal(self.name.id(), me, &state.desired.metadata);
+        if let Some(leaving) = state.isr_without(me).or_else(if_full) {
             return Some(leaving);
         }
         let Stage::Running(running) = &state.stage else { return None };

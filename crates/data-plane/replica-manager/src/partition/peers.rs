@@ -23,6 +23,10 @@ pub const THIS_REPLICA: i32 = -2;
 /// Kafka does not have it.
 pub const COMPACTED_TIMESTAMP: i64 = -1000;
 
+/// The timestamp with which ListOffsets fails if the disk of a replica is full, and otherwise
+/// returns the end of its log. Kafka does not have it.
+pub const HAS_SPACE_TIMESTAMP: i64 = -1001;
+
 /// The timestamp with which ListOffsets returns the end of a log.
 pub(crate) const LATEST_TIMESTAMP: i64 = -1;
 

@@ -2,6 +2,7 @@
 
 use std::{
     collections::BTreeMap,
+    path::Path,
     sync::{
         Arc, Mutex, MutexGuard, OnceLock,
         atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering},
@@ -28,7 +29,7 @@ use tokio::{sync::Notify, time::Instant};
 use super::{IntegrityMetrics, Partition, Peers, ProducerPools, activity::Activity, tier_access::TierAccess};
 use crate::{
     directories::LogDirs,
-    disk_health::{DiskSpace, MIN_FREE_BYTES_DEFAULT},
+    disk_space::{MIN_FREE_BYTES_DEFAULT, disks::Disks},
     durability::{journals::Journals, sync_threads::SyncThreads},
     recovery::unsure::UnsureReplicas,
     serve::{confirmations::Confirmations, decompression::Decompression, throttle::Throttles},
@@ -99,6 +100,7 @@ pub struct Services {
     pub(crate) integrity: IntegrityMetrics,
     pub(crate) confirmations: Confirmations,
     log_dirs: LogDirs,
+    pub(crate) disks: Arc<Disks>,
     /// Notified when a partition changes its role.
     pub(crate) role_changed: Notify,
     /// The same for partitions of internal topics only.
@@ -156,6 +158,7 @@ impl Services {
             integrity: IntegrityMetrics::default(),
             confirmations: Confirmations::default(),
             log_dirs: LogDirs::default(),
+            disks: Arc::default(),
             role_changed: Notify::new(),
             internal_role_changed: Notify::new(),
             session_ends_ms: AtomicI64::new(i64::MAX),
@@ -185,9 +188,10 @@ impl Services {
         }
     }
 
-    /// Returns the free space below which `disk` is almost full.
-    pub fn min_free_bytes(&self, disk: DiskSpace) -> u64 {
-        disk.min_free_bytes(self.settings.min_free_bytes)
+    /// Whether the disk of a data directory or a replica's directory was almost full or full at the
+    /// latest sample. No I/O.
+    pub fn is_short_of_space(&self, log_dir: &Path) -> bool {
+        self.disks.is_short(log_dir)
     }
 
     /// Returns the current settings of the broker.

@@ -29,12 +29,17 @@ use super::{
 };
 use crate::{
     cleanup::cleaner::Cleaner,
+    disk_space::admission::has_just_handed_over,
     partition::{ChangedPartitions, Partition, PartitionError, Watch},
     serve::follow::{FetchOutcome, NextFetch},
 };
 
 /// The back-off while a new leader may still be starting up. It only has to open the log.
 const NEW_LEADER_BACK_OFF: BackOff = BackOff::new(Duration::from_millis(20), Duration::from_millis(100));
+
+/// The back-off while the disk is full. Each attempt receives records in vain, but shows which ones
+/// the leader has deleted.
+const NO_SPACE_BACK_OFF: BackOff = BackOff::new(Duration::from_millis(20), Duration::from_secs(5));
 
 /// The minimum time between two groups of retries. It limits their cost while a leader opens
 /// thousands of logs.
@@ -307,6 +312,9 @@ impl Receiver {
         };
         match &mut subscription.stage {
             Stage::Paused => {}
+            Stage::Starting if has_just_handed_over(&subscription.partition) => {
+                self.restart(id, Some(BACK_OFF))
+            }
             Stage::Starting => {
                 if let NextFetch::Fetch { position, throttled } = subscription.partition.next_fetch()
                     && position.leader == self.leader
@@ -385,6 +393,7 @@ impl Receiver {
         }
         let back_off = match interruption {
             Interruption::NotAppended(FetchOutcome::Truncated) => None,
+            Interruption::NotAppended(FetchOutcome::NoSpace) => Some(NO_SPACE_BACK_OFF),
             Interruption::NotAppended(FetchOutcome::CommittedLost { .. }) => {
                 self.metrics.committed_lost();
                 Some(BACK_OFF)

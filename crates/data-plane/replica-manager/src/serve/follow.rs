@@ -8,9 +8,12 @@ use common::{BrokerId, Offset};
 use replica::{FetchPosition, LeaderResponse, LogAction, Replica};
 use settings::broker_config;
 
-use crate::partition::{
-    Partition, PartitionError,
-    state::{LogView, PartitionState, Running},
+use crate::{
+    disk_space::admission::admit_replicated,
+    partition::{
+        Partition, PartitionError,
+        state::{LogView, PartitionState, Running},
+    },
 };
 
 /// The replica's next request to its leader.
@@ -39,6 +42,9 @@ pub enum FetchOutcome {
     Truncated,
     /// The response was not usable. Fetch again after a pause.
     NoProgress,
+    /// The disk has no space for the records. The offsets of the response were applied, so that the
+    /// replica still deletes what its leader has deleted.
+    NoSpace,
     /// The leader lacks committed records, see [`LogAction::CommittedLost`]. The log was not
     /// truncated.
     CommittedLost {
@@ -115,6 +121,7 @@ impl Partition {
         if let Some(outcome) = self.rebuild_if_overtaken(&mut state, position, response, records)? {
             return Ok(outcome);
         }
+        let has_space = admit_replicated(self, &mut state, response, records);
         let Running { log, replica: Replica::Follower(follower), .. } = state.running()? else {
             return Ok(FetchOutcome::NoProgress);
         };
@@ -123,7 +130,7 @@ impl Partition {
                 let LeaderResponse::Records { high_watermark, log_start } = *response else {
                     return Ok(FetchOutcome::NoProgress);
                 };
-                if !records.is_empty() {
+                if has_space && !records.is_empty() {
                     log.append_replicated(records).map_err(|error| self.append_error(error))?;
                 }
                 let pending_start = follower.pending_start(&LogView(log));
@@ -136,6 +143,9 @@ impl Partition {
                 if progress.log_start > pending_start {
                     // A deletion needs several syncs, for which the next records must not wait.
                     self.services.deletions.add(self);
+                }
+                if !has_space {
+                    return Ok(FetchOutcome::NoSpace);
                 }
                 let outcome =
                     follower.position(&LogView(log)).map_or(FetchOutcome::NoProgress, FetchOutcome::Appended);

@@ -11,7 +11,10 @@ use record_batch::{
     encode_without_records,
 };
 
-use crate::partition::{Partition, PartitionError, options::retention_limits, state::PartitionState};
+use crate::{
+    disk_space::admission::admit_produced,
+    partition::{Partition, PartitionError, options::retention_limits, state::PartitionState},
+};
 
 impl Partition {
     /// Appends batches at their original offsets. `end` is the log end offset that the caller
@@ -32,6 +35,7 @@ impl Partition {
         }
         let new = new_batches(records, log.log_end(), leader.leader_epoch())?;
         if !new.is_empty() {
+            admit_produced(self, log, new.len())?;
             log.append_replicated(&new).map_err(|error| self.append_error(error))?;
         }
         let end = log.log_end();

@@ -10,10 +10,13 @@ use replica::{AckStatus, Acks, Leader, Replica};
 use runtime::connections::current_client;
 
 use super::prepare::PreparedBatch;
-use crate::partition::{
-    Partition, PartitionError,
-    acks::{AckCondition, PendingAck},
-    state::Running,
+use crate::{
+    disk_space::admission::admit_produced,
+    partition::{
+        Partition, PartitionError,
+        acks::{AckCondition, PendingAck},
+        state::Running,
+    },
 };
 
 /// How long a producer normally retries a batch: the default `delivery.timeout.ms`.
@@ -93,6 +96,12 @@ impl Partition {
         }
         if let Some(fence) = log.fence() {
             return Err(PartitionError::Storage(fence.to_string()).before_append());
+        }
+        if is_client && let Err(refused) = admit_produced(self, log, batch.len()) {
+            if let Some(producer) = producer {
+                log.note_refused_producer(producer);
+            }
+            return Err(refused);
         }
         let is_restoring = may_be_retry && leader.isr().len() > 1 && log.has_unapplied_loss();
         if is_restoring && producer.is_some() {

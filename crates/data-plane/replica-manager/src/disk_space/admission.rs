@@ -1,0 +1,95 @@
+//! Admits or refuses the writes that make topics grow. An admitted append costs one atomic update.
+
+use std::{io, path::Path, sync::Arc};
+
+use commit_log::Log;
+use common::TopicName;
+use record_batch::Batch;
+use replica::LeaderResponse;
+
+use super::{
+    disks::SpaceRefusal,
+    rules::{ReserveAccess, fits_new_replicas},
+    sample::DiskSpace,
+};
+use crate::{Partition, PartitionError, partition::state::PartitionState};
+
+/// Admits the records of a producer or an import to a leader's log.
+pub(crate) fn admit_produced(partition: &Partition, log: &Log, bytes: usize) -> Result<(), PartitionError> {
+    let Err(refusal) = admit(partition, log, bytes, ReserveAccess::None) else { return Ok(()) };
+    let state = match refusal {
+        SpaceRefusal::AwaitsSample => "almost full",
+        SpaceRefusal::Full => {
+            partition.services.disks.withdrawals.add_full_leader(partition.name().id());
+            "full"
+        }
+    };
+    let me = partition.services.settings.broker_id;
+    Err(PartitionError::NothingAppended(format!(
+        "the disk of broker {me} is {state}; {}",
+        explain::disk::REMEDY
+    )))
+}
+
+/// Returns whether a follower may append its leader's records. If its disk is full, it leaves the
+/// ISR, so that producers do not wait for it.
+pub(crate) fn admit_replicated(
+    partition: &Arc<Partition>,
+    state: &mut PartitionState,
+    response: &LeaderResponse,
+    records: &[u8],
+) -> bool {
+    if records.is_empty() || !matches!(response, LeaderResponse::Records { .. }) {
+        return true;
+    }
+    let services = partition.services();
+    let me = services.settings.broker_id;
+    let metadata = &state.desired.metadata.partition;
+    let others = metadata.isr.iter().filter(|id| **id != me).count();
+    let is_needed = others < metadata.min_isr(state.desired.config.min_insync);
+    let access = if is_needed { ReserveAccess::Half } else { ReserveAccess::None };
+    let Ok(running) = state.running() else { return true };
+    let Err(refusal) = admit(partition, &running.log, records.len(), access) else { return true };
+    if Batch::all(records).all(|batch| batch.is_ok_and(|batch| batch.header().attributes.is_control())) {
+        return true;
+    }
+    let metadata = &state.desired.metadata.partition;
+    if refusal == SpaceRefusal::Full && metadata.isr.contains(&me) && metadata.leader != Some(me) {
+        services.disks.withdrawals.add(partition.name().id(), me, metadata);
+        services.isr_proposals().add(partition);
+    }
+    false
+}
+
+/// Whether a former leader must not fetch yet. It has all records, so it would rejoin the ISR and
+/// get the leadership back before producers have found its successor.
+pub(crate) fn has_just_handed_over(partition: &Partition) -> bool {
+    let services = partition.services();
+    services.disks.withdrawals.has_just_handed_over(partition.name().id())
+        && !partition.peek().desired.metadata.partition.isr.contains(&services.settings.broker_id)
+}
+
+fn admit(partition: &Partition, log: &Log, bytes: usize, access: ReserveAccess) -> Result<(), SpaceRefusal> {
+    match partition.services.disks.of(log.dir()).map(|disk| disk.admit(bytes, access)) {
+        Some(Err(refusal)) if !partition.name().topic.is_internal() => Err(refusal),
+        _ => Ok(()),
+    }
+}
+
+/// Whether the disk of this replica would accept producers if the replica were the leader.
+pub fn accepts_producers(partition: &Partition) -> bool {
+    partition.peek().running().is_ok_and(|running| !partition.services.disks.is_full(running.log.dir()))
+}
+
+/// Admits a new replica. `unopened` earlier ones have not created all their files yet. Blocks.
+pub(crate) fn admit_new_replica(data_dir: &Path, topic: &TopicName, unopened: usize) -> io::Result<()> {
+    match DiskSpace::read(data_dir) {
+        Ok(disk) if !topic.is_internal() && !fits_new_replicas(disk, unopened as u64 + 1) => {
+            Err(io::Error::new(
+                io::ErrorKind::StorageFull,
+                format!("the disk has too few bytes or inodes for a new replica; {}", explain::disk::REMEDY),
+            ))
+        }
+        _ => Ok(()),
+    }
+}

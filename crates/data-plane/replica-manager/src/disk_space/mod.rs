@@ -1,0 +1,31 @@
+//! Keeps a reserve of bytes and inodes on each disk, because deleting records needs space, too.
+//!
+//! Start with `rules`, which has all decisions.
+//!
+//! | file | purpose |
+//! |---|---|
+//! | `sample` | reads the free space of a file system |
+//! | `monitor` | samples each disk, and publishes the result in `disks` |
+//! | `admission` | admits or refuses appends, without I/O |
+//! | `withdrawals`, `handover` | take full replicas out of the ISR |
+//! | `ballast` | holds space for the case that another program fills the disk |
+//! | `health` | reports the space to operators |
+
+pub(crate) mod admission;
+mod ballast;
+pub(crate) mod disks;
+mod handover;
+mod health;
+mod monitor;
+mod rules;
+mod sample;
+#[cfg(test)]
+mod tests;
+mod withdrawals;
+
+pub use admission::accepts_producers;
+pub use health::{check_disks, total_space};
+pub(crate) use monitor::confirm_shortage;
+pub use monitor::{release_ballast_if_needed, start};
+pub use rules::MIN_FREE_BYTES_DEFAULT;
+pub use sample::DiskSpace;
