@@ -113,6 +113,8 @@ pub struct CompactionJob {
     now_ms: Option<i64>,
     /// Maximum size of a new segment.
     segment_bytes: u32,
+    /// The disk space that one step may take.
+    output_bytes_max: u64,
     truncations: u64,
     /// All segments that may be compacted, beginning at the start of the log.
     segments: Vec<Segment>,
@@ -169,6 +171,11 @@ impl CompactionJob {
         self.compacted_everywhere = compacted_until.min(self.first_dirty);
     }
 
+    /// Makes the next steps fail before their new segment exceeds `bytes_max`.
+    pub fn limit_output(&mut self, bytes_max: u64) {
+        self.output_bytes_max = bytes_max;
+    }
+
     /// Performs the next step. Returns `None` after the last one. An error ends the job and does
     /// not affect the log. Pass damage to [`Log::confirm_damage`], which also rebuilds damaged
     /// indexes.
@@ -202,7 +209,10 @@ impl CompactionJob {
             return Ok(step);
         }
         self.processed += group.len();
-        let (new, changed) = self.clean_group(&mut cleaner, &group)?;
+        let (new, changed) = self.clean_group(&mut cleaner, &group).inspect_err(|_| {
+            // Partial files would keep a full disk full. If this fails, the next attempt retries.
+            let _ = group.first().map(|first| first.remove_new(&self.context.files));
+        })?;
         step.kept_bytes = u64::from(new.size);
         step.unneeded_markers = cleaner.transactions.take_unneeded_markers();
         if changed {
@@ -259,7 +269,8 @@ impl CompactionJob {
         for segment in left {
             let base = group.first().map_or(segment.base, |first: &Segment| first.base);
             bytes += u64::from(segment.size);
-            let fits = bytes <= u64::from(self.segment_bytes) && i32::try_from(segment.end - base).is_ok();
+            let fits = bytes <= u64::from(self.segment_bytes).min(self.output_bytes_max)
+                && i32::try_from(segment.end - base).is_ok();
             if !fits && !group.is_empty() {
                 break;
             }
@@ -274,6 +285,7 @@ impl CompactionJob {
         let base = group.first().map_or(Offset(0), |segment| segment.base);
         let files = &self.context.files;
         let mut writer = SegmentWriter::create(files, Arc::clone(&self.context.dir), base)?;
+        writer.bytes_max = self.output_bytes_max;
         let mut changed = group.len() > 1;
         let mut last_gone: Option<BatchHeader> = None;
         for segment in group {
@@ -425,6 +437,7 @@ impl Log {
             settings: *settings,
             now_ms,
             segment_bytes: self.options.segment_bytes,
+            output_bytes_max: u64::MAX,
             truncations: self.compaction.truncations,
             aborted: self.derived.transactions.aborted(&(Offset(0)..limit)),
             producers: checkpoint.derived().unwrap_or_default().producers.last_batches(),

@@ -35,6 +35,13 @@ impl Log {
         segment.rename_files(&self.files, DELETED_SUFFIX)
     }
 
+    /// Ends the delay of all files that were deleted so far, because their space is needed.
+    pub fn expire_deleted_files(&mut self) {
+        for (_, since_ms) in &mut self.deleted {
+            *since_ms = Some(i64::MIN);
+        }
+    }
+
     /// Removes up to `files_max` files whose delay has passed. Call this method regularly. `now_ms`
     /// is the monotonic clock.
     ///

@@ -2,7 +2,7 @@
 //! use.
 
 use std::{
-    io::IoSlice,
+    io::{ErrorKind, IoSlice},
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -32,6 +32,8 @@ pub(crate) struct SegmentWriter {
     frames_path: PathBuf,
     /// Batches that are not written yet.
     buffer: Vec<u8>,
+    /// A batch that exceeds this size of the segment fails as on a full disk.
+    pub(crate) bytes_max: u64,
 }
 
 impl SegmentWriter {
@@ -46,11 +48,14 @@ impl SegmentWriter {
         let (log_path, log) = create("log.new")?;
         let (frames_path, frames) = create("frames.new")?;
         let segment = Segment::empty(Arc::clone(&dir), base);
-        Ok(Self { segment, log, log_path, frames, frames_path, buffer: Vec::new() })
+        Ok(Self { segment, log, log_path, frames, frames_path, buffer: Vec::new(), bytes_max: u64::MAX })
     }
 
     pub(crate) fn push(&mut self, batch: &Batch<'_>) -> Result<(), DiskError> {
         let Some(head) = batch.bytes().first_chunk::<HEADER_BYTES>() else { return Ok(()) };
+        if u64::from(self.segment.size) + batch.bytes().len() as u64 > self.bytes_max {
+            return Err(DiskError::during("write", &self.log_path)(ErrorKind::StorageFull.into()));
+        }
         self.buffer.extend_from_slice(batch.bytes());
         // The files are used only after all batches are durable.
         self.segment.synced = self.segment.size;

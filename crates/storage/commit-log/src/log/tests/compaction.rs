@@ -81,6 +81,21 @@ fn the_last_record_of_each_key_keeps_its_offset() {
 }
 
 #[test]
+fn a_step_without_space_fails_and_leaves_no_files() {
+    let disk = SimDisk::new();
+    let (mut log, _) = open(&disk, options()).unwrap();
+    let mut model = Model::default();
+    write(&mut log, &mut model, &record(b"a", Some(b"1")));
+    roll(&mut log, &mut model);
+    let mut job = log.plan_compaction(&ALWAYS, 0, log.log_end()).unwrap().unwrap();
+    let files = disk.list(Path::new(DIR)).unwrap();
+    job.limit_output(10);
+    assert!(matches!(job.next_step(), Some(Err(LogError::Disk(error))) if error.is_disk_full()));
+    assert_eq!(disk.list(Path::new(DIR)).unwrap(), files);
+    check(&log, &model);
+}
+
+#[test]
 fn tombstone_is_removed_after_its_retention_time() {
     let (mut log, _) = open(&SimDisk::new(), options()).unwrap();
     let mut model = Model::default();
