@@ -17,7 +17,10 @@ use settings::{broker_config, topic_config::TopicConfig};
 use tokio::time::{Instant, timeout};
 
 use super::cleaner::Cleaner;
-use crate::partition::{COMPACTED_TIMESTAMP, Partition, PartitionTable};
+use crate::{
+    disk_space::admission::compaction_bytes_max,
+    partition::{COMPACTED_TIMESTAMP, Partition, PartitionTable},
+};
 
 /// The number of partitions whose other replicas are queried together.
 const QUERIES_MAX: usize = 64;
@@ -102,9 +105,9 @@ impl Cleaner {
         let Some((mut job, planned)) = self.plan_compaction(partition) else { return };
         job.keep_for_replicas(on_others);
         let (mut read_bytes, mut kept_bytes) = (0, 0);
-        while !stop.is_requested()
-            && let Some(step) = blocking::at_low_priority(|| job.next_step())
-        {
+        while !stop.is_requested() {
+            job.limit_output(compaction_bytes_max(partition));
+            let Some(step) = blocking::at_low_priority(|| job.next_step()) else { break };
             let mut step = match step {
                 Ok(step) => step,
                 Err(LogError::Damaged(damage)) => return partition.report_damage(&damage),

@@ -41,7 +41,7 @@ use crate::{Partitions, disk_space};
 const BACK_OFF: BackOff = BackOff::new(Duration::from_secs(2), Duration::from_secs(30));
 
 /// The interval between free-space checks while deleted topics remain on disk.
-const SPACE_CHECK_INTERVAL: Duration = Duration::from_secs(10);
+const SPACE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The interval between attempts to replace replicas on missing data directories. Their logs may be
 /// busy, or may receive new metadata later than this task does.
@@ -656,6 +656,9 @@ impl DirectoryReconciler {
 
     fn remove_due(&mut self, last_error: &mut Option<String>) {
         let now = Instant::now();
+        if self.partitions.services().disks.is_any_short() {
+            self.removals.iter_mut().for_each(|(at, _)| *at = now);
+        }
         let due = self.removals.partition_point(|(at, _)| *at <= now).min(REMOVED_TOGETHER_MAX);
         for (_, dir) in self.removals.drain(..due) {
             self.partitions.services().files.remove_large_files(&dir);
@@ -690,7 +693,7 @@ impl DirectoryReconciler {
         self.removals.extend(new.into_iter().map(|dir| (at, dir)));
         let now = Instant::now();
         let next_check = self.check_space_at.filter(|at| *at > now).unwrap_or(now + SPACE_CHECK_INTERVAL);
-        self.check_space_at = self.dirs.has_restorable().then_some(next_check);
+        self.check_space_at = (self.dirs.has_restorable() || !self.removals.is_empty()).then_some(next_check);
     }
 
     /// If a disk is almost full, purges the earliest-deleted topic that has data on it. If that is

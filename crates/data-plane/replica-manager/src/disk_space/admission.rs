@@ -81,6 +81,11 @@ pub fn accepts_producers(partition: &Partition) -> bool {
     partition.peek().running().is_ok_and(|running| !partition.services.disks.is_full(running.log.dir()))
 }
 
+/// Returns the maximum size of the next segment that compaction writes.
+pub(crate) fn compaction_bytes_max(partition: &Partition) -> u64 {
+    partition.peek().running().map_or(u64::MAX, |it| partition.services.disks.write_bytes_max(it.log.dir()))
+}
+
 /// Admits a new replica. `unopened` earlier ones have not created all their files yet. Blocks.
 pub(crate) fn admit_new_replica(data_dir: &Path, topic: &TopicName, unopened: usize) -> io::Result<()> {
     match DiskSpace::read(data_dir) {

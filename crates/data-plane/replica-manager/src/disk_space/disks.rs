@@ -48,8 +48,7 @@ impl Disks {
         self.of(dir).is_some_and(|disk| disk.limit.load(Relaxed) == CLOSED)
     }
 
-    /// Returns the maximum size of a segment that compaction writes in `dir`.
-    pub(crate) fn write_bytes_max(&self, dir: &Path) -> u64 {
+    pub(super) fn write_bytes_max(&self, dir: &Path) -> u64 {
         self.of(dir).map_or(u64::MAX, |disk| disk.write_bytes_max.load(Relaxed))
     }
 }

@@ -38,7 +38,7 @@ impl Withdrawals {
     }
 
     pub(super) fn take_full_leaders(&self) -> BTreeSet<ReplicaId> {
-        std::mem::take(&mut abort_if_poisoned(self.full_leaders.lock()))
+        std::mem::take(&mut *abort_if_poisoned(self.full_leaders.lock()))
     }
 
     pub(super) fn add(&self, id: ReplicaId, me: BrokerId, metadata: &Metadata) {

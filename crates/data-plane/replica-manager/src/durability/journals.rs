@@ -26,7 +26,11 @@ use super::{
     journal_writer::{BusyPartition, JournalWriter},
     sync_threads::SyncThreads,
 };
-use crate::{directories::read_log_id, disk_space::DiskSpace, partition::Services};
+use crate::{
+    directories::read_log_id,
+    disk_space::{DiskSpace, disks::Disks},
+    partition::Services,
+};
 
 /// The maximum size of a journal. It also takes at most 1/64 of its disk.
 const BYTES_MAX: u64 = 128 << 20;
@@ -77,7 +81,9 @@ impl Journals {
         let new = dirs.iter().map(|dir| DirectoryJournal::new(dir, services.files.shared_disk()));
         for journal in services.journals.all.get_or_init(|| new.collect()) {
             JournalWriter::new(Arc::clone(journal)).start(tasks);
-            tasks.spawn(TaskKind::Background, "journal.files", |stop| Arc::clone(journal).grow(stop));
+            tasks.spawn(TaskKind::Background, "journal.files", |stop| {
+                Arc::clone(journal).grow(Arc::clone(&services.disks), stop)
+            });
             tasks.spawn(TaskKind::Background, "journal.checkpoint", |stop| Arc::clone(journal).free(stop));
         }
         services.journals.busy.start(tasks, "journal.busy", BUSY_THREADS, BusyPartition::resume);
@@ -157,10 +163,10 @@ impl DirectoryJournal {
         }
     }
 
-    async fn grow(self: Arc<Self>, stop: StopSignal) {
+    async fn grow(self: Arc<Self>, disks: Arc<Disks>, stop: StopSignal) {
         let mut has_failed = false;
         while stop.or(self.file_needed.notified()).await.is_some() {
-            while self.journal.needs_file() {
+            while self.journal.needs_file() && !disks.is_full(self.journal.data_dir()) {
                 let journal = Arc::clone(&self.journal);
                 let result = blocking::run(move || journal.grow()).await;
                 let was_logged = std::mem::replace(&mut has_failed, result.is_err());

@@ -31,13 +31,14 @@ pub(crate) fn start(tasks: &Tasks, services: &Services) {
 
 fn start_freeing(tasks: &Tasks, services: &Services) {
     let files = Arc::clone(&services.files);
+    let disks = Arc::clone(&services.disks);
     tasks.spawn(TaskKind::Background, "partition.free-space", move |stop| async move {
         while stop.or(sleep(CHECK_INTERVAL)).await.is_some() {
             let busy_since = Instant::now();
             while files.removed().count() > 0 && !stop.is_requested() {
                 let (started, shared) = (Instant::now(), Arc::clone(&files));
                 blocking::run(move || shared.removed().free_step()).await;
-                if !files.removed().is_almost_full() {
+                if !files.removed().is_almost_full() && !disks.is_any_short() {
                     sleep(pause_after(started.elapsed(), busy_since.elapsed())).await;
                 }
             }

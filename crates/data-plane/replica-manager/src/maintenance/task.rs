@@ -120,7 +120,7 @@ impl MaintenanceTask {
                 tokio::time::sleep(EVICTION_PAUSE).await;
                 continue;
             }
-            let retain = self.retention_at <= Instant::now();
+            let retain = self.retention_at <= Instant::now() || self.services.disks.is_any_short();
             if retain {
                 self.retention_at = Instant::now() + self.services.settings.retention_check_interval;
             }
@@ -251,6 +251,9 @@ impl Partition {
             running.log.set_options(LogOptions { tail_bytes, ..running.log.options().clone() });
         }
         running.log.release_memory_if_idle(now.monotonic_ms, IDLE_MS);
+        if self.services.is_short_of_space(running.log.dir()) {
+            running.log.expire_deleted_files();
+        }
         if let Err(error) = running.log.remove_deleted_files(now.monotonic_ms, DELETED_FILES_PER_ROUND) {
             tracing::warn!(event = "partition.not_removed", partition = %self.name(), "{error}");
         }
