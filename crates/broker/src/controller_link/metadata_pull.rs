@@ -13,7 +13,7 @@ use data_dirs::quorum_file;
 use http_api::ClusterMetadata;
 use metadata_cache::image::ImageError;
 use metadata_client::{CallError, api};
-use metadata_core::{PositionClaim, State};
+use metadata_core::{Event, PositionClaim, State};
 use runtime::blocking;
 use tokio::time::Instant;
 
@@ -68,15 +68,17 @@ impl ControllerLinkTask {
                 ClusterMetadata::Full(_) => PullKind::Full,
                 ClusterMetadata::Deltas(_) => PullKind::Delta,
             };
-            image.apply(metadata).map(|()| kind).map_err(pull_failure)
+            let is_awaited = image.read(|state| deletes_or_restores(&metadata, state));
+            image.apply(metadata).map(|()| (kind, is_awaited)).map_err(pull_failure)
         };
-        let kind = if bytes <= INLINE_BYTES_MAX { apply() } else { blocking::run(apply).await }?;
+        let (kind, is_awaited) =
+            if bytes <= INLINE_BYTES_MAX { apply() } else { blocking::run(apply).await }?;
         self.http.require_position(PositionClaim { position: self.image.position(), was_refused: false });
         self.store_quorum_id().await;
         let version = self.image.version();
         let led_partitions = self.image.read(|state| state.leader_partitions(self.config.broker_id));
         tracing::debug!(event = "metadata.pulled", ?kind, %version, "applied metadata");
-        Ok((kind, PulledMetadata { version, led_partitions }))
+        Ok((kind, PulledMetadata { version, led_partitions, is_awaited }))
     }
 
     /// Binds the data directories to the quorum of the metadata. After a failure, the next pull
@@ -93,6 +95,16 @@ impl ControllerLinkTask {
             is_stored.store(stored, Ordering::Relaxed);
         }
     }
+}
+
+/// Whether deltas delete or restore a topic. The next regular heartbeat reports a full image.
+fn deletes_or_restores(metadata: &ClusterMetadata, before: &State) -> bool {
+    let ClusterMetadata::Deltas(pulled) = metadata else { return false };
+    pulled.deltas.iter().any(|delta| match &*delta.event {
+        Event::TopicDeleted { .. } => true,
+        Event::TopicCreated { topic } => before.deleted_topics().get(topic.topic_id).is_some(),
+        _ => false,
+    })
 }
 
 fn pull_failure(error: ImageError) -> PullFailure {
@@ -122,6 +134,11 @@ impl LinkStateMachine {
         }
         if let Err(PullFailure::Failed { detail } | PullFailure::Gap { detail }) = &result {
             tracing::warn!(event = "link.pull_failed", "cannot pull metadata: {detail}");
+        }
+        if let Ok(PulledMetadata { is_awaited: true, .. }) = result
+            && let Phase::Following { next_heartbeat, .. } = &mut self.phase
+        {
+            *next_heartbeat = now;
         }
         let refresh = self.config.metadata_refresh;
         self.catchup.end(now, refresh, &mut self.random, result.as_ref().copied());

@@ -68,7 +68,11 @@ fn registered(node: u64, term: u64, epoch: i64, version: u64) -> JobResult {
 }
 
 fn pulled(version: u64, led_partitions: usize) -> JobResult {
-    JobResult::Pulled(Ok(PulledMetadata { version: MetadataVersion(version), led_partitions }))
+    JobResult::Pulled(Ok(PulledMetadata {
+        version: MetadataVersion(version),
+        led_partitions,
+        is_awaited: false,
+    }))
 }
 
 fn no_controller() -> JobResult {

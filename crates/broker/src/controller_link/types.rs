@@ -80,6 +80,8 @@ pub(super) struct PulledMetadata {
     pub version: MetadataVersion,
     /// The number of partitions that this broker leads.
     pub led_partitions: usize,
+    /// Whether the controller waits for a heartbeat that reports this version.
+    pub is_awaited: bool,
 }
 
 /// The reason why a pull failed.

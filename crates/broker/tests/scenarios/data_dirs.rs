@@ -250,7 +250,7 @@ async fn check_loss_of_deleted_replica(restarts: bool) {
     let [other_dir, failed_dir] = ["a", "b"].map(|name| root.path().join(name));
     wait_for_copies(&broker, [&other_dir, &failed_dir]).await;
     let topic_name = TopicName::new("copies").unwrap();
-    quorum.apply(Command::DeleteTopic { topic_name, time_ms: Some(0) }).result.unwrap();
+    quorum.apply(Command::DeleteTopic { topic_name, topic_id: None, time_ms: Some(0) }).result.unwrap();
     eventually("the topic is deleted", async || partition_in(&failed_dir, "copies").is_none()).await;
     let needs_other_broker = || {
         let state = quorum.state();
@@ -283,7 +283,7 @@ async fn a_restored_topic_waits_for_its_missing_disk() {
     let [other_dir, failed_dir] = ["a", "b"].map(|name| root.path().join(name));
     let lost = partition_in(&failed_dir, "orders").unwrap();
     let topic_name = TopicName::new("orders").unwrap();
-    let deletion = Command::DeleteTopic { topic_name: topic_name.clone(), time_ms: Some(0) };
+    let deletion = Command::DeleteTopic { topic_name: topic_name.clone(), topic_id: None, time_ms: Some(0) };
     quorum.apply(deletion).result.unwrap();
     break_disk(&failed_dir);
 

@@ -50,7 +50,7 @@ async fn a_recreated_topic_gets_a_new_directory() {
 /// Deletes `orders` so that it can be restored.
 fn delete_restorably(quorum: &Quorum) {
     let topic_name = TopicName::new("orders").unwrap();
-    quorum.apply(Command::DeleteTopic { topic_name, time_ms: Some(0) }).result.unwrap();
+    quorum.apply(Command::DeleteTopic { topic_name, topic_id: None, time_ms: Some(0) }).result.unwrap();
 }
 
 fn restore(quorum: &Quorum, topic_id: TopicId, name: &str) {

@@ -11,6 +11,7 @@ use kafka_wire::{
         delete_records::{DeleteRecordsPartition, DeleteRecordsTopic},
     },
 };
+use uuid::Uuid;
 
 use crate::{
     cluster::{Cluster, ClusterError},
@@ -35,9 +36,10 @@ impl Cluster {
     ) -> BoxFuture<'a, Result<Offset, ClusterError>> {
         Box::pin(async move {
             let mut retries = self.retries();
+            let mut topic_id = None;
             loop {
                 let known_generation = self.generation();
-                match self.request_deletion(partition, before).await {
+                match self.request_deletion(partition, before, &mut topic_id).await {
                     Err(error) => {
                         retries.wait_after(error).await?;
                         // If this fails, the next attempt fails as well and returns an error.
@@ -49,12 +51,20 @@ impl Cluster {
         })
     }
 
+    /// The first attempt sets `topic_id`. A retry must not apply the offset to a recreated topic.
     async fn request_deletion(
         &self,
         partition: &TopicPartition,
         before: Offset,
+        topic_id: &mut Option<Uuid>,
     ) -> Result<Offset, ClusterError> {
         let leader = self.await_leader(&partition.topic, partition.partition).await?;
+        let action = format!("deleting records of {}-{}", partition.topic, partition.partition);
+        let current = self.look_up(&partition.topic).await?.id;
+        if *topic_id.get_or_insert(current) != current {
+            let message = Some("the topic was deleted and created again".to_owned());
+            return Err(ClusterError::Refused { action, code: ErrorCode::INVALID_TOPIC_EXCEPTION, message });
+        }
         let requested = DeleteRecordsPartition { partition_index: partition.partition.0, offset: before.0 };
         let topic = DeleteRecordsTopic { name: partition.topic.clone(), partitions: vec![requested] };
         let timeout_ms = i32::try_from(REPLICAS_TIMEOUT.as_millis()).unwrap_or(i32::MAX);
@@ -64,10 +74,7 @@ impl Cluster {
         let code = result.as_ref().map_or(ErrorCode::UNKNOWN_SERVER_ERROR, |result| result.error_code);
         match result {
             Some(result) if code.is_none() => Ok(Offset(result.low_watermark)),
-            _ => {
-                let action = format!("deleting records of {}-{}", partition.topic, partition.partition);
-                Err(ClusterError::Refused { action, code, message: None })
-            }
+            _ => Err(ClusterError::Refused { action, code, message: None }),
         }
     }
 }

@@ -142,14 +142,19 @@ pub fn alter_topic(name: &str, request: &AlterTopicRequest) -> Call<TopicInfo> {
     Call::write(Method::PATCH, paths::topic(name)).json(request)
 }
 
-/// Deletes a topic.
+/// Deletes the topic that has this name now.
 pub fn delete_topic(name: &str) -> Call<()> {
     Call::write(Method::DELETE, paths::topic(name))
 }
 
 /// Deletes a topic with its records. It takes no room from the deleted topics that can be restored.
 pub fn delete_and_purge_topic(name: &str) -> Call<()> {
-    delete_topic(name).query(&DeleteTopicQuery { purge: true, redirect: false })
+    delete_topic(name).query(&DeleteTopicQuery { purge: true, ..DeleteTopicQuery::default() })
+}
+
+/// Deletes a topic that the caller has looked up, and never a later one with its name.
+pub fn delete_topic_by_id(name: &str, id: TopicId, purge: bool) -> Call<()> {
+    delete_topic(name).query(&DeleteTopicQuery { topic_id: Some(id), purge, redirect: false })
 }
 
 /// Returns the deleted topics that can be restored. The oldest deletion comes first.

@@ -180,7 +180,7 @@ fn single_commands(topics: u64, runs: u64) {
     let shrinks: Vec<_> = (0..runs).map(|number| shrink_isr(&cluster, number)).collect();
     let mut shrinks = shrinks.into_iter();
     measure("alter ISR, 1 partition", runs, |_| shrinks.next().unwrap(), |c, _| cluster.apply(c));
-    let delete = |run| Command::DeleteTopic { topic_name: name(first + run), time_ms: None };
+    let delete = |run| Command::DeleteTopic { topic_name: name(first + run), topic_id: None, time_ms: None };
     measure("delete topic", runs, delete, |command, _| cluster.apply(command));
     measure("clone of the state", runs, |_| (), |(), _| cluster.state.clone());
     let next = first + runs;

@@ -93,6 +93,9 @@ pub enum Command {
     /// Adds partitions, changes settings, or both.
     AlterTopic {
         topic_name: TopicName,
+        /// If set, the command is rejected unless the topic has this id.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        topic_id: Option<TopicId>,
         /// The new number of partitions. It cannot be lower than the current one.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         num_partitions: Option<i32>,
@@ -124,6 +127,9 @@ pub enum Command {
     },
     DeleteTopic {
         topic_name: TopicName,
+        /// If set, the command is rejected unless the topic has this id.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        topic_id: Option<TopicId>,
         /// The controller's wall-clock time, in Unix milliseconds. The topic can be restored for
         /// `deletion.retention.ms` after this time. If `None`, its records are deleted immediately.
         #[serde(default, skip_serializing_if = "Option::is_none")]

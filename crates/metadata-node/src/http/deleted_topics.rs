@@ -19,6 +19,7 @@ use settings::{
 
 use super::{
     api::Api,
+    broker_confirmation::wait_for_brokers,
     params::{PathParams, QueryParams},
     past::{self, Moment},
     problem_response::{ApiResult, ProblemResponse},
@@ -82,10 +83,12 @@ pub(super) async fn restore(
         Box::pin(check_defaults(&api, topic_id)).await?;
     }
     let command = Command::RestoreTopic { topic_id, topic_name };
-    match proposer.propose(command).await {
-        Err(problem) if problem.code() == ErrorCode::UnknownTopic => Err(not_deleted(topic_id)),
-        result => topic_response(result?.0, StatusCode::OK, &permissions),
-    }
+    let (outcome, version) = match proposer.propose(command).await {
+        Err(problem) if problem.code() == ErrorCode::UnknownTopic => return Err(not_deleted(topic_id)),
+        result => result?,
+    };
+    wait_for_brokers(&api, version).await?;
+    topic_response(outcome, StatusCode::OK, &permissions)
 }
 
 /// Refuses an undo after which stricter defaults could remove records. An operator who lowers a

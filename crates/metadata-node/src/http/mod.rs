@@ -24,6 +24,7 @@ mod acls;
 mod api;
 mod author;
 mod broker_configs;
+mod broker_confirmation;
 mod brokers;
 mod cluster;
 mod controller;

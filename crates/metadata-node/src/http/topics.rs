@@ -27,6 +27,7 @@ use uuid::Uuid;
 
 use super::{
     api::Api,
+    broker_confirmation::wait_for_brokers,
     image,
     params::{PathParams, QueryParams},
     problem_response::{ApiResult, ProblemResponse},
@@ -172,6 +173,7 @@ pub(super) async fn alter(
     }
     let command = Command::AlterTopic {
         topic_name,
+        topic_id: request.topic_id,
         num_partitions,
         configs: SettingFamily::Topic.changes_without_units(request.configs),
         assignments: request.assignments,
@@ -183,6 +185,7 @@ pub(super) async fn alter(
 /// Delete a topic
 ///
 /// Without `purge`, the topic can be restored until its `deletion.retention.ms` has elapsed.
+/// The response is sent once each broker has applied the deletion or is fenced.
 #[utoipa::path(
     delete, operation_id = "deleteTopic", path = paths::TOPIC, tag = "topics",
     params(DeleteTopicQuery, ("name" = String, Path)),
@@ -210,9 +213,12 @@ pub(super) async fn delete(
     let topic_name = existing_name(&name)?;
     proposer.charge_partitions(proposer.partition_count(&topic_name))?;
     let time_ms = (!query.purge).then(clock::unix_ms);
-    match proposer.propose(Command::DeleteTopic { topic_name, time_ms }).await?.0 {
-        CommandOutcome::TopicDeleted => Ok(StatusCode::NO_CONTENT),
-        other => Err(unexpected_outcome(&other)),
+    match proposer.propose(Command::DeleteTopic { topic_name, topic_id: query.topic_id, time_ms }).await? {
+        (CommandOutcome::TopicDeleted, version) => {
+            wait_for_brokers(&api, version).await?;
+            Ok(StatusCode::NO_CONTENT)
+        }
+        (other, _) => Err(unexpected_outcome(&other)),
     }
 }
 

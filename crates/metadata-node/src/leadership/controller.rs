@@ -10,7 +10,10 @@ use common::{Broker, BrokerEpoch, BrokerId, BrokerPublicKey, BrokerStatus, Metad
 use http_api::RegisterBrokerRequest;
 use metadata_core::State;
 use runtime::{StopSignal, TaskKind, Tasks};
-use tokio::{sync::mpsc, time::Instant};
+use tokio::{
+    sync::{mpsc, watch},
+    time::Instant,
+};
 
 use super::{
     context::{ControllerConfig, LeaderContext},
@@ -36,6 +39,7 @@ pub(crate) struct Controller {
     requests: mpsc::Sender<LeaderRequest>,
     /// The time of the last report-triggered check of each broker.
     recent_checks: Arc<Mutex<BTreeMap<BrokerId, Instant>>>,
+    heartbeats: watch::Sender<()>,
 }
 
 impl Controller {
@@ -52,7 +56,7 @@ impl Controller {
         tasks.spawn(TaskKind::Coordinator, "controller", |stop| async move {
             run(task_context, &mut receiver, stop).await;
         });
-        Self { context, requests, recent_checks: Arc::default() }
+        Self { context, requests, recent_checks: Arc::default(), heartbeats: watch::Sender::new(()) }
     }
 
     /// Returns the replication factor of a new topic that asks for `requested`.
@@ -72,6 +76,16 @@ impl Controller {
         self.context.sessions.start_term(term, &self.context.consensus);
         self.context.sessions.record_heartbeat(broker, epoch, metadata_version, newest);
         self.context.metrics.controller.heartbeats.inc();
+        self.heartbeats.send_replace(());
+    }
+
+    /// Returns a receiver that is notified of each recorded heartbeat.
+    pub(crate) fn watch_heartbeats(&self) -> watch::Receiver<()> {
+        self.heartbeats.subscribe()
+    }
+
+    pub(crate) fn session_timeout(&self) -> Duration {
+        self.context.config.session_timeout
     }
 
     /// Records that a broker has asked to shut down. Returns all brokers that have asked. A request

@@ -1,6 +1,6 @@
 //! Requests used by `dmq backup` and `dmq mirror`.
 
-use common::{LeaderEpoch, Offset, Revision};
+use common::{LeaderEpoch, Offset, Revision, TopicId};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use uuid::Uuid;
@@ -59,6 +59,8 @@ pub struct KeyRevision {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct ImportQuery {
+    /// Fail unless the topic has this id. A recreated topic has another one.
+    pub topic_id: Option<TopicId>,
     /// The expected log end offset. If the actual one differs, nothing is appended.
     pub end: Offset,
     /// Ends the import. The next record gets a higher offset than this one.
@@ -75,6 +77,8 @@ pub const IMPORT_BYTES_MAX: usize = 120 << 20;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ImportResponse {
+    /// ID of the topic. Send it with the next request.
+    pub topic_id: TopicId,
     /// Offset after the last batch. The next request continues here.
     pub log_end: Offset,
     /// Leader epoch of the last batch. Absent if the log is empty.

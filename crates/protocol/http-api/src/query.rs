@@ -1,6 +1,6 @@
 //! Query parameters of the metadata API.
 
-use common::{BrokerId, MetadataVersion};
+use common::{BrokerId, MetadataVersion, TopicId};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
@@ -60,6 +60,8 @@ pub struct WriteQuery {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct DeleteTopicQuery {
+    /// Fail with `UNKNOWN_TOPIC` unless the topic has this id. A recreated topic has another one.
+    pub topic_id: Option<TopicId>,
     /// Delete the records too, so that the topic cannot be restored. Needs Alter on the cluster.
     #[serde(default)]
     #[param(required = false)]

@@ -35,6 +35,9 @@ pub struct CreateTopicRequest {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct AlterTopicRequest {
+    /// Fail with `UNKNOWN_TOPIC` unless the topic has this id. A recreated topic has another one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub topic_id: Option<TopicId>,
     /// New number of partitions. It can only increase.
     #[serde(default, alias = "partitionCount", skip_serializing_if = "Option::is_none")]
     #[schema(example = 6)]

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use common::{BackOff, LeaderEpoch, Offset, PartitionId};
+use common::{BackOff, LeaderEpoch, Offset, PartitionId, TopicId};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use http_api::{
     ErrorCode,
@@ -58,6 +58,8 @@ impl ImportBatches {
 pub struct ImportTarget {
     controllers: Controllers,
     topic: String,
+    /// The id in the first response. Later requests depend on the offsets of that topic.
+    topic_id: Option<TopicId>,
     partition: PartitionId,
     /// The leader's URL, cached until a request fails.
     leader: Option<String>,
@@ -66,7 +68,13 @@ pub struct ImportTarget {
 impl ImportTarget {
     /// Creates a target. The leader is looked up on the first request.
     pub fn new(controllers: &Controllers, topic: &str, partition: PartitionId) -> Self {
-        Self { controllers: controllers.clone(), topic: topic.to_owned(), partition, leader: None }
+        Self {
+            controllers: controllers.clone(),
+            topic: topic.to_owned(),
+            topic_id: None,
+            partition,
+            leader: None,
+        }
     }
 
     /// Returns the end of the log, and the leader epoch of the last record.
@@ -124,9 +132,11 @@ impl ImportTarget {
             Some(url) => url.clone(),
             None => metadata.call(&api::partition_leader(&self.topic, self.partition)).await?.url,
         };
+        let query = &ImportQuery { topic_id: self.topic_id, ..query.clone() };
         let call = api::import_records(&self.topic, self.partition, query, records.clone());
         let response = call.send_within(http, &url, REQUEST_TIMEOUT).await?;
         self.leader = Some(url);
+        self.topic_id = Some(response.topic_id);
         Ok(response)
     }
 }

@@ -412,7 +412,8 @@ impl<'a> Promotion<'a> {
             let imports = stream::iter(partitions).map(end_import);
             imports.buffer_unordered(CONCURRENT_REQUESTS).try_collect::<Vec<()>>().await?;
             let configs = [(READ_ONLY.to_owned(), None)].into();
-            let change = AlterTopicRequest { configs, ..AlterTopicRequest::default() };
+            let change =
+                AlterTopicRequest { topic_id: Some(here.topic_id), configs, ..AlterTopicRequest::default() };
             metadata.call(&api::alter_topic(name, &change)).await?;
         }
         wait_until_writable(controllers, name, here.partitions.len()).await?;
@@ -456,7 +457,7 @@ impl ImportEnd {
 async fn end_import(ImportEnd { mut target, start, end, .. }: ImportEnd) -> Result<(), MirrorError> {
     let mut log_end = target.log_end().await?.log_end;
     loop {
-        let query = ImportQuery { end: log_end, finish_at: Some(end), start };
+        let query = ImportQuery { end: log_end, finish_at: Some(end), start, ..ImportQuery::default() };
         log_end = target.send(&query, &Bytes::new()).await?.log_end;
         if log_end >= query.end {
             return Ok(());

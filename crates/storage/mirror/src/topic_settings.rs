@@ -146,7 +146,12 @@ impl DesiredTopic {
         let has_more = self.partitions > existing.num_partitions;
         let num_partitions = i64::try_from(self.partitions).ok().filter(|_| has_more);
         let is_equal = configs.is_empty() && num_partitions.is_none();
-        (!is_equal).then(|| AlterTopicRequest { num_partitions, configs, ..AlterTopicRequest::default() })
+        (!is_equal).then(|| AlterTopicRequest {
+            topic_id: Some(existing.topic_id),
+            num_partitions,
+            configs,
+            ..AlterTopicRequest::default()
+        })
     }
 }
 

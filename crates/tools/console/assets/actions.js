@@ -106,8 +106,8 @@ export const createTopic = () => ({
 const topicBody = (/** @type {Values} */ values) =>
   ({ topicName: values.name, numPartitions: Number(values.partitions), replicationFactor: Number(values.replicas) });
 
-/** @param {string} name @param {number} partitions @returns {Action} */
-export const addPartitions = (name, partitions) => {
+/** @param {string} name @param {string} topicId @param {number} partitions @returns {Action} */
+export const addPartitions = (name, topicId, partitions) => {
   const url = TOPICS + path`/${name}`;
   const body = (/** @type {Values} */ values) => ({ numPartitions: Number(values.partitions) });
   return {
@@ -116,12 +116,12 @@ export const addPartitions = (name, partitions) => {
     fields: [{ name: 'partitions', label: 'Partitions', type: 'number', value: String(partitions + 1) }],
     button: 'Add',
     command: values => change('PATCH', url, body(values), `dmq topic alter ${shell(name)} -p ${values.partitions}`),
-    async submit(values) { await call(url, { method: 'PATCH', body: body(values) }); return `${name} has ${count(Number(values.partitions), 'partition')}.`; },
+    async submit(values) { await call(url, { method: 'PATCH', body: { topicId, ...body(values) } }); return `${name} has ${count(Number(values.partitions), 'partition')}.`; },
   };
 };
 
-/** @param {string} name @returns {Action} */
-export const deleteTopic = name => {
+/** The id protects a topic that takes the name while the form is open. @param {string} name @param {string} topicId @returns {Action} */
+export const deleteTopic = (name, topicId) => {
   const url = TOPICS + path`/${name}`;
   return {
     title: `Delete ${name}`,
@@ -130,7 +130,7 @@ export const deleteTopic = name => {
     confirm: name,
     button: 'Delete',
     command: () => change('DELETE', url, undefined, `dmq topic delete ${shell(name)}`),
-    async submit() { await call(url, { method: 'DELETE' }); open('/topics'); return `Deleted ${name}. You can restore it on the page Deleted topics.`; },
+    async submit() { await call(url + path`?topicId=${topicId}`, { method: 'DELETE' }); open('/topics'); return `Deleted ${name}. You can restore it on the page Deleted topics.`; },
   };
 };
 

@@ -63,7 +63,7 @@ export function topicPage(name, search) {
 
   const partitions = () => html`${partitionTable(topic.data.partitions, '', logs.data ?? {})}
     ${logs.data && Object.keys(logs.data).length < topic.data.partitions.length ? html`<p class="dim">Offsets and sizes come from the metrics of the leaders, which require the permission Describe on the cluster and list only the largest partitions.</p>` : nothing}
-    <p class="buttons"><button @click=${() => openForm(addPartitions(name, topic.data.partitions.length))}>Add partitions…</button></p>`;
+    <p class="buttons"><button @click=${() => openForm(addPartitions(name, topic.data.topicId, topic.data.partitions.length))}>Add partitions…</button></p>`;
   const producers = () => {
     if (!writers.data) return html`<p class="dim">${writers.error?.message ?? 'Loading…'}</p>`;
     const { writers: rows, missingBrokers: missing } = writers.data;
@@ -75,7 +75,7 @@ export function topicPage(name, search) {
   // Inherited values require a permission on the cluster. Without it, the topic's own values remain.
   const ownSettings = () => html`<table class="pairs"><tbody>${Object.entries(topic.data.configs).map(([setting, value]) => html`<tr><th scope="row"><code>${setting}</code></th><td><code>${value}</code></td></tr>`)}</tbody></table>`;
   const settings = () => html`${effective.list.error && !effective.list.data ? ownSettings() : nothing}${effective.view()}
-    <p class="buttons"><button @click=${() => openForm(changeSetting({ topic: name }))}>Change a setting…</button> <button class="bad" @click=${() => openForm(deleteTopic(name))}>Delete the topic…</button></p>`;
+    <p class="buttons"><button @click=${() => openForm(changeSetting({ topic: name }))}>Change a setting…</button> <button class="bad" @click=${() => openForm(deleteTopic(name, topic.data.topicId))}>Delete the topic…</button></p>`;
   const content = () => {
     if (tab === 'producers') return producers();
     if (tab === 'groups') return readers.data ? readerTable(readers.data) : html`<p class="dim">${readers.error?.message ?? 'Loading…'}</p>`;

@@ -191,9 +191,13 @@ impl Quorum {
     }
 
     pub(crate) fn delete_topic(&self, name: &str) {
-        self.apply(Command::DeleteTopic { topic_name: TopicName::new(name).unwrap(), time_ms: None })
-            .result
-            .unwrap();
+        self.apply(Command::DeleteTopic {
+            topic_name: TopicName::new(name).unwrap(),
+            topic_id: None,
+            time_ms: None,
+        })
+        .result
+        .unwrap();
     }
 
     /// Registers a broker that has no process in this test.

@@ -203,12 +203,14 @@ impl TopicCommand {
                 ..
             } => Box::pin(add_replicas(&name, factor, throttle, connection)).await,
             Self::Alter { name, mut partitions, add_partitions, retention, configs, resets, .. } => {
+                let mut topic_id = None;
                 if let Some(added) = add_partitions {
-                    let existing = client()?.call(&api::topic(&name)).await?.partitions.len();
-                    partitions = i64::try_from(existing + usize::from(added)).ok();
+                    let existing = client()?.call(&api::topic(&name)).await?;
+                    topic_id = Some(existing.topic_id);
+                    partitions = i64::try_from(existing.partitions.len() + usize::from(added)).ok();
                 }
                 let configs = retention.unwrap_or_default().0.into_iter().chain(configs).collect();
-                let request = alter_request(partitions, configs, resets)?;
+                let request = AlterTopicRequest { topic_id, ..alter_request(partitions, configs, resets)? };
                 let altered = client()?.call(&api::alter_topic(&name, &request)).await;
                 let topic = altered.map_err(|error| explain_refusal(SettingFamily::Topic, error))?;
                 say!("altered topic `{}`", topic.topic_name);
@@ -349,7 +351,7 @@ fn alter_request(
             "nothing to change: use --partitions, --replication-factor, --retention or `dmq topic config`",
         ));
     }
-    Ok(AlterTopicRequest { num_partitions, configs: changes, assignments: None })
+    Ok(AlterTopicRequest { num_partitions, configs: changes, ..AlterTopicRequest::default() })
 }
 
 /// Parses `NAME=VALUE`.

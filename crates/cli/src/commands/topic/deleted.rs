@@ -1,13 +1,10 @@
 //! `dmq topic delete`, `dmq topic deleted` and `dmq topic restore`.
 
-use std::{
-    io::{self, Write},
-    time::Duration,
-};
+use std::io::{self, Write};
 
 use backup::Controllers;
 use clap::Args;
-use common::{BrokerStatus, TopicId};
+use common::TopicId;
 use http_api::{
     ErrorCode,
     query::{Consistency, ReadQuery},
@@ -15,7 +12,6 @@ use http_api::{
 };
 use metadata_client::{CallError, MetadataClient, api};
 use serde::Serialize;
-use tokio::time::{sleep, timeout};
 
 use super::trim::is_unused;
 use crate::{
@@ -24,10 +20,6 @@ use crate::{
     exit::Failure,
     output::{Render, Table, say},
 };
-
-/// How long to wait for the brokers to learn of a change, and how often to check.
-const BROKER_TIMEOUT: Duration = Duration::from_secs(5);
-const BROKER_PAUSE: Duration = Duration::from_millis(50);
 
 /// The topic to delete.
 #[derive(Debug, Args)]
@@ -65,7 +57,6 @@ impl DeleteArgs {
             if let Err(error) = client.call(&api::delete_topic(name)).await {
                 return self.accept_missing(error);
             }
-            wait_for_brokers(client).await;
             say!("deleted topic `{name}`");
             return Ok(());
         }
@@ -79,7 +70,7 @@ impl DeleteArgs {
                 {
                     return Err(ambiguous(name));
                 }
-                client.call(&api::delete_and_purge_topic(name)).await
+                client.call(&api::delete_topic_by_id(name, topic.topic_id, true)).await
             }
             Err(error) => Err(error),
         };
@@ -89,7 +80,6 @@ impl DeleteArgs {
             }
             deleted => deleted?,
         }
-        wait_for_brokers(client).await;
         say!("deleted topic `{name}` and its records");
         Ok(())
     }
@@ -171,31 +161,8 @@ impl RestoreArgs {
             }
             restored => restored?,
         };
-        wait_for_brokers(&client).await;
         say!("restored topic `{}`", topic.topic_name);
         connection.output.emit(&topic)
-    }
-}
-
-/// Waits until the brokers have the latest metadata, or warns. Until then, a broker can store
-/// records in a deleted topic, or return its offsets, although another topic has its name.
-pub(crate) async fn wait_for_brokers(client: &MetadataClient) {
-    if !matches!(timeout(BROKER_TIMEOUT, wait_for_heartbeats(client)).await, Ok(Ok(()))) {
-        say!("warning: not all brokers have confirmed; check `dmq cluster status` before you start clients");
-    }
-}
-
-/// Asks the controller, because the status of a broker requires permissions on the cluster.
-async fn wait_for_heartbeats(client: &MetadataClient) -> Result<(), CallError> {
-    let version = client.call(&api::latest_feature_level()).await?.metadata_version;
-    let controller = client.discovery().find().await?;
-    loop {
-        let brokers = api::brokers().send(client.http(), &controller.url).await?;
-        if brokers.iter().all(|it| it.status == BrokerStatus::Offline || it.metadata_version >= Some(version))
-        {
-            return Ok(());
-        }
-        sleep(BROKER_PAUSE).await;
     }
 }
 

@@ -8,9 +8,12 @@ use std::{
 use clap::Args;
 use common::{Offset, PartitionId};
 use futures_util::future::join_all;
-use http_api::{BrokerInfo, TopicInfo};
+use http_api::{
+    BrokerInfo, TopicInfo,
+    query::{Consistency, ReadQuery},
+};
 use kafka_client::{Address, Cluster, ClusterError, ErrorCode, OffsetSpec, TopicPartition};
-use metadata_client::api;
+use metadata_client::{MetadataClient, api};
 use runtime::clock;
 use serde::Serialize;
 use settings::TopicConfig;
@@ -103,7 +106,7 @@ impl TrimArgs {
             print_execution();
             return Ok(());
         }
-        let (trimmed, errors) = plan.execute(&cluster).await;
+        let (trimmed, errors) = plan.execute(&cluster, &client, &topic).await;
         if !trimmed.0.is_empty() {
             say!("Deleted at most {}:", count(trimmed.records(), "record"));
         } else if errors.is_empty() {
@@ -174,6 +177,16 @@ impl TrimArgs {
         }
         Ok(TrimPlan(trims))
     }
+}
+
+/// Checks that the name still belongs to the planned topic. DeleteRecords has no field for its id.
+async fn check_id(client: &MetadataClient, planned: &TopicInfo) -> Result<(), Failure> {
+    let name = planned.topic_name.as_str();
+    let latest = ReadQuery { consistency: Consistency::Linearizable };
+    if client.call(&api::topic(name).query(&latest)).await?.topic_id == planned.topic_id {
+        return Ok(());
+    }
+    Err(Failure::failed(format!("topic `{name}` was deleted and created again; repeat the command")))
 }
 
 fn unconfirmed(TopicPartition { topic, partition }: &TopicPartition) -> Failure {
@@ -259,9 +272,18 @@ impl TrimPlan {
     }
 
     /// Deletes the records. Returns the trimmed partitions, and the errors for those that failed.
-    async fn execute(self, cluster: &Cluster) -> (Self, Vec<Failure>) {
+    async fn execute(
+        self,
+        cluster: &Cluster,
+        client: &MetadataClient,
+        topic: &TopicInfo,
+    ) -> (Self, Vec<Failure>) {
         let (mut trimmed, mut errors) = (Vec::new(), Vec::new());
         for trims in self.0.chunks(PARTITIONS_AT_ONCE) {
+            if let Err(failure) = check_id(client, topic).await {
+                errors.push(failure);
+                break;
+            }
             let deletions: Vec<_> =
                 trims.iter().map(|trim| cluster.delete_records(&trim.partition, trim.new_start)).collect();
             for (trim, deleted) in trims.iter().zip(join_all(deletions).await) {

@@ -48,13 +48,22 @@ impl State {
                 internal: *internal,
             }
             .create(self),
-            Command::AlterTopic { topic_name, num_partitions, configs, assignments, placement_seed } => {
+            Command::AlterTopic {
+                topic_name,
+                topic_id,
+                num_partitions,
+                configs,
+                assignments,
+                placement_seed,
+            } => {
+                topics::check_id(self, topic_name, *topic_id)?;
                 let growth = topics::Growth::new(*num_partitions, assignments.as_deref(), *placement_seed);
                 topics::alter(self, topic_name, growth, configs)
             }
             Command::AlterBrokerConfigs { broker_id: id, configs } => brokers::configure(self, *id, configs),
             Command::AlterGroupConfigs { group_id: id, configs } => group_configs::alter(self, id, configs),
-            Command::DeleteTopic { topic_name, time_ms } => {
+            Command::DeleteTopic { topic_name, topic_id, time_ms } => {
+                topics::check_id(self, topic_name, *topic_id)?;
                 deletions::delete(self, sender, topic_name, *time_ms)
             }
             Command::RestoreTopic { topic_id, topic_name } => deletions::restore(self, *topic_id, topic_name),

@@ -191,6 +191,16 @@ pub(super) fn existing<'a>(state: &'a State, name: &TopicName) -> Result<&'a Arc
     state.topic(name.as_str()).ok_or_else(|| Rejection::UnknownTopic { topic_name: name.clone() })
 }
 
+/// Checks that no other topic has taken the name since the sender of a command has resolved it.
+pub(super) fn check_id(state: &State, name: &TopicName, id: Option<TopicId>) -> Result<(), Rejection> {
+    match id {
+        Some(id) if existing(state, name)?.topic_id != id => {
+            Err(Rejection::UnknownTopic { topic_name: name.clone() })
+        }
+        _ => Ok(()),
+    }
+}
+
 /// Checks that all live brokers have an object store when a topic starts to use it. Without one,
 /// a broker cannot read the records that others have copied.
 fn check_remote_storage(

@@ -165,7 +165,7 @@ fn no_deleted_topic_makes_room_for_another_while_the_cleanup_is_paused() {
     let mut state = State::new(ClusterId("test".to_owned()));
     apply(&mut state, register(1)).unwrap();
     let topic_name = TopicName::new("orders").unwrap();
-    let delete = || Command::DeleteTopic { topic_name: topic_name.clone(), time_ms: Some(1) };
+    let delete = || Command::DeleteTopic { topic_name: topic_name.clone(), topic_id: None, time_ms: Some(1) };
     let pause = |value: &str| Command::AlterBrokerConfigs {
         broker_id: None,
         configs: [("log.cleanup.paused".to_owned(), Some(value.to_owned()))].into(),
@@ -241,7 +241,8 @@ impl SharedCluster {
 
     fn create_and_delete(&mut self, user: &str, num_partitions: i32) -> Result<TopicId, Rejection> {
         let (topic_name, topic_id) = self.create(user, num_partitions)?;
-        self.send(user, Command::DeleteTopic { topic_name, time_ms: Some(1) }).map(|_| topic_id)
+        self.send(user, Command::DeleteTopic { topic_name, topic_id: None, time_ms: Some(1) })
+            .map(|_| topic_id)
     }
 
     /// Replaces the state by its snapshot.
@@ -298,13 +299,16 @@ fn a_user_leaves_partitions_and_settings_of_groups_for_others() {
     let (of_alice, _) = cluster.create("alice", 1).unwrap();
     let grow = Command::AlterTopic {
         topic_name: of_alice,
+        topic_id: None,
         num_partitions: Some(10_000),
         configs: [].into(),
         assignments: None,
         placement_seed: 0,
     };
     assert!(MetadataPool::Partitions.has_caused(&cluster.send("eve", grow.clone()).unwrap_err()));
-    cluster.send("eve", Command::DeleteTopic { topic_name: topics[0].0.clone(), time_ms: None }).unwrap();
+    cluster
+        .send("eve", Command::DeleteTopic { topic_name: topics[0].0.clone(), topic_id: None, time_ms: None })
+        .unwrap();
     cluster.send("eve", grow).unwrap();
 
     let mut cluster = SharedCluster::new();
@@ -355,6 +359,7 @@ fn partitions_fit_into_the_memory_of_brokers() {
     assert!(cluster.state.broker_pool_usage(BrokerPool::Memory).bytes <= 4 << 20);
     let alter = |num_partitions, throttled: usize| Command::AlterTopic {
         topic_name: TopicName::new("eve-1").unwrap(),
+        topic_id: None,
         num_partitions,
         configs: [(
             "leader.replication.throttled.replicas".to_owned(),
@@ -420,6 +425,7 @@ fn large_settings_count_against_their_sender() {
         let value = Some(vec!["0:1"; throttled].join(","));
         let alter = Command::AlterTopic {
             topic_name: topic_name.clone(),
+            topic_id: None,
             num_partitions: None,
             configs: [("leader.replication.throttled.replicas".to_owned(), value)].into(),
             assignments: None,

@@ -247,7 +247,14 @@ fn altered(
     configs: BTreeMap<String, Option<String>>,
     assignments: Option<Vec<Vec<BrokerId>>>,
 ) -> Command {
-    Command::AlterTopic { topic_name: name(), num_partitions, configs, assignments, placement_seed: 7 }
+    Command::AlterTopic {
+        topic_name: name(),
+        topic_id: None,
+        num_partitions,
+        configs,
+        assignments,
+        placement_seed: 7,
+    }
 }
 
 fn registered() -> Command {
@@ -405,8 +412,11 @@ pub(crate) fn commands() -> Vec<Sample<Command>> {
         ("", altered_configs(Some(broker_id))),
         ("cluster", altered_configs(None)),
         ("", altered_group()),
-        ("", Command::DeleteTopic { topic_name: name(), time_ms: None }),
-        ("restorable", Command::DeleteTopic { topic_name: name(), time_ms: Some(1_760_000_000_000) }),
+        ("", Command::DeleteTopic { topic_name: name(), topic_id: None, time_ms: None }),
+        (
+            "restorable",
+            Command::DeleteTopic { topic_name: name(), topic_id: None, time_ms: Some(1_760_000_000_000) },
+        ),
         ("", Command::RestoreTopic { topic_id: topic_id(), topic_name: name() }),
         ("", Command::PurgeTopics { topic_ids: vec![topic_id()] }),
         ("", registered()),

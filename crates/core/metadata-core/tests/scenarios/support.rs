@@ -101,6 +101,7 @@ impl Step {
             10 => self.alter(),
             11 | 46 => Command::DeleteTopic {
                 topic_name: self.topic_name(),
+                topic_id: None,
                 time_ms: (self.number > 32).then_some(self.seed % 1_000),
             },
             47 => {
@@ -336,6 +337,7 @@ impl Step {
         let value = if self.hostile == 0 { "-5" } else { "5" };
         Command::AlterTopic {
             topic_name: self.topic_name(),
+            topic_id: None,
             num_partitions: self.number.is_multiple_of(2).then_some(self.partition.into()),
             configs: [(
                 "retention.ms".to_owned(),
@@ -354,6 +356,7 @@ impl Step {
         let unclean = (self.seed.is_multiple_of(4)).then(|| "true".to_owned());
         Command::AlterTopic {
             topic_name: self.topic_name(),
+            topic_id: None,
             num_partitions: None,
             configs: [
                 setting("min.insync.replicas", min),

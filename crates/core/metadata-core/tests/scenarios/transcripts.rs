@@ -162,6 +162,7 @@ impl Transcript {
             "quota" => Self::quota(words),
             "delete" => Command::DeleteTopic {
                 topic_name: name(words.at(1)),
+                topic_id: None,
                 time_ms: words.value("time").map(|ms| ms.parse().unwrap()),
             },
             "restore" => Command::RestoreTopic {
@@ -251,6 +252,7 @@ impl Transcript {
     fn alter(&self, words: &Words<'_>) -> Command {
         Command::AlterTopic {
             topic_name: name(words.at(1)),
+            topic_id: None,
             num_partitions: words.value("partitions").map(|n| n.parse().unwrap()),
             configs: words.settings(),
             assignments: words.value("on").map(|on| on.split('/').map(ids).collect()),

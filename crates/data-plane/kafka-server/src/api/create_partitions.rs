@@ -58,8 +58,8 @@ async fn create(
 ) -> Result<(), Refusal> {
     let server = &context.server;
     let name = topic.name.as_str();
-    let partitions = server.image.read(|state| state.topic(name).map(|topic| topic.partitions.len()));
-    let Some(partitions) = partitions else {
+    let found = server.image.read(|state| state.topic(name).map(|it| (it.topic_id, it.partitions.len())));
+    let Some((topic_id, partitions)) = found else {
         let message = format!("topic `{name}` does not exist");
         return Err(Refusal::new(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, message));
     };
@@ -83,6 +83,7 @@ async fn create(
         let num_partitions = Some(topic.count);
         let command = Command::AlterTopic {
             topic_name,
+            topic_id: None,
             num_partitions,
             configs: BTreeMap::new(),
             assignments,
@@ -91,7 +92,12 @@ async fn create(
         return decide(server, &command).map(drop);
     }
     let num_partitions = Some(topic.count.into());
-    let request = AlterTopicRequest { num_partitions, assignments, ..AlterTopicRequest::default() };
+    let request = AlterTopicRequest {
+        topic_id: Some(topic_id),
+        num_partitions,
+        assignments,
+        ..AlterTopicRequest::default()
+    };
     context.charge_partitions(added)?;
     let altered = context.call_controller(api::alter_topic(name, &request)).await;
     let altered = altered.inspect_err(|_| context.refund_partitions(added));

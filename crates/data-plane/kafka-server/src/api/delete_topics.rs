@@ -1,5 +1,5 @@
-//! DeleteTopics (20), versions 1 to 6: deletes topics. The response is sent once the deletion
-//! appears in this broker's metadata.
+//! DeleteTopics (20), versions 1 to 6: deletes topics. The controller responds once each broker
+//! has applied the deletion or is fenced.
 
 use std::{sync::Arc, time::Duration};
 
@@ -17,14 +17,13 @@ use tokio::time::{error::Elapsed, timeout_at};
 
 use super::shared::{
     Refusal, RequestContext, error_fields,
-    request_items::{duplicate_item, find_duplicates, run_in_two_steps},
+    request_items::{duplicate_item, find_duplicates, run_in_batches},
 };
 use crate::errors;
 
 /// First version that can identify topics by id.
 const TOPIC_IDS_SINCE: i16 = 6;
 
-#[expect(clippy::async_yields_async, reason = "`run_in_two_steps` awaits both futures")]
 pub(super) async fn handle(
     context: Arc<RequestContext>,
     request: DeleteTopicsRequest,
@@ -48,48 +47,41 @@ pub(super) async fn handle(
         find_duplicates(requested.iter().filter_map(|(found, _)| Some(found.as_ref().ok()?.topic_id)));
     let (context, duplicates) = (&*context, &duplicates);
     let responses = requested.into_iter().map(|(found, topic)| async move {
-        let mut deleted = match &found {
-            Ok(found) if duplicates.contains(&found.topic_id) => Err(duplicate_item()),
-            // Boxed, so that only the items in progress take the memory of a call.
-            Ok(found) => {
-                timeout_at(deadline, Box::pin(delete(context, found))).await.unwrap_or_else(timed_out)
+        let found = match found {
+            Ok(found) => found,
+            Err(error_code) => {
+                let DeleteTopicState { name, topic_id, .. } = topic;
+                return DeletableTopicResult { name, topic_id, error_code, error_message: None };
             }
-            Err(_) => Ok(()),
         };
-        async move {
-            let found = match found {
-                Ok(found) => found,
-                Err(error_code) => {
-                    let (name, topic_id) = (topic.name, topic.topic_id);
-                    return DeletableTopicResult { name, topic_id, error_code, error_message: None };
-                }
-            };
-            if deleted.is_ok() {
-                let gone = context
-                    .server
-                    .image
-                    .wait_for(|state| state.topic_by_id(found.topic_id).is_none().then_some(()));
-                deleted = timeout_at(deadline, gone).await.or_else(timed_out);
-            }
-            let (error_code, error_message) = error_fields(deleted);
-            let name = Some(found.topic_name.as_str().to_owned());
-            DeletableTopicResult { name, topic_id: found.topic_id.0, error_code, error_message }
+        let deleted = if duplicates.contains(&found.topic_id) {
+            Err(duplicate_item())
+        } else {
+            // Boxed, so that only the items in progress take the memory of a call.
+            timeout_at(deadline, Box::pin(delete(context, &found))).await.unwrap_or_else(timed_out)
+        };
+        let (mut error_code, error_message) = error_fields(deleted);
+        if error_code == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION && topic.name.is_none() {
+            error_code = ErrorCode::UNKNOWN_TOPIC_ID;
         }
+        let name = Some(found.topic_name.as_str().to_owned());
+        DeletableTopicResult { name, topic_id: found.topic_id.0, error_code, error_message }
     });
     DeleteTopicsResponse {
-        responses: run_in_two_steps(responses.collect()).await,
+        responses: run_in_batches(responses.collect()).await,
         ..DeleteTopicsResponse::default()
     }
 }
 
 async fn delete(context: &RequestContext, topic: &Topic) -> Result<(), Refusal> {
     context.charge_partitions(topic.partitions.len())?;
-    let deleted = context.call_controller(api::delete_topic(topic.topic_name.as_str())).await;
+    let call = api::delete_topic_by_id(topic.topic_name.as_str(), topic.topic_id, false);
+    let deleted = context.call_controller(call).await;
     let deleted = deleted.inspect_err(|_| context.refund_partitions(topic.partitions.len()));
     deleted.map_err(|error| Refusal::new(errors::from_call_error(&error), error.to_string()))
 }
 
 fn timed_out(_: Elapsed) -> Result<(), Refusal> {
-    let message = "timed out waiting for the deletion to appear in this broker's metadata";
+    let message = "timed out waiting for the brokers to apply the deletion";
     Err(Refusal::new(ErrorCode::REQUEST_TIMED_OUT, message))
 }

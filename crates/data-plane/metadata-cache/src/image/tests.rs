@@ -109,6 +109,7 @@ impl Controller {
             },
             4 => Command::DeleteTopic {
                 topic_name: topic,
+                topic_id: None,
                 time_ms: (!choice.is_multiple_of(3)).then_some(choice),
             },
             6 => Command::AlterBrokerConfigs {
@@ -130,6 +131,7 @@ impl Controller {
             5 => Command::FenceBrokers { brokers: vec![(broker_id, epoch)] },
             _ => Command::AlterTopic {
                 topic_name: topic,
+                topic_id: None,
                 num_partitions: Some(i32::try_from(3 + choice % 5).unwrap()),
                 configs: BTreeMap::new(),
                 assignments: None,
@@ -273,7 +275,7 @@ fn changes_contain_new_and_deleted_topics() {
     assert!(changes.topics.iter().eq(&names) && !names.is_empty());
     assert!(changes.deleted.is_empty() && !changes.full);
     let topic_id = controller.state.topic(names[0].as_str()).unwrap().topic_id;
-    controller.apply(Command::DeleteTopic { topic_name: names[0].clone(), time_ms: None });
+    controller.apply(Command::DeleteTopic { topic_name: names[0].clone(), topic_id: None, time_ms: None });
     let changes = image.advance(&controller.deltas(image.version())).unwrap();
     assert!(changes.deleted.iter().eq(&[(names[0].clone(), topic_id)]));
     assert_eq!(image.read(|state| state.broker(BrokerId(0)).unwrap().status), BrokerStatus::Online);

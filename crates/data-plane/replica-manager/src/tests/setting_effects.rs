@@ -368,7 +368,7 @@ fn restorable_topics(settings: &Configs) -> String {
             placement_seed: 0,
             internal: false,
         },
-        Command::DeleteTopic { topic_name, time_ms: Some(1) },
+        Command::DeleteTopic { topic_name, topic_id: None, time_ms: Some(1) },
     ];
     for (index, command) in (1..).zip(commands) {
         let proposal = Proposal {

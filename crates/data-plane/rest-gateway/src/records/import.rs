@@ -77,6 +77,7 @@ pub(crate) async fn import(
         problems::from_partition_error(&error, &topic, partition).into()
     };
     let replica = context.partitions.get(&topic, partition);
+    let replica = replica.filter(|it| query.topic_id.is_none_or(|id| id == it.name().topic_id));
     let replica = replica.ok_or_else(|| problem(PartitionError::Unknown))?;
     // A mirror must continue if protection keeps more than its source. The final start must be
     // exact.
@@ -117,7 +118,7 @@ pub(crate) async fn import(
         blocking::run(move || own.set_import_start(start)).await.map_err(problem)?;
     }
     let leader_epoch = replica.latest_epoch().map_err(problem)?;
-    Ok(Json(ImportResponse { log_end, leader_epoch }))
+    Ok(Json(ImportResponse { topic_id: replica.name().topic_id, log_end, leader_epoch }))
 }
 
 /// Returns the offset below which all records must be committed before the next request. `end` is

@@ -167,7 +167,8 @@ impl DeadLetterTopics {
         let name = topic.topic_name.as_str();
         let missing = required_configs().filter(|(setting, _)| !topic.configs.contains_key(setting));
         let configs = missing.map(|(setting, value)| (setting, Some(value))).collect_tree();
-        let request = AlterTopicRequest { configs, ..AlterTopicRequest::default() };
+        let request =
+            AlterTopicRequest { topic_id: Some(topic.topic_id), configs, ..AlterTopicRequest::default() };
         let changed = self.metadata.call(&api::alter_topic(name, &request).sent_by(self.proof)).await;
         changed.map_err(|error| format!("cannot set `{ACCEPTS_DEAD_LETTERS}` of topic `{name}`: {error}"))?;
         let known = self.image.wait_for(|state| {

@@ -86,6 +86,7 @@ impl Cluster {
         let configs = retention.map(|value| ("retention.ms".to_owned(), Some(value.to_owned())));
         self.apply(Command::AlterTopic {
             topic_name: TopicName::new(name).unwrap(),
+            topic_id: None,
             num_partitions: partitions,
             configs: configs.into_iter().collect(),
             assignments: None,
@@ -94,7 +95,11 @@ impl Cluster {
     }
 
     fn delete(&mut self, name: &str) -> AppliedEntry {
-        self.apply(Command::DeleteTopic { topic_name: TopicName::new(name).unwrap(), time_ms: None })
+        self.apply(Command::DeleteTopic {
+            topic_name: TopicName::new(name).unwrap(),
+            topic_id: None,
+            time_ms: None,
+        })
     }
 
     fn fence(&mut self, id: i32) -> AppliedEntry {

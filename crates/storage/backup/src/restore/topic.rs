@@ -166,6 +166,7 @@ impl PartitionImport<'_> {
                 expected = positions.end;
             }
             let finish = ImportQuery {
+                topic_id: None,
                 end: expected,
                 finish_at: Some(self.partition.end),
                 start: Some(self.partition.start),
@@ -224,9 +225,20 @@ mod tests {
             (15, Some(4), false),
             (21, Some(4), true),
         ] {
-            let log = ImportResponse { log_end: Offset(log_end), leader_epoch: epoch.map(LeaderEpoch) };
+            let log = ImportResponse {
+                topic_id: common::TopicId(uuid::Uuid::nil()),
+                log_end: Offset(log_end),
+                leader_epoch: epoch.map(LeaderEpoch),
+            };
             assert_eq!(can_continue(&log, &objects), expected, "{log:?}");
         }
-        assert!(can_continue(&ImportResponse { log_end: Offset(1), leader_epoch: None }, &[]));
+        assert!(can_continue(
+            &ImportResponse {
+                topic_id: common::TopicId(uuid::Uuid::nil()),
+                log_end: Offset(1),
+                leader_epoch: None
+            },
+            &[]
+        ));
     }
 }

@@ -11,8 +11,9 @@ use access::{AclBinding, AclFilter, RoleName, limits::ACL_FILTERS_PER_REQUEST_MA
 use clap::Args;
 use common::PrincipalName;
 use http_api::{
-    AlterTopicRequest, CreateTopicRequest, acls::AlterAclsRequest, broker_configs::AlterBrokerConfigsRequest,
-    group_configs::AlterGroupConfigsRequest,
+    AlterTopicRequest, ClusterImage, CreateTopicRequest, acls::AlterAclsRequest,
+    broker_configs::AlterBrokerConfigsRequest, group_configs::AlterGroupConfigsRequest,
+    query::DeleteTopicQuery,
 };
 use metadata_client::{CallError, MetadataClient, api};
 
@@ -23,7 +24,7 @@ use super::{
 use crate::{
     commands::{
         shared::execution::{DryRunArgs, print_execution},
-        topic::{deleted::wait_for_brokers, warn_about_settings},
+        topic::warn_about_settings,
     },
     connection::ConnectionArgs,
     exit::Failure,
@@ -82,7 +83,7 @@ impl ApplyArgs {
             return Ok(());
         }
         for (finished, change) in plan.changes.iter().enumerate() {
-            make(change, &client).await.map_err(|error| {
+            make(change, &image, &client).await.map_err(|error| {
                 let Failure { exit, message, .. } = Failure::from(error);
                 let progress =
                     format!("{finished} of {} changes were applied before the error", plan.changes.len());
@@ -97,13 +98,6 @@ impl ApplyArgs {
                 Action::Delete => "deleted",
             };
             say!("{done} {}", change.subject);
-        }
-        if plan
-            .changes
-            .iter()
-            .any(|it| matches!((&it.subject, it.action), (Subject::Topic(_), Action::Delete)))
-        {
-            wait_for_brokers(&client).await;
         }
         for name in new_users(&document, &image) {
             let user = name.user();
@@ -122,7 +116,15 @@ fn read(file: &Path) -> io::Result<String> {
     Ok(text)
 }
 
-pub(super) async fn make(change: &Change, client: &MetadataClient) -> Result<(), CallError> {
+/// Makes a change that was planned for `image`. It never affects a later topic with the same name.
+pub(super) async fn make(
+    change: &Change,
+    image: &ClusterImage,
+    client: &MetadataClient,
+) -> Result<(), CallError> {
+    let id_of = |name: &common::TopicName| {
+        image.topics.iter().find(|it| it.topic_name == *name).map(|it| it.topic_id)
+    };
     let settings = change.settings.iter();
     let configs: BTreeMap<String, Option<String>> =
         settings.map(|(name, difference)| (name.clone(), difference.to.clone())).collect();
@@ -148,13 +150,17 @@ pub(super) async fn make(change: &Change, client: &MetadataClient) -> Result<(),
             client.call(&api::create_topic(&request)).await.map(|topic| warn_about_settings(&topic))
         }
         (Subject::Topic(name), Action::Alter) => {
-            let request = AlterTopicRequest { num_partitions, configs, assignments: None };
+            let request =
+                AlterTopicRequest { topic_id: id_of(name), num_partitions, configs, assignments: None };
             client
                 .call(&api::alter_topic(name.as_str(), &request))
                 .await
                 .map(|topic| warn_about_settings(&topic))
         }
-        (Subject::Topic(name), Action::Delete) => client.call(&api::delete_topic(name.as_str())).await,
+        (Subject::Topic(name), Action::Delete) => {
+            let query = DeleteTopicQuery { topic_id: id_of(name), ..DeleteTopicQuery::default() };
+            client.call(&api::delete_topic(name.as_str()).query(&query)).await
+        }
         (Subject::User(name), Action::Delete) => client.call(&api::delete_user(name.user())).await.map(drop),
         (Subject::User(name), Action::Create | Action::Alter) => {
             alter_roles(name, &change.roles, client).await

@@ -29,12 +29,13 @@ impl InitialState {
 
     /// Makes the changes without listing them.
     pub(crate) async fn apply(&self, client: &MetadataClient) -> Result<(), Failure> {
-        let plan = Plan::new(&self.document, &client.call(&api::latest_cluster()).await?, false);
+        let image = client.call(&api::latest_cluster()).await?;
+        let plan = Plan::new(&self.document, &image, false);
         if !plan.conflicts.is_empty() {
             return Err(invalid(&self.file, &plan.conflicts.join("\n     ")));
         }
         for change in &plan.changes {
-            make(change, client).await.map_err(|error| {
+            make(change, &image, client).await.map_err(|error| {
                 Failure::failed(format!("cannot apply {}: {}: {error}", self.file.display(), change.subject))
             })?;
         }

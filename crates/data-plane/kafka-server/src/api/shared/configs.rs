@@ -346,7 +346,8 @@ impl RequestContext {
         topic: &Topic,
         configs: BTreeMap<String, Option<String>>,
     ) -> Result<(), Refusal> {
-        let request = AlterTopicRequest { configs, ..AlterTopicRequest::default() };
+        let request =
+            AlterTopicRequest { topic_id: Some(topic.topic_id), configs, ..AlterTopicRequest::default() };
         let altered = self.call_controller(api::alter_topic(topic.topic_name.as_str(), &request)).await;
         let info =
             altered.map_err(|error| Refusal::new(errors::from_call_error(&error), error.to_string()))?;

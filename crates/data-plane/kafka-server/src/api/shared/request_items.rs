@@ -19,13 +19,18 @@ pub(crate) async fn run_concurrently<F: Future>(items: Vec<F>) -> Vec<F::Output>
     stream::iter(items).buffered(CONCURRENCY_MAX).collect().await
 }
 
-/// The concurrency of [`run_in_two_steps`]. It determines how many changes share a commit.
+/// The concurrency of [`run_in_batches`]. It determines how many changes share a commit.
 const BATCH_ITEMS_MAX: usize = 64;
 
-/// Like [`run_concurrently`], for items that return a second step: the wait for their change in
+/// Like [`run_concurrently`], for items that only wait for the controller.
+pub(crate) async fn run_in_batches<F: Future>(items: Vec<F>) -> Vec<F::Output> {
+    stream::iter(items).buffered(BATCH_ITEMS_MAX).collect().await
+}
+
+/// Like [`run_in_batches`], for items that return a second step: the wait for their change in
 /// this broker's metadata. All changes are sent first, so that they share a few metadata pulls.
 pub(crate) async fn run_in_two_steps<F: Future<Output = S>, S: Future>(items: Vec<F>) -> Vec<S::Output> {
-    let waits: Vec<S> = stream::iter(items).buffered(BATCH_ITEMS_MAX).collect().await;
+    let waits: Vec<S> = run_in_batches(items).await;
     let mut results = Vec::with_capacity(waits.len());
     for wait in waits {
         results.push(wait.await);
