@@ -2,7 +2,10 @@
 //! with the lowest log start offset among the replicas that are online or can be elected. Records
 //! of internal topics cannot be deleted, as in Kafka.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use common::{Offset, topic_name::INTERNAL_TOPICS};
 use kafka_wire::{
@@ -29,13 +32,14 @@ pub(super) async fn handle(
     request: DeleteRecordsRequest,
 ) -> DeleteRecordsResponse {
     let deadline = context.arrived + Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
+    let confirmed = confirm_metadata(&context).await;
     let mut deletions = Vec::new();
     for topic in &request.topics {
         for requested in &topic.partitions {
             let context = &*context;
             // Boxed, so that only the items in progress take the memory of a deletion.
             deletions.push(async move {
-                Box::pin(handle_partition(context, &topic.name, requested, deadline)).await
+                Box::pin(handle_partition(context, &topic.name, requested, confirmed, deadline)).await
             });
         }
     }
@@ -47,10 +51,21 @@ pub(super) async fn handle(
     DeleteRecordsResponse { topics: topics.collect(), ..DeleteRecordsResponse::default() }
 }
 
+/// Checks that the partitions have every change that was acknowledged before the request. One of
+/// them may have protected the topic, or given its name to another one.
+async fn confirm_metadata(context: &RequestContext) -> Result<(), ErrorCode> {
+    let services = context.server.partitions.services();
+    if !context.has_stale_metadata.load(Ordering::Relaxed) && services.wait_until_applied().await {
+        return Ok(());
+    }
+    Err(if services.has_session() { ErrorCode::REQUEST_TIMED_OUT } else { ErrorCode::NOT_LEADER_OR_FOLLOWER })
+}
+
 async fn handle_partition(
     context: &RequestContext,
     topic: &str,
     requested: &DeleteRecordsPartition,
+    confirmed: Result<(), ErrorCode>,
     deadline: Instant,
 ) -> DeleteRecordsPartitionResult {
     let index = requested.partition_index;
@@ -65,7 +80,8 @@ async fn handle_partition(
     let before = (requested.offset != -1).then_some(Offset(requested.offset));
     let end = before.map_or_else(|| "its end".to_owned(), |offset| format!("offset {offset}"));
     let audited = context.audit(format_args!("partition {topic}-{index} before {end}"));
-    let deleted = match context.server.partitions.leader_partition(TopicRef::Name(topic), index).await {
+    let found = context.server.partitions.leader_partition(TopicRef::Name(topic), index).await;
+    let deleted = match confirmed.and(found) {
         Ok(partition) => delete(&partition, before, deadline).await.map_err(|error| error.code()),
         Err(code) => Err(code),
     };

@@ -330,13 +330,15 @@ async fn run_checked<R: Guarded, F: Future<Output = R::Response>>(
 }
 
 /// Whether the handler reads metadata that Kafka's controller would read. A client can send such a
-/// request to any broker, right after another broker has acknowledged a change.
+/// request to any broker, right after another broker has acknowledged a change. DeleteRecords
+/// needs the same, because it cannot be undone.
 fn needs_current_metadata(key: ApiKey) -> bool {
     matches!(
         key,
         ApiKey::AlterConfigs
             | ApiKey::IncrementalAlterConfigs
             | ApiKey::DeleteTopics
+            | ApiKey::DeleteRecords
             | ApiKey::CreatePartitions
             | ApiKey::ElectLeaders
             | ApiKey::AlterPartitionReassignments

@@ -50,22 +50,18 @@ pub struct LeaderHint {
 }
 
 impl PartitionTable {
-    /// Returns this broker's replica of a partition.
+    /// Returns this broker's replica of a partition. The metadata resolves the topic, because the
+    /// replicas of a deleted one are removed later than the broker confirms the deletion.
     pub fn requested(&self, topic: TopicRef<'_>, index: i32) -> Result<Arc<Partition>, ErrorCode> {
-        let id = PartitionId(index);
-        let found = match topic {
-            TopicRef::Name(name) => self.get(name, id),
-            TopicRef::Id(topic) => self.get_by_id(TopicId(topic), id),
-        };
-        if let Some(partition) = found {
-            return Ok(partition);
-        }
         let known = self
             .services()
             .config()
             .image()
             .read(|state| topic.find(state))
             .ok_or_else(|| topic.unknown_error())?;
+        if let Some(partition) = self.get_by_id(known.topic_id, PartitionId(index)) {
+            return Ok(partition);
+        }
         match usize::try_from(index).ok().and_then(|index| known.partitions.get(index)) {
             // Another broker has the replica, or this broker is still creating its directory.
             Some(_) => Err(PartitionError::NotLeader.code()),
@@ -75,11 +71,16 @@ impl PartitionTable {
 
     /// Like [`Self::requested`], but waits briefly if this broker is about to become the leader.
     /// This spares clients a leader lookup after a topic is created or a leader is elected.
+    /// After a pause of the process, it also waits for an attempt to refresh the metadata.
     pub async fn leader_partition(
         &self,
         topic: TopicRef<'_>,
         index: i32,
     ) -> Result<Arc<Partition>, ErrorCode> {
+        if !self.services().has_session() {
+            // Boxed, so that this rare case does not enlarge the future of each request.
+            Box::pin(self.services().pause_gate.pass()).await;
+        }
         self.leader_partition_until(topic, index, Instant::now() + ROLE_WAIT).await
     }
 

@@ -23,6 +23,7 @@ pub(crate) mod options;
 #[expect(clippy::module_inception, reason = "the file defines the type that the module is named after")]
 pub(crate) mod partition;
 pub(crate) mod partition_map;
+pub(crate) mod pause_gate;
 pub(crate) mod peers;
 pub(crate) mod producer_memory;
 pub(crate) mod services;

@@ -5,7 +5,7 @@ use std::{
     path::Path,
     sync::{
         Arc, Mutex, MutexGuard, OnceLock,
-        atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering},
+        atomic::{AtomicBool, AtomicI64, Ordering},
     },
     time::Duration,
 };
@@ -24,9 +24,15 @@ use runtime::{
     lock::abort_if_poisoned,
 };
 use settings::topic_config::{FlushPolicy, TopicConfig};
-use tokio::{sync::Notify, time::Instant};
+use tokio::{
+    sync::{Notify, watch},
+    time::Instant,
+};
 
-use super::{IntegrityMetrics, Partition, Peers, ProducerPools, activity::Activity, tier_access::TierAccess};
+use super::{
+    IntegrityMetrics, Partition, Peers, ProducerPools, activity::Activity, pause_gate::PauseGate,
+    tier_access::TierAccess,
+};
 use crate::{
     directories::LogDirs,
     disk_space::{MIN_FREE_BYTES_DEFAULT, disks::Disks},
@@ -111,7 +117,8 @@ pub struct Services {
     settings_expire_ms: AtomicI64,
     /// Unset until replication has started.
     peers: OnceLock<Peers>,
-    metadata_version: AtomicU64,
+    metadata_version: watch::Sender<MetadataVersion>,
+    pub(crate) pause_gate: PauseGate,
     clock: MonotonicClock,
     wall_clock: WallClock,
 }
@@ -164,7 +171,8 @@ impl Services {
             session_ends_ms: AtomicI64::new(i64::MAX),
             settings_expire_ms: AtomicI64::new(i64::MAX),
             peers: OnceLock::new(),
-            metadata_version: AtomicU64::new(0),
+            metadata_version: watch::Sender::default(),
+            pause_gate: PauseGate::default(),
             clock,
             wall_clock: WallClock::new(clock),
         }
@@ -244,11 +252,20 @@ impl Services {
 
     /// Returns a lower bound on the metadata version that every partition has applied.
     pub fn metadata_version(&self) -> MetadataVersion {
-        MetadataVersion(self.metadata_version.load(Ordering::Acquire))
+        *self.metadata_version.borrow()
+    }
+
+    /// Waits until every partition has applied the metadata that this broker has now. Returns
+    /// `false` if that takes longer than a session.
+    pub async fn wait_until_applied(&self) -> bool {
+        let version = self.config().image().version();
+        let mut versions = self.metadata_version.subscribe();
+        let applied = versions.wait_for(|applied| *applied >= version);
+        tokio::time::timeout(self.settings.session_timeout, applied).await.is_ok()
     }
 
     pub(crate) fn set_metadata_version(&self, version: MetadataVersion) {
-        self.metadata_version.fetch_max(version.0, Ordering::Release);
+        self.metadata_version.send_modify(|applied| *applied = version.max(*applied));
     }
 
     /// Sets the end of the session: the time until which the controllers are guaranteed to consider

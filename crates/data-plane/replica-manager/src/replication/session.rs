@@ -7,7 +7,7 @@ use metadata_cache::controller_handle::ControllerHandle;
 use runtime::StopSignal;
 use tokio::time::Instant;
 
-use crate::partition::Services;
+use crate::partition::{Services, pause_gate::PauseDetector};
 
 /// The check interval while the broker has no session. It is short because clients are waiting.
 const PAUSE_WITHOUT: Duration = Duration::from_millis(25);
@@ -26,7 +26,12 @@ pub(super) async fn watch(
 ) {
     let mut session = Session::default();
     let mut settings = SettingsLease::default();
+    let mut pauses = PauseDetector::new(&services.pause_gate, session_timeout / 2);
     loop {
+        if pauses.detect() {
+            // A version from before the pause is too old to resume the session.
+            session.resumes_at = None;
+        }
         let status = link.status();
         let ends = status.last_success_sent.map(|sent| link.instant_of(sent) + session_timeout);
         let ends = ends.filter(|ends| *ends > Instant::now());
@@ -35,6 +40,7 @@ pub(super) async fn watch(
         // The session may have ended and started again since the last check.
         let ends = session.update(metadata, ends, !services.has_session());
         services.set_session(ends);
+        pauses.update_gate(ends);
         let pause = if ends.is_some() { session_timeout / 6 } else { PAUSE_WITHOUT.min(session_timeout / 6) };
         if stop.or(tokio::time::sleep(pause)).await.is_none() {
             return;

@@ -107,18 +107,36 @@ pub(crate) async fn import(
         let own = Arc::clone(&replica);
         log_end = blocking::run(move || own.finish_import(finish_at)).await.map_err(problem)?;
         await_commit(&replica, log_end).await.map_err(problem)?;
-        let own = Arc::clone(&replica);
-        blocking::run(move || own.set_import_start(start)).await.map_err(problem)?;
+        move_start(&context, &replica, start).await.map_err(problem)?;
         await_start(&replica).await.map_err(problem)?;
     } else if query.finish_at.is_none()
         && let Some(start) = query.start
     {
         let start = start.min(replica.high_watermark().unwrap_or_default());
-        let own = Arc::clone(&replica);
-        blocking::run(move || own.set_import_start(start)).await.map_err(problem)?;
+        move_start(&context, &replica, start).await.map_err(problem)?;
     }
     let leader_epoch = replica.latest_epoch().map_err(problem)?;
     Ok(Json(ImportResponse { topic_id: replica.name().topic_id, log_end, leader_epoch }))
+}
+
+/// Moves the start of the log. If that can delete records, the controllers first confirm the
+/// metadata, because the topic may have become protected or writable, or may have been deleted.
+async fn move_start(
+    context: &Context,
+    replica: &Arc<Partition>,
+    start: Offset,
+) -> Result<(), PartitionError> {
+    if replica.stored_log().is_none_or(|log| start > log.log_start) {
+        let has_caught_up = Box::pin(context.jobs.queues.topic().catch_up()).await;
+        if !has_caught_up || !context.partitions.services().wait_until_applied().await {
+            return Err(PartitionError::TimedOut);
+        }
+        if context.image.read(|state| state.topic_by_id(replica.name().topic_id).is_none()) {
+            return Err(PartitionError::Unknown);
+        }
+    }
+    let own = Arc::clone(replica);
+    blocking::run(move || own.set_import_start(start)).await
 }
 
 /// Returns the offset below which all records must be committed before the next request. `end` is

@@ -13,6 +13,7 @@ mod controllers;
 mod cut_off;
 mod databases;
 mod dead_letters;
+mod deletions;
 mod group_reading;
 mod groups;
 mod jobs;
