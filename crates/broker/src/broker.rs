@@ -17,6 +17,7 @@ use metadata_cache::{
     image::{MetadataImage, SharedImage},
     image_file::{self, StoredImage},
     startup_sync::StartupSync,
+    tier_starts,
 };
 use metadata_client::{ControllerDiscovery, HttpClient, HttpOptions};
 use metadata_core::{PositionClaim, command::FEATURE_LEVEL_MAX};
@@ -276,6 +277,7 @@ fn start_image(
     http.require_position(PositionClaim { position, was_refused });
     let image = Arc::new(MetadataImage::after(settings.cluster_id.clone(), position));
     image_file::start(tasks, &image, data_dirs);
+    tier_starts::start(tasks, settings.broker_id, &image, data_dirs);
     image
 }
 

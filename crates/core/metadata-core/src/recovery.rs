@@ -13,8 +13,8 @@ use std::{
 use access::scram::ScramCredential;
 use common::{
     Broker, BrokerEpoch, BrokerId, BrokerStatus, CollectTree, DirectoryId, IncarnationId, LeaderEpoch,
-    MetadataVersion, Offset, Partition, PartitionEpoch, PartitionId, TierRecovery, Topic, TopicId, TopicName,
-    limits::PARTITIONS_PER_TOPIC_MAX,
+    MetadataVersion, Offset, Partition, PartitionEpoch, PartitionId, TierPointer, TierRecovery, Topic,
+    TopicId, TopicName, limits::PARTITIONS_PER_TOPIC_MAX,
 };
 use serde::{Deserialize, Serialize};
 use settings::{TopicConfig, broker_config::LOG_CLEANUP_PAUSED};
@@ -63,6 +63,9 @@ pub struct StoredLog {
     pub log_end: Offset,
     /// Leader epoch in which the replica leads. `null` if it does not lead.
     pub leads_in: Option<LeaderEpoch>,
+    /// The records in object storage below this offset are known to be deleted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tier_start: Option<Offset>,
 }
 
 /// The logs of a broker.
@@ -338,6 +341,24 @@ fn deletes_tier(topic: &Topic) -> bool {
     TopicConfig::new(&topic.configs).deletes_tier()
 }
 
+/// Applies the deletions that the brokers know to the pointer of the copy. Returns `None` if the
+/// copy has them already. The records of the `best` log always remain.
+fn trimmed_tier(
+    known: Option<&TierPointer>,
+    best: &StoredLog,
+    logs: &[(BrokerId, &StoredLog)],
+) -> Option<TierPointer> {
+    // After an unclean election, a tier can start over below the start that older replicas know.
+    let current = logs.iter().filter(|(_, log)| log.last_epoch == best.last_epoch);
+    let start = current.filter_map(|(_, log)| log.tier_start).max()?.min(best.log_start);
+    if start <= known.map_or(Offset(0), |known| known.start) {
+        return None;
+    }
+    // The objects may be gone, so the pointer keeps them only for records that the log lacks.
+    let needed = known.filter(|it| start < it.end && (start < best.log_start || best.log_end < it.end));
+    Some(needed.map_or_else(|| TierPointer::empty(start), |known| TierPointer { start, ..*known }))
+}
+
 /// Returns `None` if the local logs have all records that the copy has not deleted.
 fn tier_recovery(
     partition: &Partition,
@@ -375,11 +396,14 @@ fn with_new_partitions(topic: &Topic, logs: &LogsByPartition<'_>) -> Vec<Partiti
 
 /// Selects the replica that will lead. If no log was found, the replicas recorded in the copy
 /// remain candidates.
-fn recover_partition(partition: Partition, logs: &[(BrokerId, &StoredLog)]) -> Partition {
+fn recover_partition(mut partition: Partition, logs: &[(BrokerId, &StoredLog)]) -> Partition {
     let known_epochs = logs.iter().flat_map(|(_, log)| [log.last_epoch, log.leads_in]).flatten();
     let leader_epoch = known_epochs.fold(partition.leader_epoch, LeaderEpoch::max);
     let leader_epoch = LeaderEpoch(leader_epoch.0.saturating_add(EPOCH_STEP));
     let best = best_log(&partition, logs);
+    if let Some(trimmed) = best.and_then(|(_, best)| trimmed_tier(partition.tier.as_deref(), best, logs)) {
+        partition.tier = Some(Box::new(trimmed));
+    }
     let mut recovered = Partition {
         leader: None,
         leader_epoch,

@@ -4,7 +4,7 @@
 //! - [`controller_handle`] signs requests to the controller, and has the status of the link.
 //! - [`image`] is the broker's copy of the cluster metadata. [`changes`] notifies subscribers.
 //! - [`startup_sync`] tracks whether the broker has joined its ISRs, which makes it ready.
-//! - [`image_file`] stores what a recovery of the quorum needs.
+//! - [`image_file`] and [`tier_starts`] store what a recovery of the quorum needs.
 //! - [`broker_config`] provides this broker's settings, under their Kafka names.
 //! - [`producer_ids`] allocates ids for idempotent producers.
 //! - [`wall_clock`] compares the wall clock with the clocks of the controllers.
@@ -19,5 +19,6 @@ pub mod inherited_denials;
 pub mod peer_time;
 pub mod producer_ids;
 pub mod startup_sync;
+pub mod tier_starts;
 mod trusted_time;
 pub mod wall_clock;

@@ -9,6 +9,7 @@
 //! - A tier without objects deletes records without using the store. Its first manifest is
 //!   provisional, and cannot be adopted until it is marked as published.
 //! - A tier with objects writes a manifest before each deletion. A recovery applies all of them.
+//!   If the store or the manifest is lost, the recovered pointer has the start that brokers stored.
 
 use std::{collections::BTreeSet, ops::Range};
 

@@ -22,6 +22,7 @@ fn broker(id: i32, logs: &[(i32, i32, i64)]) -> BrokerLogs {
         high_watermark: Offset(0),
         log_end: Offset(*end),
         leads_in: None,
+        tier_start: None,
     };
     let logs = logs.iter().map(log).collect();
     BrokerLogs { broker_id: BrokerId(id), host: "localhost".to_owned(), port: 8081, directory_id: None, logs }
@@ -258,6 +259,30 @@ fn manifests_are_searched_only_if_the_logs_may_lack_records() {
     topic.partitions[0].tier = Some(Box::new(pointer));
     tiered.evolve(MetadataVersion(9), &Event::TopicCreated { topic: Arc::new(topic) });
     assert_eq!(search(recover(tiered, &[20, 20])), Some((4, Some(Offset(20)))), "it may have been trimmed");
+}
+
+#[test]
+fn tier_records_that_were_deleted_after_the_copy_stay_deleted() {
+    let recover = |last_epoch, tier_start, log_start| {
+        let mut state = copy();
+        let mut topic = Topic::clone(state.topic("orders").unwrap());
+        let pointer = TierPointer { manifest: Uuid::max(), end: Offset(50), ..TierPointer::empty(Offset(5)) };
+        topic.partitions[0].tier = Some(Box::new(pointer));
+        state.evolve(MetadataVersion(9), &Event::TopicCreated { topic: Arc::new(topic) });
+        let mut brokers = [broker(1, &[(0, 6, 90)]), broker(2, &[(0, last_epoch, 80)])];
+        brokers[0].logs[0].log_start = Offset(log_start);
+        brokers[1].logs[0].tier_start = Some(Offset(tier_start));
+        let state = state.recover(MetadataVersion(9), 0, &brokers).unwrap().state;
+        let partition = &state.topic("orders").unwrap().partitions[0];
+        let tier = partition.tier.as_deref().unwrap();
+        (tier.start.0..tier.end.0, partition.tier_recovery.is_some())
+    };
+    assert_eq!(recover(6, 10, 40), (10..50, true), "trimmed");
+    assert_eq!(recover(6, 40, 40), (40..40, false), "disabled");
+    assert_eq!(recover(6, 60, 70), (60..60, true), "later copies are searched");
+    assert_eq!(recover(6, 45, 40), (40..40, false), "local records remain");
+    assert_eq!(recover(6, 2, 40), (5..50, true), "the copy is newer");
+    assert_eq!(recover(5, 10, 40), (5..50, true), "the replica is outdated");
 }
 
 #[test]

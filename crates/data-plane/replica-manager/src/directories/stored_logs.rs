@@ -31,6 +31,7 @@ pub fn stored_logs(roots: &[PathBuf], partitions: &Partitions) -> io::Result<Sto
     let mut found = StoredLogs::default();
     let dirs = ReplicaDirs::open(roots)?;
     let high_watermarks = roots.first().map(|root| read_high_watermarks(root)).unwrap_or_default();
+    let tier_starts = metadata_cache::tier_starts::load(roots);
     let live = dirs.replicas().map(|(topic, partition, id, dir)| (topic.clone(), partition, id, dir));
     // A topic that is deleted here can exist in the copy of the metadata.
     for (topic, partition, topic_id, dir) in live.chain(dirs.restorable_replicas()) {
@@ -41,8 +42,9 @@ pub fn stored_logs(roots: &[PathBuf], partitions: &Partitions) -> io::Result<Sto
                 inspect(partitions, &dir, &topic, partition, topic_id, high_watermark)
             }
         };
+        let tier_start = tier_starts.get(&(topic_id, partition)).copied();
         match log {
-            Ok(log) => found.logs.push(log),
+            Ok(log) => found.logs.push(StoredLog { tier_start, ..log }),
             Err(reason) => found.unreadable.push(format!("{topic}-{partition}: {reason}")),
         }
     }
@@ -70,6 +72,7 @@ fn inspect(
         high_watermark: high_watermark.min(inspection.recovery.log_end),
         log_end: inspection.recovery.log_end,
         leads_in: None,
+        tier_start: None,
     })
 }
 

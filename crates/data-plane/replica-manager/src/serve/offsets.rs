@@ -276,6 +276,7 @@ impl Partition {
             high_watermark: replica.high_watermark(),
             log_end: log.log_end(),
             leads_in,
+            tier_start: None,
         })
     }
 }
