@@ -82,10 +82,13 @@ pub(super) async fn delete_topics(observer: &Observer, history: &MetadataHistory
     let client = patient_client(observer);
     let mut own: Vec<&str> = history.0.iter().map(|write| write.topic.as_str()).collect();
     own.sort_unstable();
-    for topic in client.call(&api::topics()).await? {
-        if own.binary_search(&topic.topic_name.as_str()).is_ok() {
-            topics::delete(&client, topic.topic_name.as_str()).await?;
-        }
+    let mut found = client.call(&api::topics()).await?;
+    found.retain(|topic| own.binary_search(&topic.topic_name.as_str()).is_ok());
+    // Concurrent deletions share the wait for the brokers.
+    for batch in found.chunks(8) {
+        let deletions: Vec<_> =
+            batch.iter().map(|it| topics::delete(&client, it.topic_name.as_str())).collect();
+        futures_util::future::try_join_all(deletions).await?;
     }
     Ok(())
 }
