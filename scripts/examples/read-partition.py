@@ -86,18 +86,27 @@ def derived_state(reader):
 
 def open_checked(path, magic):
     data = path.read_bytes()
-    if data[:8] != magic or struct.unpack(">I", data[8:12])[0] != crc32c(data[12:]):
+    covered = data[12:] if magic[7] == 1 else magic + data[12:]
+    if data[:8] != magic or struct.unpack(">I", data[8:12])[0] != crc32c(covered):
         raise ValueError(f"{path.name}: the magic or the checksum is wrong")
     return Reader(data[12:])
 
 
 def checkpoint(path):
     # In a new log, the file is empty, and all numbers are 0.
-    reader = open_checked(path, b"dmqlog\0\1") if path.stat().st_size else Reader(bytes(41))
+    reader = open_checked(path, b"dmqlog\0\2") if path.stat().st_size else Reader(bytes(65))
     state, log_start, recovery_point = reader.numbers("bqq")
     missing = reader.list_of(lambda: reader.numbers("qq"))
-    return {"state": ["OPEN", "CLEAN", "EMPTYING"][state], "logStart": log_start, "recoveryPoint": recovery_point,
-            "missing": missing, "knowledge": derived_state(reader)}
+    incarnation, = reader.numbers("I")
+    listed, _cleaned, swap, _unapplied, reason = (reader.take(max(0, *reader.numbers("i"))) for _ in range(5))
+    if reason:
+        raise ValueError(f"the log is inconsistent: {reason.decode()}")
+    bases = Reader(swap[1:])
+    return {"state": ["OPEN", "CLEAN", "EMPTYING", "EMPTYING", "OPEN"][state], "logStart": log_start,
+            "recoveryPoint": recovery_point, "missing": missing, "incarnation": incarnation,
+            "segments": {base: (size, check) for base, size, check in struct.iter_unpack(">qII", listed)},
+            "swap": [bases.list_of(lambda: bases.numbers("q")[0]) for _ in range(2)] if swap else None,
+            "knowledge": derived_state(reader)}
 
 
 def records(header, payload):
@@ -124,8 +133,8 @@ HEADER = ["baseOffset", "length", "leaderEpoch", "magic", "crc", "attributes", "
           "maxTimestampMs", "producerId", "producerEpoch", "baseSequence", "recordCount"]
 
 
-def layout(directory):
-    """Returns the files of all valid segments by base offset. A pending `swap` is applied."""
+def layout(directory, stored):
+    """Returns the files of all valid segments by base offset. A pending swap is applied."""
     def files(base, use_new):
         found = {}
         for suffix in ("log", "frames"):
@@ -134,13 +143,10 @@ def layout(directory):
             found[suffix] = next((directory / name for name in names if (directory / name).exists()), None)
         return found
 
-    bases, new = {int(path.stem) for path in directory.glob("*.log")}, []
-    if (directory / "swap").exists():
-        reader = open_checked(directory / "swap", b"dmqswp\0\1")
-        reader.take(1)
-        removed, new = (reader.list_of(lambda: reader.numbers("q")[0]) for _ in range(2))
-        bases = bases - set(removed) | set(new)
-    return {base: files(base, base in new) for base in sorted(bases)}
+    removed, new = stored["swap"] or ([], [])
+    bases = {int(path.stem) for path in directory.glob("*.log")} - set(removed) | set(new)
+    return {base: files(base, base in new) for base in sorted(bases)
+            if base in stored["segments"] or base >= stored["recoveryPoint"]}
 
 
 def journal_entries(path):
@@ -152,18 +158,17 @@ def journal_entries(path):
         if found != salt or crc != crc32c(data[at + 12:position]):
             at += 512
             continue
-        for *entry, length, crc in struct.iter_unpack(">16sqqqqII", data[at + 36:position]):
+        for *entry, length, crc in struct.iter_unpack(">16s4xIqqqII", data[at + 36:position]):
             if crc == crc32c(data[position:position + length]):
                 yield *entry, data[position:position + length]
             position += length
         at += size
 
 
-def journaled(directory, recovery_point):
+def journaled(directory, recovery_point, current):
     """Returns the batches that the journal has for a log, by segment and by the end before them."""
     metadata = directory / "partition.metadata"
     text = metadata.read_text(errors="replace") if metadata.exists() else ""
-    current = max((int(path.stem) for path in directory.glob("*.incarnation")), default=0)
     found = {}
     for path in sorted((directory.resolve().parent / "journal").glob("*.journal")):
         for log_id, incarnation, base, start, end, batches in journal_entries(path):
@@ -172,12 +177,13 @@ def journaled(directory, recovery_point):
     return found
 
 
-def segment(base, files, next_base, copies):
+def segment(base, files, next_base, copies, listed):
     """Returns the batches of a segment. Each batch must match its frame, if it has one."""
     path, frames_path = files["log"], files["frames"]
     data = bytearray(path.read_bytes() if path.exists() else b"")
     frames = frames_path.read_bytes() if frames_path else b""
     batches, at, chain, end = [], 0, 0, base
+    is_as_listed = listed == (0, 0)
     while at < len(data) or end in copies:
         if end in copies:
             data[at:at + len(copies[end])] = copies[end]
@@ -193,6 +199,7 @@ def segment(base, files, next_base, copies):
         entry, number = frames[32 * len(batches):][:32], len(batches)
         if entry:
             position, length, last, _durable, _time, check, own = struct.unpack(">IIIIqII", entry)
+            position = position if number else 0
             place = b"frame v1" + struct.pack(">qI", base, number)
             if own != crc32c(place + entry[:28]) or (position, length) != (at, size) or check != chain \
                     or base + last != end - 1:
@@ -204,6 +211,9 @@ def segment(base, files, next_base, copies):
             header["records"] = records(header, payload)
         batches.append(header)
         at += size
+        is_as_listed |= listed == (at, chain)
+    if not is_as_listed:
+        raise ValueError(f"{path.name}: the checkpoint lists other batches")
     if len(frames) > 32 * len(batches):
         raise ValueError(f"{frames_path.name}: more entries than batches")
     return {"baseOffset": base, "endOffset": end, "batches": batches}
@@ -212,15 +222,16 @@ def segment(base, files, next_base, copies):
 def main(directory):
     found = {"checkpoint": checkpoint(directory / "checkpoint"), "segments": [], "lost": [], "snapshots": {}}
     found["lost"] = [list(missing) for missing in found["checkpoint"]["missing"]]
-    segments = layout(directory) if found["checkpoint"]["state"] != "EMPTYING" else {}
-    copies = journaled(directory, found["checkpoint"]["recoveryPoint"])
+    segments = layout(directory, found["checkpoint"]) if found["checkpoint"]["state"] != "EMPTYING" else {}
+    copies = journaled(directory, found["checkpoint"]["recoveryPoint"], found["checkpoint"]["incarnation"])
     lost_files = {base: {"log": directory / f"{base:020}.log", "frames": None} for base in copies}
     segments = dict(sorted((lost_files | segments).items()))
     expected = found["checkpoint"]["logStart"]
     for (base, files), next_base in zip(segments.items(), [*list(segments)[1:], None]):
         if base > expected and not any(start <= expected and base <= end for start, end in found["lost"]):
             found["lost"].append([expected, base])
-        found["segments"].append(segment(base, files, next_base, copies.get(base, {})))
+        listed = found["checkpoint"]["segments"].get(base, (0, 0))
+        found["segments"].append(segment(base, files, next_base, copies.get(base, {}), listed))
         expected = max(expected, found["segments"][-1]["endOffset"])
     for path in sorted(directory.glob("*.snapshot")):
         found["snapshots"][str(int(path.stem))] = derived_state(open_checked(path, b"dmqsnp\0\1"))

@@ -1,20 +1,9 @@
 //! The `checkpoint` file of a log, and the `.snapshot` files of its segments. They are replaced
 //! atomically and have a checksum.
 //!
-//! Format of `checkpoint`, big-endian:
-//!
-//! | bytes | content |
-//! |---|---|
-//! | 8 | `dmqlog`, and the format version as the bytes 0 and 1 |
-//! | 4 | CRC-32C of the following bytes |
-//! | 1 | 0: open or crashed; 1: cleanly shut down; 2: being emptied, all segments are obsolete |
-//! | 8 | log start offset |
-//! | 8 | recovery point |
-//! | 4 | number of missing ranges; for each, the first offset (8) and the end offset (8) |
-//! | rest | [`DerivedState`] at the recovery point, with the idle time of producers |
-//!
-//! A `.snapshot` begins with `dmqsnp`, 0, 1 and the CRC. The rest is the [`DerivedState`] at the
-//! offset in its name, without idle times.
+//! The checkpoint has all that the batches cannot show, so no part of it can be older than another.
+//! A snapshot has the [`DerivedState`] at the offset in its name, without idle times.
+//! `docs/develop/data-files.md` describes the bytes.
 
 use std::{
     io,
@@ -26,9 +15,17 @@ use std::{
 use common::Offset;
 use record_batch::binary::Reader;
 
-use crate::{derived::DerivedState, disk::read_exact_at, error::DiskError, open_files::OpenFiles};
+use crate::{
+    derived::DerivedState,
+    disk::read_exact_at,
+    error::DiskError,
+    log::{CleanedOffsets, FileSwap, UnappliedLoss},
+    open_files::OpenFiles,
+    segment::Segment,
+};
 
-const CHECKPOINT_MAGIC: &[u8; 8] = b"dmqlog\0\x01";
+const CHECKPOINT_MAGIC: &[u8; 8] = b"dmqlog\0\x02";
+const FORMAT_1_MAGIC: &[u8; 8] = b"dmqlog\0\x01";
 const SNAPSHOT_MAGIC: &[u8; 8] = b"dmqsnp\0\x01";
 
 pub(crate) const CHECKPOINT_NAME: &str = "checkpoint";
@@ -44,6 +41,19 @@ pub(crate) enum State {
     /// The log was being emptied. All segments are obsolete, and the log begins at its start
     /// offset.
     Emptying,
+    /// Like `Emptying`, but the segments are kept as the old copy.
+    StartingOver,
+    /// Like `Open`, but the batches after the recovery point may be compacted.
+    Truncating,
+}
+
+/// The batches that a segment has below the recovery point.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct ListedSegment {
+    pub(crate) base: Offset,
+    pub(crate) size: u32,
+    /// Chained checksum of their headers, which contain the checksums of the records.
+    pub(crate) header_check: u32,
 }
 
 /// The content of the file. See the [module](self).
@@ -57,6 +67,20 @@ pub(crate) struct Checkpoint {
     pub(crate) missing: Vec<Range<Offset>>,
     /// The encoded [`DerivedState`] at the recovery point.
     pub(crate) derived: Vec<u8>,
+    /// The segments that begin below the recovery point, in order. `None` only during the recovery
+    /// of a log whose checkpoint was lost or had format 1.
+    pub(crate) segments: Option<Vec<ListedSegment>>,
+    /// Increases with each truncation. Only journal entries with this number apply.
+    pub(crate) incarnation: u32,
+    /// `None` if the log was never compacted.
+    pub(crate) cleaned: Option<CleanedOffsets>,
+    /// A replacement that `segments` includes, but whose files may not be renamed yet.
+    pub(crate) swap: Option<Box<FileSwap>>,
+    pub(crate) unapplied: Option<Box<UnappliedLoss>>,
+    /// See [`Log::inconsistency`](crate::Log::inconsistency).
+    pub(crate) inconsistency: Option<Box<str>>,
+    /// Whether the file had format 1 when the log was opened.
+    pub(crate) is_format_1: bool,
 }
 
 /// The checkpoint on disk. The owner of the log and its jobs write it, one at a time. The current
@@ -137,8 +161,7 @@ impl CheckpointFile {
     fn replace(&self, change: impl FnOnce(&mut Checkpoint)) -> Result<(), DiskError> {
         let mut next = Checkpoint::clone(&self.current());
         change(&mut next);
-        let path = self.dir.join(CHECKPOINT_NAME);
-        self.files.replace(&path, &next.encode()).map_err(DiskError::during("replace", &path))?;
+        next.store(&self.files, &self.dir)?;
         lock(&self.known).current = Arc::new(next);
         Ok(())
     }
@@ -149,11 +172,19 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Checkpoint {
+    /// Replaces the file durably. An open log uses [`CheckpointFile`] instead.
+    pub(crate) fn store(&self, files: &OpenFiles, dir: &Path) -> Result<(), DiskError> {
+        let path = dir.join(CHECKPOINT_NAME);
+        files.replace(&path, &self.encode()).map_err(DiskError::during("replace", &path))
+    }
+
     pub(crate) fn encode(&self) -> Vec<u8> {
         let mut body = vec![match self.state {
             State::Open => 0,
             State::Clean => 1,
             State::Emptying => 2,
+            State::StartingOver => 3,
+            State::Truncating => 4,
         }];
         body.extend_from_slice(&self.log_start.0.to_be_bytes());
         body.extend_from_slice(&self.recovery_point.0.to_be_bytes());
@@ -162,16 +193,32 @@ impl Checkpoint {
             body.extend_from_slice(&range.start.0.to_be_bytes());
             body.extend_from_slice(&range.end.0.to_be_bytes());
         }
+        body.extend_from_slice(&self.incarnation.to_be_bytes());
+        for section in [
+            self.segments.as_deref().map(encode_segments),
+            self.cleaned.map(|it| [it.until.0, it.highest.0].map(i64::to_be_bytes).concat()),
+            self.swap.as_deref().map(FileSwap::encode),
+            self.unapplied.as_deref().map(UnappliedLoss::encode),
+            self.inconsistency.as_deref().map(|reason| reason.as_bytes().to_vec()),
+        ] {
+            let len = section.as_ref().map_or(-1, |it| i32::try_from(it.len()).unwrap_or(i32::MAX));
+            body.extend_from_slice(&len.to_be_bytes());
+            body.extend(section.unwrap_or_default());
+        }
         body.extend_from_slice(&self.derived);
         seal(*CHECKPOINT_MAGIC, &body)
     }
 
     fn decode(bytes: &[u8]) -> Option<Self> {
-        let mut reader = Reader::new(unseal(*CHECKPOINT_MAGIC, bytes)?);
+        let is_format_1 = bytes.starts_with(FORMAT_1_MAGIC);
+        let magic = if is_format_1 { FORMAT_1_MAGIC } else { CHECKPOINT_MAGIC };
+        let mut reader = Reader::new(unseal(*magic, bytes)?);
         let state = match reader.take()? {
             [0] => State::Open,
             [1] => State::Clean,
             [2] => State::Emptying,
+            [3] => State::StartingOver,
+            [4] => State::Truncating,
             _ => return None,
         };
         let (log_start, recovery_point) = (Offset(reader.i64()?), Offset(reader.i64()?));
@@ -179,8 +226,63 @@ impl Checkpoint {
         for _ in 0..reader.u32()? {
             missing.push(Offset(reader.i64()?)..Offset(reader.i64()?));
         }
-        let derived = reader.take_slice(reader.len())?.to_vec();
-        Some(Self { state, log_start, recovery_point, missing, derived })
+        let mut found = Self { state, log_start, recovery_point, missing, is_format_1, ..Self::default() };
+        if !is_format_1 {
+            found.incarnation = reader.u32()?;
+            read_section(&mut reader, &mut found.segments, decode_segments)?;
+            read_section(&mut reader, &mut found.cleaned, |bytes| {
+                let mut reader = Reader::new(bytes);
+                Some(CleanedOffsets { until: Offset(reader.i64()?), highest: Offset(reader.i64()?) })
+            })?;
+            read_section(&mut reader, &mut found.swap, |it| FileSwap::decode(it).map(Box::new))?;
+            read_section(&mut reader, &mut found.unapplied, |it| UnappliedLoss::decode(it).map(Box::new))?;
+            read_section(&mut reader, &mut found.inconsistency, |it| str::from_utf8(it).ok().map(Box::from))?;
+        }
+        found.derived = reader.take_slice(reader.len())?.to_vec();
+        Some(found)
+    }
+
+    pub(crate) fn listed(&self, base: Offset) -> Option<ListedSegment> {
+        let segments = self.segments.as_ref()?;
+        segments.get(segments.binary_search_by_key(&base, |it| it.base).ok()?).copied()
+    }
+
+    /// Moves the recovery point to `end`, where the log consists of `segments`.
+    pub(crate) fn end_at<'a>(
+        &mut self,
+        end: Offset,
+        segments: impl IntoIterator<Item = &'a Segment>,
+        derived: Vec<u8>,
+    ) {
+        (self.recovery_point, self.derived, self.segments) = (end, derived, Some(Vec::new()));
+        self.relist(|_| false, segments.into_iter().map(Segment::listing));
+    }
+
+    /// Removes the entries for whose base offset `is_gone` holds. Then adds or replaces `new` ones.
+    pub(crate) fn relist(
+        &mut self,
+        is_gone: impl Fn(Offset) -> bool,
+        new: impl IntoIterator<Item = ListedSegment>,
+    ) {
+        let Some(segments) = &mut self.segments else { return };
+        segments.retain(|it| !is_gone(it.base));
+        segments.splice(..0, new.into_iter().filter(|it| it.base < self.recovery_point));
+        // The sort is stable, so the new entry remains.
+        segments.sort_by_key(|it| it.base);
+        segments.dedup_by_key(|it| it.base);
+        segments.shrink_to_fit();
+    }
+
+    /// Commits a replacement of segments with `new` ones.
+    pub(crate) fn begin_swap(&mut self, swap: &FileSwap, new: impl IntoIterator<Item = ListedSegment>) {
+        self.relist(|base| swap.old.binary_search(&base).is_ok(), new);
+        self.swap = Some(Box::new(swap.clone()));
+    }
+
+    /// Invalidates the entries of the journal, before the batches from `end` on are removed.
+    pub(crate) fn begin_incarnation(&mut self, end: Offset) {
+        self.incarnation = self.incarnation.saturating_add(1);
+        self.cleaned = self.cleaned.map(|cleaned| cleaned.truncated(end));
     }
 
     /// Advances the log start offset to `start` unless it is already there or beyond. Missing
@@ -194,6 +296,35 @@ impl Checkpoint {
     pub(crate) fn derived(&self) -> Option<DerivedState> {
         decode_derived(&self.derived)
     }
+}
+
+/// Reads a length and that many bytes into `value`. The length -1 leaves it absent.
+fn read_section<T>(
+    reader: &mut Reader<'_>,
+    value: &mut Option<T>,
+    decode: impl FnOnce(&[u8]) -> Option<T>,
+) -> Option<()> {
+    if let Ok(len) = usize::try_from(reader.i32()?) {
+        *value = Some(decode(reader.take_slice(len)?)?);
+    }
+    Some(())
+}
+
+fn encode_segments(segments: &[ListedSegment]) -> Vec<u8> {
+    let mut out = Vec::new();
+    for segment in segments {
+        out.extend_from_slice(&segment.base.0.to_be_bytes());
+        out.extend_from_slice(&segment.size.to_be_bytes());
+        out.extend_from_slice(&segment.header_check.to_be_bytes());
+    }
+    out
+}
+
+fn decode_segments(bytes: &[u8]) -> Option<Vec<ListedSegment>> {
+    let decode = |mut it: Reader<'_>| {
+        Some(ListedSegment { base: Offset(it.i64()?), size: it.u32()?, header_check: it.u32()? })
+    };
+    bytes.chunks(16).map(Reader::new).map(decode).collect()
 }
 
 pub(crate) fn encode_derived(derived: &DerivedState) -> Vec<u8> {
@@ -230,9 +361,15 @@ pub(crate) fn read_snapshot(files: &OpenFiles, path: &Path) -> Result<Option<Der
     Ok(bytes.and_then(|bytes| decode_derived(unseal(*SNAPSHOT_MAGIC, &bytes)?)))
 }
 
-/// Encodes a file: the magic, the CRC-32C of the body, and the body.
+/// Returns the CRC-32C of a file. Starting with version 2, it also covers the magic. Bit rot in the
+/// version is therefore not mistaken for a later format.
+fn checksum(magic: [u8; 8], body: &[u8]) -> u32 {
+    crc32c::crc32c_append(if magic.ends_with(&[0, 1]) { 0 } else { crc32c::crc32c(&magic) }, body)
+}
+
+/// Encodes a file: the magic, the checksum, and the body.
 pub(crate) fn seal(magic: [u8; 8], body: &[u8]) -> Vec<u8> {
-    [&magic[..], &crc32c::crc32c(body).to_be_bytes(), body].concat()
+    [&magic[..], &checksum(magic, body).to_be_bytes(), body].concat()
 }
 
 /// Decodes a file produced by [`seal`]. Returns `None` if it is damaged.
@@ -240,21 +377,18 @@ pub(crate) fn unseal(magic: [u8; 8], bytes: &[u8]) -> Option<&[u8]> {
     let mut reader = Reader::new(bytes);
     let (found, crc) = (reader.take::<8>()?, reader.u32()?);
     let body = reader.take_slice(reader.len())?;
-    (found == magic && crc == crc32c::crc32c(body)).then_some(body)
+    (found == magic && crc == checksum(magic, body)).then_some(body)
 }
 
 /// Returns the format version if a later release wrote the file. Without this check, such a file
 /// would look damaged and be replaced.
-///
-/// Starting with version 2, the CRC also covers the magic. Bit rot in the version is therefore not
-/// mistaken for a later format.
 fn later_format(magic: [u8; 8], bytes: &[u8]) -> Option<u16> {
     let mut reader = Reader::new(bytes);
     let (found, crc) = (reader.take::<8>()?, reader.u32()?);
     let body = reader.take_slice(reader.len())?;
     let [.., high, low] = found;
     let is_later = has_same_name(magic, &found) && found > magic;
-    let is_valid = crc == crc32c::crc32c_append(crc32c::crc32c(&found), body);
+    let is_valid = crc == checksum(found, body);
     (is_later && is_valid).then(|| u16::from_be_bytes([high, low]))
 }
 
@@ -329,13 +463,13 @@ mod tests {
     #[test]
     fn files_of_later_formats_are_not_ignored() {
         let dir = tempfile::tempdir().unwrap();
-        let (magic, body) = (b"dmqlog\0\x02", b"unknown");
+        let (magic, body) = (b"dmqlog\0\x03", b"unknown");
         let crc = crc32c::crc32c(&[&magic[..], &body[..]].concat());
         let path = dir.path().join(CHECKPOINT_NAME);
         std::fs::write(&path, [&magic[..], &crc.to_be_bytes(), &body[..]].concat()).unwrap();
         let files = OpenFiles::new(Arc::new(crate::disk::RealDisk), 8);
         let error = CheckpointFile::read(&files, dir.path()).unwrap_err().to_string();
-        assert!(error.contains("checkpoint") && error.contains("its format is 2"), "{error}");
+        assert!(error.contains("checkpoint") && error.contains("its format is 3"), "{error}");
     }
 
     #[test]
@@ -346,6 +480,17 @@ mod tests {
             recovery_point: Offset(9),
             missing: vec![Offset(4)..Offset(6)],
             derived: encode_derived(&DerivedState::default()),
+            segments: Some(vec![ListedSegment { base: Offset(2), size: 70, header_check: 5 }]),
+            incarnation: 7,
+            cleaned: Some(CleanedOffsets { until: Offset(1), highest: Offset(2) }),
+            swap: Some(Box::new(FileSwap {
+                old: vec![Offset(2), Offset(7)],
+                new: vec![Offset(2)],
+                keep_damaged: false,
+            })),
+            unapplied: Some(Box::new(UnappliedLoss { from: Offset(4), derived: DerivedState::default() })),
+            inconsistency: Some("reason".into()),
+            is_format_1: false,
         };
         let bytes = checkpoint.encode();
         assert_eq!(Checkpoint::decode(&bytes), Some(checkpoint));

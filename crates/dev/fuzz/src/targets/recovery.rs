@@ -275,7 +275,8 @@ fn read_all(log: &Log, trust: Trust, fingerprint: &mut Fingerprint) {
 
 /// Corrects the CRC of a checkpoint or snapshot.
 fn seal_small_file(bytes: &mut [u8]) {
-    let crc = crc32c::crc32c(bytes.get(12..).unwrap_or_default());
+    let magic = bytes.get(..8).filter(|magic| !magic.ends_with(&[0, 1])).unwrap_or_default();
+    let crc = crc32c::crc32c_append(crc32c::crc32c(magic), bytes.get(12..).unwrap_or_default());
     put(bytes, 8, &crc.to_be_bytes());
 }
 

@@ -133,7 +133,7 @@ impl<'a> ClosedSegments<'a> {
 fn segments_below(disk: &SimDisk, dir: &Path, kind: LogKind, end: Offset) -> io::Result<Vec<ClosedSegment>> {
     let files = disk.list(dir)?;
     // While segments are replaced, the name of the next file does not show where a segment ends.
-    if files.iter().any(|file| file.name == "swap") {
+    if files.iter().any(|file| file.name.ends_with(".new")) {
         return Ok(Vec::new());
     }
     let base = |name: &str| name.strip_suffix(".log")?.parse().ok().map(Offset);

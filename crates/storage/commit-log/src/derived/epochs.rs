@@ -14,6 +14,19 @@ pub struct EpochEnd {
     pub end: Offset,
 }
 
+/// The leader epoch before a segment or a journal entry, in its stored form.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct EpochLink(pub(crate) u32);
+
+impl EpochLink {
+    pub(crate) const UNKNOWN: Self = Self(0);
+
+    /// Returns the link to a log whose last batch has this epoch.
+    pub(crate) fn after(latest: Option<LeaderEpoch>) -> Self {
+        Self(latest.and_then(|epoch| u32::try_from(epoch.0).ok()).map_or(1, |epoch| epoch + 2))
+    }
+}
+
 /// A log's leader epochs and their first offsets. Both are strictly increasing.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Epochs {

@@ -12,6 +12,7 @@ mod transactions;
 
 pub use aborted::{AbortedTransaction, AbortedTransactions};
 pub use epochs::EpochEnd;
+pub(crate) use epochs::EpochLink;
 pub use producers::{
     OpenTransaction, PRODUCERS_KEPT, ProducerBatch, ProducerError, ProducerState, RequestProducer,
     TransactionVersion,

@@ -18,7 +18,7 @@ use crate::{
     disk::{Disk, FileEntry, Overlay, ReadOnlyDisk},
     error::{Damage, DiskError, IndexError},
     journal::JournalLink,
-    log::{SWAP_NAME, SwapFile},
+    log::{OLD_SUFFIX, is_small_file},
     segment::{Segment, file_name, parse_file_name},
 };
 
@@ -101,7 +101,9 @@ impl Inspector {
     /// once the swap completes.
     pub(super) fn after_swap(&self) -> Result<Self, LogError> {
         let overlay: Arc<dyn Disk> = Arc::new(Overlay::new(Arc::clone(&self.disk)));
-        SwapFile::recover(&OpenFiles::new(Arc::clone(&overlay), OPEN_FILES_DEFAULT), &self.dir)?;
+        if let Some(swap) = CheckpointFile::read(&self.files, &self.dir)?.and_then(|it| it.swap) {
+            swap.finish(&OpenFiles::new(Arc::clone(&overlay), OPEN_FILES_DEFAULT), &self.dir)?;
+        }
         Ok(Self::on(overlay, &self.dir))
     }
 
@@ -135,9 +137,9 @@ impl Inspector {
             return Ok(CheckpointReport { state, ..CheckpointReport::default() });
         };
         let state = match checkpoint.state {
-            State::Open => CheckpointState::Open,
+            State::Open | State::Truncating => CheckpointState::Open,
             State::Clean => CheckpointState::Clean,
-            State::Emptying => CheckpointState::Emptying,
+            State::Emptying | State::StartingOver => CheckpointState::Emptying,
         };
         Ok(CheckpointReport {
             state,
@@ -188,15 +190,10 @@ impl Inspector {
 fn purpose(name: &str) -> &'static str {
     match parse_file_name(name).map_or("", |(_, suffix)| suffix) {
         "snapshot" => "the derived state at this offset",
-        "incarnation" => "its name counts truncations, which invalidate entries of the journal",
-        "damaged" => "the original file of a damaged segment, kept for analysis; can be deleted",
+        "damaged" => "a damaged or outdated segment, kept for analysis; can be deleted",
         "log.new" | "frames.new" => "a new segment file; the next start installs or removes it",
-        _ if name == SWAP_NAME => {
-            "the list of segments that are being replaced; the next start finishes this"
-        }
-        _ if name == "cleaned" => "the offset up to which the log was compacted",
-        _ if name == "unsure" => "recovery discarded data; the log is compared with another before it leads",
-        _ if name == "unapplied" => "the derived state before records that were lost",
+        _ if is_small_file(name) => "written by release 0.2.0; the next start moves it into the checkpoint",
+        _ if name.ends_with(OLD_SUFFIX) => "the old copy of a replica; removed when the new one is complete",
         _ if name == "fenced" => {
             "a write or sync failed; the next start copies records that may not be durable"
         }

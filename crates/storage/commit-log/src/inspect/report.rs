@@ -200,8 +200,10 @@ pub enum FindingKind {
     Missing,
     /// An index is damaged. It can be rebuilt from the batches.
     Index,
-    /// The checkpoint is missing or damaged. It can be restored from snapshots and batches.
+    /// The checkpoint is missing or damaged.
     Checkpoint,
+    /// The files may be from different times. The whole log must be copied from another replica.
+    Inconsistent,
     /// A snapshot is damaged. A truncation that needs it reads batches instead.
     Snapshot,
     /// The log cannot be opened.
@@ -226,6 +228,7 @@ impl FindingKind {
             | Self::Missing
             | Self::Index
             | Self::Checkpoint
+            | Self::Inconsistent
             | Self::Snapshot
             | Self::Unopenable => true,
             Self::TornTail | Self::Journaled | Self::NotClosed | Self::Fenced | Self::Leftover => false,

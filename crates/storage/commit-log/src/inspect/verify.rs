@@ -13,7 +13,6 @@ use crate::{
     checkpoint::{CHECKPOINT_NAME, read_snapshot},
     error::{Damage, IndexError},
     journal::JOURNAL_DIR,
-    log::SWAP_NAME,
     segment::{ScanEnd, Segment, file_name, parse_file_name},
 };
 
@@ -44,9 +43,9 @@ impl Inspector {
             listing.segments.values().all(|sizes| sizes.log.unwrap_or(0) == 0) && !listing.has_checkpoint;
         if !is_empty {
             self.check_small_files(&listing, &mut verification)?;
-            if listing.others.iter().all(|file| file.name != SWAP_NAME) {
-                self.check_indexes(&listing, &mut verification)?;
-            } else if let Ok(inspector) = self.after_swap() {
+            // With format 1, this file means that indexes are being replaced.
+            if listing.others.iter().all(|file| file.name != "swap") {
+                let inspector = self.after_swap()?;
                 inspector.check_indexes(&inspector.list()?, &mut verification)?;
             }
         }
@@ -93,9 +92,7 @@ impl Inspector {
                     Some((FindingKind::Snapshot, "it is damaged"))
                 }
                 Some("damaged" | "log.new" | "frames.new") => Some((FindingKind::Leftover, file.purpose)),
-                _ if file.name.ends_with(".tmp") || file.name == SWAP_NAME => {
-                    Some((FindingKind::Leftover, file.purpose))
-                }
+                _ if file.name.ends_with(".tmp") => Some((FindingKind::Leftover, file.purpose)),
                 _ if file.name == "fenced" => Some((FindingKind::Fenced, file.purpose)),
                 _ => None,
             };
@@ -150,6 +147,14 @@ impl Verification {
     fn check_log(&mut self, log: &Log, recovered: &RecoveryReport) -> Result<(), LogError> {
         (self.log_start, self.log_end) = (log.log_start(), log.log_end());
         recovered.damage.iter().for_each(|damage| self.add(damage.into()));
+        if let Some(reason) = log.inconsistency() {
+            let detail = format!("{reason}; the broker copies the log from another replica, if there is one");
+            self.add(Finding::new(FindingKind::Inconsistent, CHECKPOINT_NAME, detail));
+        }
+        for base in &recovered.set_aside {
+            let detail = "the checkpoint does not list it; the next startup renames it";
+            self.add(Finding::new(FindingKind::Leftover, file_name(*base, "log"), detail));
+        }
         if recovered.replayed_bytes > 0 {
             let detail = format!("{} bytes will be restored at the next startup", recovered.replayed_bytes);
             self.add(Finding::new(FindingKind::Journaled, JOURNAL_DIR, detail));

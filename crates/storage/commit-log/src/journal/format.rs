@@ -8,6 +8,8 @@ use std::{fmt, ops::Range};
 use common::Offset;
 use record_batch::binary::Reader;
 
+use crate::derived::EpochLink;
+
 /// Groups begin and end at multiples of this size.
 pub(super) const SECTOR_BYTES: usize = 512;
 
@@ -82,7 +84,9 @@ pub(super) struct GroupNumber {
 pub struct Entry {
     pub log: LogId,
     /// The log's incarnation, which increases with each truncation.
-    pub incarnation: i64,
+    pub incarnation: u32,
+    /// The epoch before the batches.
+    pub(crate) link: EpochLink,
     /// Base offset of the segment.
     pub segment: Offset,
     /// The end of the segment before and after the batches.
@@ -96,7 +100,9 @@ pub struct Entry {
 impl Entry {
     fn encode(&self, out: &mut Vec<u8>) {
         out.extend_from_slice(&self.log.0.to_be_bytes());
-        for number in [self.incarnation, self.segment.0, self.offsets.start.0, self.offsets.end.0] {
+        out.extend_from_slice(&self.link.0.to_be_bytes());
+        out.extend_from_slice(&self.incarnation.to_be_bytes());
+        for number in [self.segment.0, self.offsets.start.0, self.offsets.end.0] {
             out.extend_from_slice(&number.to_be_bytes());
         }
         out.extend_from_slice(&self.bytes.to_be_bytes());
@@ -104,12 +110,13 @@ impl Entry {
     }
 
     fn decode(reader: &mut Reader<'_>) -> Option<Self> {
-        let (log, incarnation) = (LogId(u128::from_be_bytes(reader.take()?)), reader.i64()?);
+        let log = LogId(u128::from_be_bytes(reader.take()?));
+        let (link, incarnation) = (EpochLink(reader.u32()?), reader.u32()?);
         let [segment, start, end] = [reader.i64()?, reader.i64()?, reader.i64()?].map(Offset);
         let (bytes, crc) = (reader.u32()?, reader.u32()?);
         // A recovery makes entries obsolete with a higher incarnation, so one must exist.
-        let is_valid = Offset(0) <= segment && segment <= start && start < end && incarnation < i64::MAX;
-        is_valid.then_some(Self { log, incarnation, segment, offsets: start..end, bytes, crc })
+        let is_valid = Offset(0) <= segment && segment <= start && start < end && incarnation < u32::MAX;
+        is_valid.then_some(Self { log, incarnation, link, segment, offsets: start..end, bytes, crc })
     }
 }
 

@@ -131,7 +131,6 @@ impl Journal {
 
     /// Reuses or removes those of `files` that no log has to replay.
     fn free(&self, files: &BTreeSet<FileName>) -> Result<(), DiskError> {
-        self.mark_if_needed()?;
         let (_scanning, mut names) = (lock(&self.scanning), lock(&self.naming));
         let state = self.state();
         let (unpinned, is_closed) = (state.unpinned(), state.is_closed);

@@ -16,8 +16,6 @@ use super::{
 use crate::{
     disk::{DiskFile, read_exact_at},
     error::DiskError,
-    open_files::OpenFiles,
-    unsure,
 };
 
 /// Connects a log with the journal of its data directory.
@@ -62,20 +60,7 @@ impl Journal {
         for stored in scan.entries {
             state.pending.entry(stored.entry.log).or_default().push(stored);
         }
-        state.needs_mark = scan.report.lacks_group;
-        drop(state);
-        // Logs must also open on a full disk. A checkpoint tries again before it frees a file.
-        let _ = self.mark_if_needed();
-        Ok(self.state().found.insert(scan.report).clone())
-    }
-
-    /// Marks the data directory as [`unsure`] if a group was unreadable.
-    pub(super) fn mark_if_needed(&self) -> Result<(), DiskError> {
-        if self.state().needs_mark {
-            unsure::mark(&OpenFiles::closing(Arc::clone(&self.disk)), self.data_dir())?;
-            self.state().needs_mark = false;
-        }
-        Ok(())
+        Ok(state.found.insert(scan.report).clone())
     }
 
     /// Whether some logs must be opened before all files can be freed.

@@ -97,8 +97,6 @@ pub(super) struct JournalState {
     pub(super) dirty: BTreeMap<LogId, (Arc<JobContext>, u64)>,
     /// The entries of logs that must be opened before their files can be freed.
     pub(super) pending: BTreeMap<LogId, Vec<StoredEntry>>,
-    /// Whether the data directory must still be marked because of an unreadable group.
-    pub(super) needs_mark: bool,
     /// A file that was opened before the first entry. `syncfs` reports all errors since then.
     pub(super) witness: Option<Arc<dyn DiskFile>>,
     /// The last round that may have a write whose error a failed `syncfs` has already reported.

@@ -9,10 +9,10 @@ use record_batch::{
     validate, validate_header,
 };
 
-use super::{Log, TransactionGuard, recovery_point::Snapshot, tail::EncodedBatch};
+use super::{Log, TransactionGuard, consistency::is_compacted, recovery_point::Snapshot, tail::EncodedBatch};
 use crate::{
     checkpoint::{State, encode_derived},
-    derived::{Admission, BatchSummary, ProducerError, TransactionVersion},
+    derived::{Admission, BatchSummary, EpochLink, ProducerError, TransactionVersion},
     error::{DiskError, LogError},
     options::LogOptions,
     segment::Segment,
@@ -263,7 +263,7 @@ impl Log {
     pub(super) fn begin_changes(&mut self) -> Result<(), LogError> {
         self.context.check()?;
         if self.clean {
-            self.fence_on_error(|| self.context.checkpoint.write(|next| next.state = State::Open))?;
+            self.change_checkpoint(|next| next.state = State::Open)?;
             self.clean = false;
         }
         Ok(())
@@ -369,12 +369,15 @@ impl Log {
         }
         let is_predictable = self.end_of_segments() == header.base_offset
             && self.derived.epochs.predict(header.base_offset) == Some(header.leader_epoch);
-        if !is_predictable {
+        if !is_predictable || is_compacted(header) {
             self.flush.require_frames_until(header.next_offset());
         }
         let head = header.encode();
         let files = &self.files;
         if let Some(active) = self.segments.last_mut() {
+            if active.is_empty() {
+                active.link = EpochLink::after(self.derived.epochs.latest());
+            }
             active.push(&head, header);
             active.trim_tail(files).map_err(|error| self.context.fence(error))?;
         }

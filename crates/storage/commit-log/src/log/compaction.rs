@@ -3,20 +3,19 @@
 //! The owner plans a compaction, runs it step by step without access to the log, and installs the
 //! result of each step, which is one group of segments.
 //!
-//! **Crash safety.** The new segments of a group replace the old ones atomically (see `swap_file`).
+//! **Crash safety.** The new segments of a group replace the old ones atomically (see `file_swap`).
 //! The groups are replaced in order from the start of the log, so a tombstone is never removed
-//! before the records that it deletes. At the end, the file `cleaned` is updated. If that update is
+//! before the records that it deletes. At the end, the checkpoint gets the offset. If that is
 //! lost, the next compaction merely processes more records.
 
 use std::{
     collections::BTreeMap,
     ops::Range,
-    path::Path,
     sync::{Arc, Weak},
 };
 
 use common::Offset;
-use record_batch::{Batch, BatchError, BatchHeader, ProducerId, binary::Reader, encode_placeholder};
+use record_batch::{Batch, BatchError, BatchHeader, ProducerId, encode_placeholder};
 
 use super::{
     Log, SwapJob,
@@ -24,18 +23,12 @@ use super::{
     state::JobContext,
 };
 use crate::{
-    checkpoint::{read_small, seal, unseal},
     compact::{CleanError, CleanedBatch, Cleaner, OffsetMap, TransactionCleaner, lacks_memory, stream},
     derived::{AbortedTransaction, BatchSummary, DerivedState, LastProducerBatch},
     error::{DiskError, IndexError, LogError},
     open_files::OpenFiles,
     segment::{Segment, SegmentWriter},
 };
-
-/// Name of the file that contains the offset up to which the log was compacted.
-pub(super) const CLEANED_NAME: &str = "cleaned";
-
-pub(super) const CLEANED_MAGIC: &[u8; 8] = b"dmqcln\0\x01";
 
 /// Number of bytes to read at a time.
 const READ_BYTES: usize = 1 << 20;
@@ -73,13 +66,13 @@ impl Default for CompactionOptions {
     }
 }
 
-/// The content of the file `cleaned`.
-#[derive(Debug, Clone, Copy, Default)]
-pub(super) struct CleanedOffsets {
+/// How far the log was compacted.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct CleanedOffsets {
     /// All records below this offset were compacted.
-    until: Offset,
+    pub(crate) until: Offset,
     /// The highest value of `until` so far. Only a truncation lowers it.
-    highest: Offset,
+    pub(crate) highest: Offset,
 }
 
 impl CleanedOffsets {
@@ -87,7 +80,7 @@ impl CleanedOffsets {
         Self { until, highest: self.highest.max(until) }
     }
 
-    fn truncated(self, end: Offset) -> Self {
+    pub(crate) fn truncated(self, end: Offset) -> Self {
         Self { until: self.until.min(end), highest: self.highest.min(end) }
     }
 }
@@ -96,7 +89,7 @@ impl CleanedOffsets {
 #[derive(Debug, Default)]
 pub(super) struct CompactionState {
     pub(super) cleaned: CleanedOffsets,
-    /// Whether the log has ever been compacted, in which case the file `cleaned` exists.
+    /// Whether the log has ever been compacted.
     pub(super) was_ever_compacted: bool,
     /// The number of truncations so far. Steps of a job planned before the latest truncation are
     /// not installed.
@@ -285,7 +278,7 @@ impl CompactionJob {
         let base = group.first().map_or(Offset(0), |segment| segment.base);
         let files = &self.context.files;
         let mut writer = SegmentWriter::create(files, Arc::clone(&self.context.dir), base)?;
-        writer.bytes_max = self.output_bytes_max;
+        (writer.bytes_max, writer.is_compaction) = (self.output_bytes_max, true);
         let mut changed = group.len() > 1;
         let mut last_gone: Option<BatchHeader> = None;
         for segment in group {
@@ -501,7 +494,7 @@ impl Log {
 
     /// Stores the offset up to which the log was compacted.
     pub(super) fn set_cleaned(&mut self, cleaned: CleanedOffsets) -> Result<(), LogError> {
-        self.fence_on_error(|| write_cleaned(&self.files, &self.dir, cleaned))?;
+        self.change_checkpoint(|next| next.cleaned = Some(cleaned))?;
         (self.compaction.cleaned, self.compaction.was_ever_compacted) = (cleaned, true);
         Ok(())
     }
@@ -526,33 +519,6 @@ impl Log {
     pub fn was_ever_compacted(&self) -> bool {
         self.compaction.was_ever_compacted
     }
-
-    /// Prepares for a truncation to `end`, which may remove records that were already compacted.
-    pub(super) fn truncate_cleaned(&mut self, end: Offset) -> Result<(), LogError> {
-        self.compaction.truncations += 1;
-        let cleaned = self.compaction.cleaned;
-        if cleaned.highest > end { self.set_cleaned(cleaned.truncated(end)) } else { Ok(()) }
-    }
-}
-
-/// Writes the file `cleaned`.
-pub(super) fn write_cleaned(files: &OpenFiles, dir: &Path, cleaned: CleanedOffsets) -> Result<(), DiskError> {
-    let path = dir.join(CLEANED_NAME);
-    let mut body = cleaned.until.0.to_be_bytes().to_vec();
-    if cleaned.highest > cleaned.until {
-        body.extend_from_slice(&cleaned.highest.0.to_be_bytes());
-    }
-    let bytes = seal(*CLEANED_MAGIC, &body);
-    files.replace(&path, &bytes).map_err(DiskError::during("replace", &path))
-}
-
-/// Reads the file `cleaned`. Returns offset 0 if it is damaged.
-pub(super) fn read_cleaned(files: &OpenFiles, dir: &Path) -> Result<CleanedOffsets, DiskError> {
-    let bytes = read_small(files, &dir.join(CLEANED_NAME), *CLEANED_MAGIC)?;
-    let body = bytes.as_ref().and_then(|bytes| unseal(*CLEANED_MAGIC, bytes));
-    let mut reader = Reader::new(body.unwrap_or_default());
-    let until = Offset(reader.i64().unwrap_or(0).max(0));
-    Ok(CleanedOffsets { until, highest: Offset(reader.i64().unwrap_or(0)).max(until) })
 }
 
 /// Removes aborted transactions from the derived state if compaction has removed their markers. The
@@ -598,7 +564,7 @@ impl CompactionState {
         self.running.strong_count() > 0
     }
 
-    /// Creates the state from the file `cleaned`, if it exists.
+    /// Creates the state from that in the checkpoint.
     pub(super) fn new(cleaned: Option<CleanedOffsets>, end: Offset) -> Self {
         Self {
             cleaned: cleaned.unwrap_or_default().truncated(end),

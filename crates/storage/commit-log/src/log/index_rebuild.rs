@@ -60,7 +60,7 @@ impl Log {
         if rebuilt.size < segment.size {
             let file = rebuilt.open_log(&self.files)?;
             let end = rebuilt.extend_from_log(file, u64::from(segment.size), |_, _| Ok(Ok(())))?;
-            if end != ScanEnd::Done || rebuilt.end != segment.end {
+            if end != ScanEnd::Done || rebuilt.listing() != segment.listing() {
                 let range = rebuilt.end.min(segment.end)..segment.end;
                 let reason = "the last batches are damaged".to_owned();
                 return Err(Damage { segment: segment.base, range, reason }.into());

@@ -1,29 +1,23 @@
-//! Flushes that copy their batches to the journal, and the incarnation that their entries carry.
-//!
-//! The incarnation is the number in the name of an empty file, or 0 without such a file.
+//! Flushes that copy their batches to the journal.
 
-use std::{ops::Range, path::Path, sync::Arc};
+use std::{ops::Range, sync::Arc};
 
 use bytes::Bytes;
 use common::Offset;
 
 use super::{FlushJob, Log, deferred_syncs::DropMark};
 use crate::{
+    derived::EpochLink,
     disk::read_exact_at,
     error::{DiskError, LogError},
     journal::{Entry, Journal, JournalLink, LogId},
-    open_files::OpenFiles,
-    segment::file_name,
 };
-
-/// Suffix of the file whose name contains the incarnation.
-pub(super) const INCARNATION_SUFFIX: &str = "incarnation";
 
 /// The state of a log that uses a journal.
 #[derive(Debug)]
 pub(super) struct JournalUse {
     pub(super) link: JournalLink,
-    pub(super) incarnation: i64,
+    pub(super) incarnation: u32,
     pub(super) _mark: DropMark,
 }
 
@@ -32,7 +26,9 @@ pub(super) struct JournalUse {
 pub struct JournalFlush {
     job: FlushJob,
     log: LogId,
-    incarnation: i64,
+    incarnation: u32,
+    /// The epoch before the first batch.
+    link: EpochLink,
     /// The offsets of each segment of the job that has new batches, and these if they are cached.
     parts: Vec<(Range<Offset>, Option<Vec<Bytes>>)>,
 }
@@ -44,7 +40,7 @@ impl JournalFlush {
         entries: &mut Vec<Entry>,
         batches: &mut Vec<u8>,
     ) -> Result<(LogId, FlushJob), DiskError> {
-        let Self { job, log, incarnation, parts } = self;
+        let Self { job, log, incarnation, link, parts } = self;
         for (segment, (offsets, cached)) in job.unsynced_segments().zip(parts) {
             let (start, bytes) = (batches.len(), segment.size - segment.synced);
             if let Some(pieces) = cached {
@@ -56,7 +52,8 @@ impl JournalFlush {
                 batches.extend(read.map_err(|error| DiskError::during("read", &segment.log_path())(error))?);
             }
             let crc = crc_fast::crc32_iscsi(batches.get(start..).unwrap_or_default());
-            entries.push(Entry { log, incarnation, segment: segment.base, offsets, bytes, crc });
+            let link = if segment.synced == 0 { segment.link } else { link };
+            entries.push(Entry { log, link, incarnation, segment: segment.base, offsets, bytes, crc });
         }
         Ok((log, job))
     }
@@ -90,27 +87,8 @@ impl Log {
             (offsets, cached.filter(|pieces| pieces.iter().map(Bytes::len).sum::<usize>() == bytes))
         });
         let parts = parts.collect();
-        Ok(Some(JournalFlush { job, log, incarnation, parts }))
+        let before = self.epoch_at(Offset(self.durable().offset().0 - 1));
+        let link = before.map_or(EpochLink::UNKNOWN, |_| EpochLink::after(before));
+        Ok(Some(JournalFlush { job, log, incarnation, link, parts }))
     }
-
-    /// Invalidates all entries of the log in any journal, before batches are removed from its end.
-    pub(super) fn begin_incarnation(&mut self) -> Result<(), LogError> {
-        let Some(old) = self.journal.as_ref().map(|journal| journal.incarnation) else { return Ok(()) };
-        let new = old.saturating_add(1);
-        self.fence_on_error(|| {
-            self.context.sync_deferred()?;
-            store_incarnation(&self.files, &self.dir, old, new)
-        })?;
-        self.journal.iter_mut().for_each(|journal| journal.incarnation = new);
-        Ok(())
-    }
-}
-
-/// Changes the incarnation durably.
-pub(super) fn store_incarnation(files: &OpenFiles, dir: &Path, old: i64, new: i64) -> Result<(), DiskError> {
-    let [from, to] = [old, new].map(|number| dir.join(file_name(Offset(number), INCARNATION_SUFFIX)));
-    let disk = files.disk();
-    let stored = if old == 0 { disk.create(&to).map(drop) } else { disk.rename(&from, &to) };
-    stored.map_err(DiskError::during("create", &to))?;
-    disk.sync_dir(dir).map_err(DiskError::during("sync", dir))
 }

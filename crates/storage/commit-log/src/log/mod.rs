@@ -11,16 +11,19 @@
 //! - `flush`, `recovery_point`, `clean_mark`: durability.
 //! - `journal_flush`, `deferred_syncs`, `replay`: the log's side of the journal.
 //! - `open`, `salvage`, `read_only`: recovery after a crash.
+//! - `consistency`, `start_over`: files from different times.
 //! - `retention`, `log_start`, `deleted_files`: delete old records.
-//! - `compaction`, `segment_swap`, `swap_file`: replace segments.
+//! - `compaction`, `segment_swap`, `file_swap`: replace segments.
 //! - `scrub`, `repair`, `index_rebuild`, `unapplied`: find and repair bit rot.
 
 mod append;
 mod clean_mark;
 mod compaction;
+mod consistency;
 mod deferred_syncs;
 mod deleted_files;
 mod eviction;
+mod file_swap;
 mod flush;
 mod index_rebuild;
 mod journal_flush;
@@ -39,8 +42,8 @@ mod retention;
 mod salvage;
 mod scrub;
 mod segment_swap;
+mod start_over;
 mod state;
-mod swap_file;
 mod tail;
 mod transaction_guards;
 mod transactional;
@@ -71,8 +74,12 @@ pub use state::Log;
 pub use transaction_guards::TransactionGuard;
 pub use transactional::TransactionMarker;
 
+pub(crate) use compaction::CleanedOffsets;
+pub(crate) use file_swap::FileSwap;
+pub(crate) use open::format_1::is_small_file;
+pub(crate) use start_over::OLD_SUFFIX;
 pub(crate) use state::JobContext;
-pub(crate) use swap_file::{SWAP_NAME, SwapFile};
+pub(crate) use unapplied::UnappliedLoss;
 
 #[cfg(test)]
 mod tests;

@@ -7,13 +7,15 @@
 //! ever durable: they lie beyond the recovery point and beyond every durable size recorded in the
 //! frames. A torn tail is truncated. All other damage is bit rot: the valid batches are kept, the
 //! others are reported as missing, and the damaged file is renamed.
-//! Bit rot in the last sync passes for a torn tail, so the log is first marked as [`unsure`].
+//! Bit rot in the last sync passes for a torn tail. Only another replica can show that.
 //!
 //! **Missing files.** Each segment ends where the next one begins. Offsets between two segments, or
 //! before the first one, belonged to a lost file and are missing. A batch that extends into the
-//! next segment is damaged.
+//! next segment is damaged. [`consistency`] has the rules for files from different times.
 
+pub(super) mod format_1;
 pub(super) mod intact;
+mod listing;
 
 use std::{
     collections::BTreeMap,
@@ -23,16 +25,16 @@ use std::{
 };
 
 use common::Offset;
+use record_batch::BatchHeader;
 
 use super::{
     Log,
-    compaction::{
-        CLEANED_NAME, CleanedOffsets, CompactionState, forget_transactions_without_marker, read_cleaned,
-    },
+    compaction::{CompactionState, forget_transactions_without_marker},
+    consistency::{self, Inconsistency},
     deferred_syncs::DeferredSyncs,
-    deleted_files::{DELETED_SUFFIX, DeletedFiles},
+    deleted_files::DeletedFiles,
+    file_swap::FileSwap,
     flush::FlushState,
-    journal_flush::INCARNATION_SUFFIX,
     positions::Positions,
     ranges::{add_ranges, push_range, uncovered},
     recovery_point::{RecoveryState, Snapshots},
@@ -41,23 +43,20 @@ use super::{
     salvage,
     segment_swap::PendingSwap,
     state::{FENCED_NAME, JobContext, mark_fenced},
-    swap_file::{SWAP_NAME, SwapFile},
     tail::Tail,
     transaction_guards::TransactionGuards,
-    unapplied::{UNAPPLIED_NAME, UnappliedLoss},
+    unapplied::UnappliedLoss,
 };
 use crate::{
     checkpoint::{
-        CHECKPOINT_NAME, Checkpoint, CheckpointFile, State, encode_derived, encode_derived_with_idle_times,
-        read_snapshot, write_snapshot,
+        Checkpoint, CheckpointFile, State, encode_derived, encode_derived_with_idle_times, write_snapshot,
     },
-    derived::{BatchSummary, DerivedState},
+    derived::{BatchSummary, DerivedState, EpochLink},
     error::{Damage, DiskError, IndexError, LogError},
     journal::JournalLink,
     open_files::OpenFiles,
     options::LogOptions,
-    segment::{NEW_SUFFIX, ScanEnd, Segment, file_name, parse_file_name},
-    unsure::{self, UNSURE_NAME},
+    segment::{ScanEnd, Segment, file_name},
 };
 
 /// The result of opening a log.
@@ -75,14 +74,16 @@ pub struct RecoveryReport {
     pub replayed_bytes: u64,
     /// Segments whose index was rebuilt.
     pub indexes_rebuilt: Vec<Offset>,
+    /// Segments that the checkpoint does not list. They were renamed to `.damaged`.
+    pub set_aside: Vec<Offset>,
     /// Damage to durable records. Their offsets are now in [`Log::missing`].
     pub damage: Vec<Damage>,
 }
 
 /// Sizes of the files of a segment.
 #[derive(Debug, Clone, Copy, Default)]
-struct Sizes {
-    log: Option<u64>,
+pub(super) struct Sizes {
+    pub(super) log: Option<u64>,
     frames: u64,
     has_frames: bool,
 }
@@ -111,16 +112,14 @@ pub(super) struct LogRecovery {
     /// marked as clean.
     was_fenced: bool,
     is_unsure: bool,
-    /// The offset up to which the log was compacted, if it ever was.
-    cleaned: Option<CleanedOffsets>,
-    /// The checkpoint is missing. The state of the log at the start of the scan may be unknown too.
-    checkpoint_lost: bool,
+    has_old_copy: bool,
+    /// Files of [`format_1`], which are removed after the next checkpoint.
+    small_files: Vec<String>,
     has_empty_checkpoint: bool,
     /// The directory has only the [`intact::NEW_LOG_FILES`], so it need not be read.
     is_new: bool,
     /// All files are durable, and no segment has been changed so far.
     is_synced: bool,
-    unapplied: Option<UnappliedLoss>,
     replay: Replay,
     /// The changes are temporary, so batches do not have to be copied.
     pub(super) is_temporary: bool,
@@ -192,77 +191,21 @@ impl LogRecovery {
             report: RecoveryReport::default(),
             was_fenced: false,
             is_unsure: false,
-            cleaned: None,
-            checkpoint_lost: false,
+            has_old_copy: false,
+            small_files: Vec::new(),
             has_empty_checkpoint: false,
             is_new: false,
             is_synced: false,
-            unapplied: None,
             replay: Replay::new(journal),
             is_temporary: false,
         }
     }
 
     pub(super) fn recover_all(mut self, options: LogOptions) -> Result<(Log, RecoveryReport), LogError> {
-        let mut segment_files = self.list()?;
-        if self.checkpoint.state == State::Emptying {
-            self.remove_segments(std::mem::take(&mut segment_files).into_iter())?;
-            self.report = RecoveryReport::default();
-            // The interrupted reset may not have stored the state with which the log begins.
-            let start = self.checkpoint.log_start;
-            write_snapshot(
-                &self.files,
-                &self.dir.join(file_name(start, "snapshot")),
-                &self.checkpoint.derived,
-            )?;
-            self.snapshots.push(start);
-        }
-        self.find_recovery_point(segment_files.keys().next().copied(), &options)?;
+        let mut segment_files = self.find_segments()?;
         self.prepare_replay(&mut segment_files)?;
         self.recover_segments(&segment_files)?;
         self.finish(options)
-    }
-
-    /// Lists the segments and removes files that a crash left unfinished.
-    fn list(&mut self) -> Result<BTreeMap<Offset, Sizes>, LogError> {
-        let (files, dir) = (&self.files, &self.dir);
-        let mut segment_files: BTreeMap<Offset, Sizes> = BTreeMap::new();
-        let (mut was_fenced, mut cleaned, mut unapplied) = (false, None, None);
-        let list = || files.disk().list(dir).map_err(DiskError::during("list", dir));
-        let mut entries = if self.is_new { intact::new_entries() } else { list()? };
-        if entries.iter().any(|entry| entry.name == SWAP_NAME) {
-            SwapFile::recover(files, dir)?;
-            entries = list()?;
-        }
-        for entry in &entries {
-            // Files from a previous log in this directory may still be open.
-            files.forget(&dir.join(&entry.name));
-            match parse_file_name(&entry.name) {
-                Some((base, "log")) => segment_files.entry(base).or_default().log = Some(entry.size),
-                Some((base, "frames")) => {
-                    let sizes = segment_files.entry(base).or_default();
-                    (sizes.frames, sizes.has_frames) = (entry.size, true);
-                }
-                Some((base, "snapshot")) => self.snapshots.push(base),
-                Some((Offset(number), INCARNATION_SUFFIX)) => self.replay.incarnation = number,
-                _ if entry.name == CHECKPOINT_NAME => self.has_empty_checkpoint = entry.size == 0,
-                _ if entry.name == FENCED_NAME => was_fenced = true,
-                _ if entry.name == UNSURE_NAME => self.is_unsure = true,
-                _ if entry.name == CLEANED_NAME => cleaned = Some(read_cleaned(files, dir)?),
-                _ if entry.name == UNAPPLIED_NAME => unapplied = UnappliedLoss::read(files, dir)?,
-                _ if [".tmp", NEW_SUFFIX, DELETED_SUFFIX].iter().any(|end| entry.name.ends_with(end)) => {
-                    self.remove(&entry.name)?;
-                }
-                _ => {}
-            }
-        }
-        // Remove the indexes of segments without a `.log` file.
-        for base in segment_files.iter().filter(|(_, sizes)| sizes.log.is_none()).map(|(base, _)| *base) {
-            self.remove(&file_name(base, "frames"))?;
-        }
-        segment_files.retain(|_, sizes| sizes.log.is_some());
-        (self.was_fenced, self.cleaned, self.unapplied) = (was_fenced, cleaned, unapplied);
-        Ok(segment_files)
     }
 
     fn remove(&self, name: &str) -> Result<(), DiskError> {
@@ -270,44 +213,33 @@ impl LogRecovery {
         self.files.remove(&path).map_err(DiskError::during("remove", &path))
     }
 
-    /// Finds the offset at which the scan must start, and the derived state at that offset.
-    fn find_recovery_point(&mut self, first: Option<Offset>, options: &LogOptions) -> Result<(), LogError> {
-        self.report.clean = self.checkpoint.state == State::Clean;
-        self.adopt_empty_checkpoint(first);
-        if let Some(derived) = self.checkpoint.derived() {
-            self.derived = derived;
-            let missing = &self.checkpoint.missing;
-            if self.unapplied.take_if(|unapplied| !unapplied.affects(missing)).is_some() {
-                UnappliedLoss::remove(&self.files, &self.dir)?;
-            }
-            return Ok(());
+    /// Whether the checkpoint was lost, so that the state at the start of the scan is a guess.
+    fn lacks_checkpoint(&self) -> bool {
+        self.checkpoint.segments.is_none() && self.checkpoint.inconsistency.is_some()
+    }
+
+    /// Stores the checkpoint before the recovery is complete.
+    fn store_checkpoint(&mut self) -> Result<(), DiskError> {
+        if self.checkpoint.state == State::Clean {
+            self.checkpoint.state = State::Open;
         }
-        self.checkpoint_lost = true;
-        // Without a checkpoint, use the newest snapshot or begin at the first segment.
-        let first = first.unwrap_or_default();
-        self.checkpoint.recovery_point = first;
-        // Earlier segments may be lost, too. Followers would delete theirs after a wrong guess.
-        if !options.can_refetch_start {
-            self.checkpoint.log_start = self.checkpoint.log_start.max(first);
-        }
-        for base in self.snapshots.iter().rev().copied().filter(|base| *base >= first) {
-            let path = self.dir.join(file_name(base, "snapshot"));
-            if let Some(derived) = read_snapshot(&self.files, &path)? {
-                self.checkpoint.recovery_point = base;
-                self.derived = derived;
-                break;
-            }
-        }
-        self.checkpoint.derived = encode_derived(&self.derived);
-        Ok(())
+        (self.report.clean, self.is_synced) = (false, false);
+        self.checkpoint.store(&self.files, &self.dir)
+    }
+
+    /// Stores the first inconsistency at once, because the next steps can destroy its evidence.
+    fn note(&mut self, found: Option<Inconsistency>) -> Result<(), DiskError> {
+        let Some(found) = found.filter(|_| self.checkpoint.inconsistency.is_none()) else { return Ok(()) };
+        self.checkpoint.inconsistency = Some(found.to_string().into());
+        self.store_checkpoint()
     }
 
     /// Reads the log's entries in the journal, and creates their segments if a crash lost them.
     fn prepare_replay(&mut self, segment_files: &mut BTreeMap<Offset, Sizes>) -> Result<(), DiskError> {
-        // Without the real recovery point, any segment but the last may have been compacted.
-        let last =
-            segment_files.keys().next_back().filter(|_| self.checkpoint_lost && self.cleaned.is_some());
-        self.replay.load(self.checkpoint.recovery_point.max(last.copied().unwrap_or_default()))?;
+        let incarnation = self.checkpoint.incarnation;
+        self.replay
+            .load(self.checkpoint.recovery_point, (!self.lacks_checkpoint()).then_some(incarnation))?;
+        self.note((self.replay.highest_incarnation > incarnation).then_some(Inconsistency::TruncatedLater))?;
         self.was_fenced |= self.replay.link.as_ref().is_some_and(JournalLink::follows_failed_sync);
         for base in self.replay.bases() {
             (self.checkpoint.state, self.report.clean) = (State::Open, false);
@@ -326,10 +258,10 @@ impl LogRecovery {
         // Offset where the next segment should begin.
         let mut expected = self.checkpoint.log_start;
         if segment_files.is_empty() {
-            self.report_gap(expected..self.checkpoint.recovery_point)?;
+            self.report_gap(expected..self.checkpoint.recovery_point);
         }
         while let Some((base, sizes)) = bases.next() {
-            self.report_gap(expected..*base)?;
+            self.report_gap(expected..*base);
             let next = bases.peek().map(|(base, _)| **base);
             let segment = Segment::empty(Arc::clone(&self.dir), *base);
             let log_bytes = sizes.log.unwrap_or_default();
@@ -340,7 +272,8 @@ impl LogRecovery {
                     Ok(segment)
                         if next.map_or(segment.end == self.checkpoint.recovery_point, |next| {
                             segment.end <= next
-                        }) =>
+                        }) && consistency::is_as_listed(&self.checkpoint, &segment)
+                            && !(next.is_none() && segment.is_empty() && sizes.has_frames) =>
                     {
                         expected = expected.max(segment.end);
                         self.segments.push(segment);
@@ -351,9 +284,9 @@ impl LogRecovery {
                 }
             }
             self.report.clean = false;
-            // Without a checkpoint, it is unknown what was durable, but any segment other than the
-            // last probably was.
+            // Without a checkpoint, any batch may have been durable.
             let was_durable = ends_before
+                || self.lacks_checkpoint()
                 || next.is_some_and(|next| {
                     self.was_checkpointed_before(next) || next <= self.replay.durable_end()
                 })
@@ -367,36 +300,30 @@ impl LogRecovery {
     }
 
     /// Adds offsets without a file to the missing ranges.
-    fn report_gap(&mut self, gap: Range<Offset>) -> Result<(), LogError> {
+    fn report_gap(&mut self, gap: Range<Offset>) {
         let lost = uncovered(&self.checkpoint.missing, gap);
         if lost.is_empty() {
-            return Ok(());
+            return;
         }
         self.report.clean = false;
         self.report_missing(lost, |lost| Damage {
             segment: lost.start,
             range: lost.clone(),
             reason: "its file is missing".to_owned(),
-        })
+        });
     }
 
     /// Reports damage and adds it to the next checkpoint. If some of the lost batches were never
     /// applied to the derived state, saves the state before them.
-    fn report_missing(
-        &mut self,
-        lost: Vec<Range<Offset>>,
-        damage: impl Fn(&Range<Offset>) -> Damage,
-    ) -> Result<(), LogError> {
+    fn report_missing(&mut self, lost: Vec<Range<Offset>>, damage: impl Fn(&Range<Offset>) -> Damage) {
         let from = self.checkpoint.recovery_point;
         let derived = self.checkpoint.derived().unwrap_or_default();
         let unapplied = UnappliedLoss { from, derived };
-        if self.unapplied.is_none() && unapplied.affects(&lost) {
-            unapplied.write(&self.files, &self.dir)?;
-            self.unapplied = Some(unapplied);
+        if unapplied.affects(&lost) {
+            self.checkpoint.unapplied.get_or_insert_with(|| Box::new(unapplied));
         }
         self.report.damage.extend(lost.iter().map(damage));
         self.checkpoint.missing = add_ranges(&self.checkpoint.missing, lost);
-        Ok(())
     }
 
     /// Whether the index of any of these segments proves that part of that segment was durable. If
@@ -409,6 +336,40 @@ impl LogRecovery {
             let segment = Segment::empty(Arc::clone(&self.dir), *base);
             Ok(any || segment.load_valid_frames(&self.files, sizes.frames)?.synced > 0)
         })
+    }
+
+    /// Loads the valid frames of a segment. If they do not describe the listed batches, but the
+    /// `.log` file has them, returns a new index instead.
+    fn load_index(
+        &mut self,
+        mut segment: Segment,
+        sizes: Sizes,
+        next: Option<Offset>,
+    ) -> Result<Segment, DiskError> {
+        let (base, point) = (segment.base, self.checkpoint.recovery_point);
+        let described = segment.clone().load_valid_frames(&self.files, sizes.frames)?;
+        if let Some(listed) = self.checkpoint.listed(base)
+            && self.truncated_below(&described, point)?.listing() != listed
+        {
+            let (file, bytes) = (segment.open_log(&self.files)?, sizes.log.unwrap_or(0));
+            segment.extend_from_log(file, bytes.min(listed.size.into()), |_, _| Ok(Ok(())))?;
+            // An empty file is the same as a missing one.
+            if segment.listing() == listed || bytes == 0 {
+                self.report.scanned_bytes += u64::from(segment.size);
+                self.report.indexes_rebuilt.push(base);
+                return Ok(segment);
+            }
+            self.note(Some(Inconsistency::NotAsListed(base)))?;
+        }
+        self.note(consistency::judge_frames(&self.checkpoint, &described, next))?;
+        if base >= point && base > Offset(0) {
+            self.note(consistency::judge_link(
+                described.stored_link(&self.files)?,
+                self.derived.epochs.latest(),
+                base,
+            ))?;
+        }
+        Ok(described)
     }
 
     /// Validates the batches of a segment after the recovery point, or all batches if its index is
@@ -425,7 +386,7 @@ impl LogRecovery {
     ) -> Result<bool, LogError> {
         let log_bytes = sizes.log.unwrap_or_default();
         let recovery_point = self.checkpoint.recovery_point;
-        let described = segment.load_valid_frames(&self.files, sizes.frames)?;
+        let described = self.load_index(segment, sizes, next)?;
         let indexed = self.truncated_below(&described, next.unwrap_or(described.end))?;
         let trusted = self.truncated_below(&indexed, recovery_point)?;
         let durable_bytes = described.synced.max(trusted.size);
@@ -435,8 +396,12 @@ impl LogRecovery {
             Segment::empty(Arc::clone(&self.dir), indexed.base)
         };
         self.restore_snapshot(segment.base)?;
+        if segment.base >= recovery_point {
+            segment.link = EpochLink::after(self.derived.epochs.latest());
+        }
         if segment.end < recovery_point.min(next.unwrap_or(recovery_point)) {
             self.report.indexes_rebuilt.push(segment.base);
+            self.report.indexes_rebuilt.dedup();
         }
         let (end, log_bytes) = self.scan_and_replay(&mut segment, &indexed, log_bytes, next)?;
         let short = segment.size < durable_bytes
@@ -452,11 +417,6 @@ impl LogRecovery {
             ScanEnd::Invalid(reason) => (false, Some(reason)),
             ScanEnd::Done => (false, Some(format!("the file ends at position {}", segment.size))),
         };
-        // A salvage cannot report the loss of last batches that have no frames.
-        if torn || (rot.is_some() && self.checkpoint.state != State::Clean) {
-            unsure::mark(&self.files, &self.dir)?;
-            self.is_unsure = true;
-        }
         self.is_synced &= !torn && rot.is_none() && next.is_none();
         match rot {
             Some(reason) => segment = self.salvage(&segment, &indexed, log_bytes, next, reason)?,
@@ -529,6 +489,9 @@ impl LogRecovery {
                 self.replay.after_damage.push(copy);
                 continue;
             }
+            if segment.end == start && start >= self.checkpoint.recovery_point {
+                self.note(consistency::judge_link(copy.link, self.derived.epochs.latest(), segment.base))?;
+            }
             let (bytes, was_written) = copy.write_after(&self.files, segment)?;
             if was_written {
                 self.report.replayed_bytes += bytes - u64::from(segment.size);
@@ -552,49 +515,66 @@ impl LogRecovery {
         if self.is_synced && range.bytes == u64::from(from) {
             return Ok(ScanEnd::Done);
         }
-        let recovery_point = self.checkpoint.recovery_point;
-        let strict = !self.checkpoint_lost;
-        let (files, derived, missing) = (&self.files, &mut self.derived, &self.checkpoint.missing);
-        let file = segment.open_log(files)?;
-        let end = segment.extend_from_log(file, range.bytes, |segment, batch| {
+        let files = Arc::clone(&self.files);
+        let end = segment.extend_from_log(segment.open_log(&files)?, range.bytes, |segment, batch| {
             if range.until.is_some_and(|until| segment.end >= until) {
                 return Ok(Err("the journal has the next batch".to_owned()));
             }
-            let applied = match (segment.check_header(files, indexed, batch)?, BatchSummary::of(batch)) {
+            let applied = match (segment.check_header(&files, indexed, batch)?, BatchSummary::of(batch)) {
                 (Ok(()), Ok(applied)) => applied,
-                (Err(reason), _) => return Ok(Err(reason)),
+                (Err(reason), _) => {
+                    self.note(range.is_verified.then_some(Inconsistency::OtherHistory(segment.base)))?;
+                    return Ok(Err(reason));
+                }
                 (Ok(()), Err(error)) => return Ok(Err(error.to_string())),
             };
             let header = &applied.header;
-            if let Some(next) = next.filter(|next| header.next_offset() > *next) {
-                return Ok(Err(format!(
-                    "the batch at offset {} extends into the next segment, which begins at {next}",
-                    header.base_offset
-                )));
-            }
-            if header.base_offset < recovery_point {
-                return Ok(Ok(()));
-            }
-            // Kafka's CRC covers neither the offset nor the epoch. Without a frame, both must be
-            // predictable. If they were not, the batch's flush would have synced its frame. The
-            // epoch may have begun in a lost batch.
-            let (latest, epoch) = (derived.epochs.predict(header.base_offset), Some(header.leader_epoch));
-            let follows_loss = missing.iter().any(|missing| missing.end == header.base_offset);
-            let is_predictable =
-                header.base_offset == segment.end && (latest == epoch || (follows_loss && latest < epoch));
-            let lacks_proof = segment.frame_count() >= indexed.frame_count() && !is_predictable;
+            let lacks_proof =
+                segment.frame_count() >= indexed.frame_count() && !self.is_predictable(segment, header)?;
             self.replay.needs_sync |= lacks_proof && range.is_verified;
-            if strict && lacks_proof && !range.is_verified {
+            if lacks_proof && !range.is_verified {
                 return Ok(Err(format!(
                     "the offset or epoch of the batch after offset {} cannot be verified",
                     segment.end
                 )));
             }
-            derived.apply(&applied);
+            if let Some(next) = next.filter(|next| header.next_offset() > *next) {
+                self.note(Some(Inconsistency::Overlap(segment.base)))?;
+                return Ok(Err(format!(
+                    "the batch at offset {} extends into the next segment, which begins at {next}",
+                    header.base_offset
+                )));
+            }
+            if header.base_offset >= self.checkpoint.recovery_point {
+                self.derived.apply(&applied);
+            }
             Ok(Ok(()))
         })?;
         self.report.scanned_bytes += u64::from(segment.size - from);
         Ok(end)
+    }
+
+    /// Whether the next batch of `segment` is valid without a frame. Kafka's CRC covers neither the
+    /// offset nor the epoch. If they were not predictable, the flush would have synced the frame.
+    fn is_predictable(&mut self, segment: &Segment, header: &BatchHeader) -> Result<bool, DiskError> {
+        let (offset, point) = (header.base_offset, self.checkpoint.recovery_point);
+        if offset != segment.end || offset < point || self.lacks_checkpoint() {
+            return Ok(offset == segment.end);
+        }
+        // Format 1 did not sync these frames. Its checkpoint can be empty in the first segment.
+        if consistency::is_compacted(header) && self.checkpoint.segments.is_some() && segment.base > Offset(0)
+        {
+            return Ok(false);
+        }
+        let (latest, epoch) = (self.derived.epochs.predict(offset), Some(header.leader_epoch));
+        // The epoch may have begun in a lost batch.
+        let follows_loss =
+            offset > point && self.checkpoint.missing.iter().any(|missing| missing.end == offset);
+        if follows_loss && latest < epoch {
+            self.note(Some(Inconsistency::OtherHistory(segment.base)))?;
+            return Ok(true);
+        }
+        Ok(latest == epoch)
     }
 
     fn begin_segment(&mut self, base: Offset) -> Result<(), LogError> {
@@ -636,8 +616,14 @@ impl LogRecovery {
     ) -> Result<Segment, LogError> {
         let end = indexed.end.max(self.checkpoint.recovery_point).max(self.replay.durable_end());
         let end = next.unwrap_or(end);
-        let saved =
-            salvage::copy_valid(&self.files, good, indexed, log_bytes, &self.replay.after_damage, end)?;
+        let saved = salvage::copy_valid(
+            &self.files,
+            good,
+            indexed,
+            log_bytes,
+            &self.replay.after_damage,
+            self.checkpoint.recovery_point..end,
+        )?;
         let end = end.max(saved.segment.end);
         let mut ranges = saved.missing;
         // Offsets at the end of the segment may be absent because of either compaction or damage.
@@ -652,16 +638,28 @@ impl LogRecovery {
             // No records are lost, but report the reason why the file is renamed.
             self.report.damage.push(damage(&(end..end)));
         }
-        self.report_missing(ranges, damage)?;
-        let checkpoint = self.checkpoint.clone();
-        CheckpointFile::new(Arc::clone(&self.files), &self.dir, checkpoint)
-            .write(|next| next.state = State::Open)?;
-        salvage::install(&self.files, good)?;
+        self.report_missing(ranges, damage);
         for batch in &saved.applied {
             if batch.header.base_offset >= self.checkpoint.recovery_point {
+                if batch.header.base_offset >= saved.framed_end
+                    && self.checkpoint.missing.iter().any(|it| it.end == batch.header.base_offset)
+                {
+                    self.note(consistency::judge_after_loss(
+                        &batch.header,
+                        self.derived.epochs.latest(),
+                        good.base,
+                    ))?;
+                }
                 self.derived.apply(batch);
             }
         }
+        let swap = FileSwap { old: vec![good.base], new: vec![good.base], keep_damaged: true };
+        self.files.disk().sync_dir(&self.dir).map_err(DiskError::during("sync", &self.dir))?;
+        self.checkpoint.begin_swap(&swap, [saved.listed]);
+        self.store_checkpoint()?;
+        swap.finish(&self.files, &self.dir)?;
+        self.checkpoint.swap = None;
+        self.store_checkpoint()?;
         Ok(saved.segment)
     }
 
@@ -695,18 +693,18 @@ impl LogRecovery {
         let start = self.checkpoint.log_start;
         self.ensure_active_segment(start)?;
         let end = self.segments.last().map_or(start, |segment| segment.end);
-        if self.replay.may_lack_records(end) {
-            unsure::mark(&self.files, &self.dir)?;
-            self.is_unsure = true;
-        }
+        let last = self.report.damage.last().map_or(end, |damage| damage.segment);
+        self.note(consistency::judge_end(&self.checkpoint, end, last))?;
         self.remove_snapshots_above(end)?;
         let active = self.segments.last();
         let since = active.map(|segment| segment.first_timestamp_ms(&self.files)).transpose()?.flatten();
         let missing = self.checkpoint.missing.clone();
         self.derived.advance_start(start.min(end));
-        if self.cleaned.is_some() {
+        if self.checkpoint.cleaned.is_some() || self.checkpoint.inconsistency.is_some() {
             forget_transactions_without_marker(&self.files, &self.segments, &missing, &mut self.derived)?;
         }
+        let incarnation = self.replay.next_incarnation(self.checkpoint.incarnation, end);
+        self.report.clean &= incarnation == self.checkpoint.incarnation;
         let checkpoint =
             CheckpointFile::new(Arc::clone(&self.files), &self.dir, std::mem::take(&mut self.checkpoint));
         if !self.report.clean && !self.report.intact {
@@ -716,11 +714,12 @@ impl LogRecovery {
             }
             let derived = encode_derived_with_idle_times(&self.derived);
             checkpoint.write(|next| {
-                next.state = State::Open;
-                (next.recovery_point, next.derived) = (end, derived);
+                (next.state, next.incarnation) = (State::Open, incarnation);
+                next.cleaned = next.cleaned.map(|cleaned| cleaned.truncated(end));
+                next.end_at(end, &self.segments, derived);
             })?;
+            self.small_files.iter().try_for_each(|name| self.remove(name))?;
         }
-        self.replay.finish(&self.files, &self.dir, end)?;
         Ok(self.into_log(options, checkpoint, start..end, since))
     }
 
@@ -732,7 +731,7 @@ impl LogRecovery {
         since: Option<i64>,
     ) -> (Log, RecoveryReport) {
         let Range { start, end } = offsets;
-        let missing = checkpoint.current().missing.clone();
+        let stored = checkpoint.current();
         self.segments.shrink_to_fit();
         let context = Arc::new(JobContext {
             files: Arc::clone(&self.files),
@@ -754,8 +753,10 @@ impl LogRecovery {
             restored_in: None,
             active: None,
             active_since_ms: since,
-            missing,
-            unapplied: self.unapplied.map(Box::new),
+            missing: stored.missing.clone(),
+            unapplied: stored.unapplied.clone(),
+            inconsistency: stored.inconsistency.clone(),
+            has_old_copy: self.has_old_copy,
             loss_accepted: false,
             is_unsure: self.is_unsure,
             flush: FlushState::default(),
@@ -766,7 +767,7 @@ impl LogRecovery {
                 0
             }),
             snapshots: Snapshots::stored(self.snapshots),
-            compaction: CompactionState::new(self.cleaned, end),
+            compaction: CompactionState::new(stored.cleaned, end),
             swap: None,
             idle: (end, None),
             ages: SegmentAges::new(end),

@@ -137,11 +137,11 @@ impl Log {
 pub(super) fn rebuild_index(files: &OpenFiles, segment: &Segment) -> Result<Segment, LogError> {
     let (rebuilt, end) = segment.with_rebuilt_index(files)?;
     match end {
-        ScanEnd::Done if rebuilt.end == segment.end => Ok(rebuilt),
+        ScanEnd::Done if rebuilt.listing() == segment.listing() => Ok(rebuilt),
         end => {
             let reason = match end {
                 ScanEnd::Invalid(reason) => reason,
-                ScanEnd::Done => "the last batches are missing".to_owned(),
+                ScanEnd::Done => "batches are missing or were altered".to_owned(),
             };
             // If the batch offsets exceed those in the index, the offsets themselves are corrupt,
             // and none of them is reliable.

@@ -116,6 +116,8 @@ impl Snapshots {
 struct PreparedCheckpoint {
     end: Offset,
     log_start: Offset,
+    /// Segments below this base offset were deleted.
+    first_base: Offset,
     generation: u64,
     derived: Vec<u8>,
     snapshots: Vec<Snapshot>,
@@ -192,7 +194,10 @@ impl CheckpointJob {
         };
         checkpoint.write_for_job(*generation, before, |next| {
             next.advance_start(*log_start);
-            next.recovery_point = *end;
+            let previous = std::mem::replace(&mut next.recovery_point, *end);
+            // Compaction may have replaced the other segments meanwhile.
+            let grown = segments.iter().filter(|it| it.end > previous || it.base >= previous);
+            next.relist(|base| base < self.prepared.first_base, grown.map(Segment::listing));
             next.derived.clone_from(derived);
         })
     }
@@ -274,6 +279,7 @@ impl Log {
         Ok(PreparedCheckpoint {
             end: self.log_end(),
             log_start: self.log_start(),
+            first_base: self.segments.first().map_or(Offset(0), |first| first.base),
             generation: self.context.checkpoint.generation(),
             derived: encode_derived_with_idle_times(&self.derived),
             snapshots: self.snapshots.pending.clone(),

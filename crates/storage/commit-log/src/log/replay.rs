@@ -4,26 +4,22 @@
 //! at that position. Nothing is truncated, so an interrupted replay can be repeated. Entries also
 //! prove that all earlier offsets were durable: damage there is bit rot and not a torn tail.
 
-use std::{collections::BTreeMap, ops::Range, path::Path, sync::Arc};
+use std::{collections::BTreeMap, ops::Range, sync::Arc};
 
 use common::{Mutant, Offset};
 use record_batch::Batch;
 
-use super::{
-    deferred_syncs::DropMark,
-    journal_flush::{JournalUse, store_incarnation},
-    state::JobContext,
+use super::{deferred_syncs::DropMark, journal_flush::JournalUse, state::JobContext};
+use crate::{
+    derived::EpochLink, error::DiskError, journal::JournalLink, open_files::OpenFiles, segment::Segment,
 };
-use crate::{error::DiskError, journal::JournalLink, open_files::OpenFiles, segment::Segment};
 
 /// The entries of a log above its recovery point.
 #[derive(Debug, Default)]
 pub(super) struct Replay {
     pub(super) link: Option<JournalLink>,
-    /// The incarnation of the log on disk.
-    pub(super) incarnation: i64,
-    /// The highest incarnation of any entry. It is higher if the log is an older copy.
-    highest_incarnation: i64,
+    /// The highest incarnation of any entry.
+    pub(super) highest_incarnation: u32,
     /// By base offset.
     segments: BTreeMap<Offset, SegmentEntries>,
     /// The end of all entries, including those that may never have been synced.
@@ -44,6 +40,7 @@ struct SegmentEntries {
 #[derive(Debug)]
 pub(super) struct BatchCopy {
     pub(super) offsets: Range<Offset>,
+    pub(super) link: EpochLink,
     pub(super) batches: Vec<u8>,
 }
 
@@ -52,14 +49,16 @@ impl Replay {
         Self { link, ..Self::default() }
     }
 
-    /// Reads the entries that end above `recovery_point`.
-    pub(super) fn load(&mut self, recovery_point: Offset) -> Result<(), DiskError> {
+    /// Reads the entries that end above `recovery_point`. Without an `incarnation`, uses the latest.
+    pub(super) fn load(&mut self, recovery_point: Offset, incarnation: Option<u32>) -> Result<(), DiskError> {
         let Some(link) = &self.link else { return Ok(()) };
         let mut entries = link.read_entries(|entry| {
             self.highest_incarnation = self.highest_incarnation.max(entry.incarnation);
-            (entry.incarnation == self.incarnation || Mutant::ReplayAcrossTruncation.is_active())
-                && entry.offsets.end > recovery_point
+            entry.offsets.end > recovery_point
         })?;
+        let incarnation = incarnation.unwrap_or(self.highest_incarnation);
+        entries
+            .retain(|it| it.entry.incarnation == incarnation || Mutant::ReplayAcrossTruncation.is_active());
         entries.sort_by_key(|loaded| loaded.entry.offsets.start);
         // The file of a torn entry. The later entries of the same flush prove nothing.
         let mut torn = None;
@@ -78,7 +77,7 @@ impl Replay {
                     last.offsets.end = offsets.end;
                     last.batches.extend(batches);
                 }
-                _ => segment.copies.push(BatchCopy { offsets, batches }),
+                _ => segment.copies.push(BatchCopy { offsets, link: loaded.entry.link, batches }),
             }
         }
         Ok(())
@@ -104,25 +103,20 @@ impl Replay {
         self.segments.get_mut(&base).map(|segment| std::mem::take(&mut segment.copies)).unwrap_or_default()
     }
 
-    /// Whether damage to the journal may have cost a log that ends at `end` its last records.
-    pub(super) fn may_lack_records(&self, end: Offset) -> bool {
-        self.written_end > end
-    }
-
-    /// Begins a new incarnation if entries could contradict the batches that will follow `end`.
-    /// All earlier batches must be durable in the log's own files.
-    pub(super) fn finish(&mut self, files: &OpenFiles, dir: &Path, end: Offset) -> Result<(), DiskError> {
-        if self.may_lack_records(end) || self.highest_incarnation > self.incarnation {
-            let new = self.highest_incarnation.max(self.incarnation).saturating_add(1);
-            store_incarnation(files, dir, self.incarnation, new)?;
-            self.incarnation = new;
-        }
-        Ok(())
+    /// Returns the incarnation with which a log continues at `end`. It is a new one if entries
+    /// could contradict the next batches.
+    pub(super) fn next_incarnation(&self, current: u32, end: Offset) -> u32 {
+        let is_outdated = self.written_end > end || self.highest_incarnation > current;
+        self.highest_incarnation.max(current).saturating_add(is_outdated.into())
     }
 
     pub(super) fn into_use(self, context: &Arc<JobContext>) -> Option<JournalUse> {
         let link = self.link?;
-        Some(JournalUse { link, incarnation: self.incarnation, _mark: DropMark(Arc::clone(context)) })
+        Some(JournalUse {
+            link,
+            incarnation: context.checkpoint.current().incarnation,
+            _mark: DropMark(Arc::clone(context)),
+        })
     }
 }
 

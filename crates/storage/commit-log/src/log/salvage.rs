@@ -14,8 +14,9 @@ use std::{
 use common::{CollectTree, Offset};
 use record_batch::{Batch, BatchHeader, HEADER_BYTES};
 
-use super::{ranges::push_range, replay::BatchCopy, swap_file::SwapFile};
+use super::{consistency::is_compacted, ranges::push_range, replay::BatchCopy};
 use crate::{
+    checkpoint::ListedSegment,
     derived::BatchSummary,
     disk::{DiskFile, read_exact_at},
     error::{DiskError, IndexError, LogError},
@@ -30,24 +31,37 @@ const COPY_BYTES: u64 = 1 << 20;
 pub(super) struct SalvagedSegment {
     /// The copied batches.
     pub(super) segment: Segment,
+    /// Those of them that are below the recovery point.
+    pub(super) listed: ListedSegment,
     /// Offsets of the damaged batches.
     pub(super) missing: Vec<Range<Offset>>,
+    /// The end of the batches that frames have verified.
+    pub(super) framed_end: Offset,
     /// The valid batches after the first damage.
     pub(super) applied: Vec<BatchSummary>,
 }
 
 /// Copies the valid batches to new files. `valid` is the part of the segment before the damage,
 /// `indexed` the segment according to its index. `copies` are later batches from the journal.
-/// Offsets below `durable_end` are known to have been durable.
+/// `durable` begins at the recovery point, and ends after the last offset that was durable.
 pub(super) fn copy_valid(
     files: &OpenFiles,
     valid: &Segment,
     indexed: &Segment,
     log_bytes: u64,
     copies: &[BatchCopy],
-    durable_end: Offset,
+    durable: Range<Offset>,
 ) -> Result<SalvagedSegment, LogError> {
     let mut writer = SegmentWriter::create(files, valid.dir().into(), valid.base)?;
+    let mut listed = writer.segment().listing();
+    let mut push = |batch: &Batch<'_>| {
+        writer.push(batch)?;
+        if writer.segment().end <= durable.start {
+            listed = writer.segment().listing();
+        }
+        Ok::<_, DiskError>(())
+    };
+    let mut header_check = 0;
     let (mut missing, mut applied) = (Vec::new(), Vec::new());
     let mut from = valid.base;
     let mut last_position = valid.size;
@@ -62,15 +76,18 @@ pub(super) fn copy_valid(
         };
         let end = valid.base + i64::from(frame.last_delta) + 1;
         let batch = if frame.end_position() <= log_bytes { view.read_one(files, index) } else { break };
+        let before = std::mem::replace(&mut header_check, frame.header_check);
+        let matches_frame =
+            |copy: &&Batch<'_>| crc32c::crc32c_append(before, &copy.header().encode()) == frame.header_check;
         match batch {
             Ok(Ok(bytes)) => {
                 let Ok((batch, _)) = Batch::split_first(&bytes) else { break };
-                writer.push(&batch)?;
+                push(&batch)?;
                 applied.extend(BatchSummary::of(&batch).ok().filter(|_| index >= valid.frame_count()));
             }
-            Ok(Err(LogError::Damaged(_))) => match copies.get(&end) {
+            Ok(Err(LogError::Damaged(_))) => match copies.get(&end).filter(matches_frame) {
                 Some(batch) => {
-                    writer.push(batch)?;
+                    push(batch)?;
                     applied.extend(BatchSummary::of(batch).ok());
                 }
                 None => push_range(&mut missing, from..end),
@@ -82,12 +99,12 @@ pub(super) fn copy_valid(
         from = end;
         last_position = last_position.max(frame.position);
     }
-    let path = valid.log_path();
+    let (path, framed_end) = (valid.log_path(), from);
     let file = valid.open_log(files)?;
     let unframed = find_unframed(&*file, u64::from(last_position)..log_bytes)
         .map_err(DiskError::during("read", &path))?;
     let ends: BTreeSet<_> =
-        unframed.keys().filter(|end| **end <= durable_end).chain(copies.keys()).copied().collect_tree();
+        unframed.keys().filter(|end| **end <= durable.end).chain(copies.keys()).copied().collect_tree();
     for end in ends {
         let bytes = match (copies.get(&end), unframed.get(&end)) {
             (Some(copy), _) => copy.bytes().to_vec(),
@@ -101,12 +118,12 @@ pub(super) fn copy_valid(
             && batch.check_crc().is_ok()
         {
             push_range(&mut missing, from..batch.header().base_offset);
-            writer.push(&batch)?;
+            push(&batch)?;
             applied.extend(BatchSummary::of(&batch).ok());
             from = end;
         }
     }
-    Ok(SalvagedSegment { segment: writer.finish()?, missing, applied })
+    Ok(SalvagedSegment { segment: writer.finish()?, listed, missing, framed_end, applied })
 }
 
 /// Follows the lengths of the batches at `positions`. Returns their positions and sizes by their
@@ -128,19 +145,13 @@ fn find_unframed(
         if next_position > positions.end || header.check_offsets().is_err() {
             break;
         }
-        if expected == Some((header.base_offset, header.leader_epoch)) {
+        if expected == Some((header.base_offset, header.leader_epoch)) && !is_compacted(&header) {
             found.insert(header.next_offset(), (positions.start, header.size_bytes()));
         }
         expected = Some((header.next_offset(), header.leader_epoch));
         positions.start = next_position;
     }
     Ok(found)
-}
-
-/// Replaces the damaged segment with the copy.
-pub(super) fn install(files: &OpenFiles, damaged: &Segment) -> Result<(), DiskError> {
-    SwapFile { old: vec![damaged.base], new: vec![damaged.base], keep_damaged: true }
-        .run(files, damaged.dir())
 }
 
 /// Replaces a segment with a copy of itself. After a failed sync, the kernel may treat unwritten

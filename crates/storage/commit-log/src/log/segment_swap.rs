@@ -10,13 +10,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use common::Offset;
 
-use super::{
-    Log,
-    compaction::{CleanedOffsets, write_cleaned},
-    state::JobContext,
-    swap_file::SwapFile,
-};
+use super::{Log, compaction::CleanedOffsets, file_swap::FileSwap, state::JobContext};
 use crate::{
+    checkpoint::ListedSegment,
     error::{DiskError, Fence, LogError},
     segment::Segment,
 };
@@ -24,12 +20,12 @@ use crate::{
 /// The remaining steps of a replacement on disk, in this order.
 #[derive(Debug, Default)]
 pub(super) struct DiskSteps {
-    /// Write this offset to `cleaned` first: the log was already compacted up to this offset. From
-    /// then on, transaction markers may be missing.
-    pub(super) cleaned_before: Option<CleanedOffsets>,
-    pub(super) swap: Option<SwapFile>,
-    /// Write this offset to `cleaned` at the end.
-    pub(super) cleaned: Option<CleanedOffsets>,
+    /// The files to replace, and the entries of the new segments.
+    swap: Option<(FileSwap, Vec<ListedSegment>)>,
+    /// Whether transaction markers may be missing afterwards.
+    is_compaction: bool,
+    /// The offsets to store at the end.
+    cleaned: Option<CleanedOffsets>,
 }
 
 /// Locked while the steps are performed.
@@ -75,15 +71,23 @@ impl JobContext {
             let interrupted = std::io::Error::other("a thread panicked while it replaced files");
             self.fence(DiskError::during("replace the files of", &self.dir)(interrupted))
         })?;
-        // If the log is fenced, the next open finishes the replacement according to the file
-        // `swap`.
+        // If the log is fenced, the next open finishes the replacement.
         self.check()?;
-        let DiskSteps { cleaned_before, swap, cleaned } = *pending.take().unwrap_or_default();
+        let DiskSteps { swap, is_compaction, cleaned } = *pending.take().unwrap_or_default();
+        if swap.is_none() && cleaned.is_none() {
+            return Ok(());
+        }
         let write = || {
-            cleaned_before
-                .map_or(Ok(()), |cleaned_before| write_cleaned(&self.files, &self.dir, cleaned_before))?;
-            swap.map_or(Ok(()), |swap| swap.run(&self.files, &self.dir))?;
-            cleaned.map_or(Ok(()), |cleaned| write_cleaned(&self.files, &self.dir, cleaned))
+            if let Some((swap, new)) = swap {
+                self.checkpoint.write(|next| {
+                    next.begin_swap(&swap, new);
+                    if is_compaction {
+                        next.cleaned.get_or_insert_default();
+                    }
+                })?;
+                swap.finish(&self.files, &self.dir)?;
+            }
+            self.checkpoint.write(|next| (next.swap, next.cleaned) = (None, cleaned.or(next.cleaned)))
         };
         write().map_err(|error: DiskError| self.fence(error))
     }
@@ -102,7 +106,7 @@ impl Log {
         let SegmentSwap { old, new, step } = &swap;
         let cleaned =
             step.as_ref().and_then(|step| step.cleaned).map(|until| self.compaction.cleaned.moved_to(until));
-        let mut steps = DiskSteps { cleaned, ..DiskSteps::default() };
+        let mut steps = DiskSteps { swap: None, is_compaction: step.is_some(), cleaned };
         if let Some(first) = old.first().or_else(|| new.first()) {
             let at = self.segments.partition_point(|segment| segment.base < first.base);
             let range = at..at + old.len();
@@ -118,9 +122,8 @@ impl Log {
             self.begin_changes()?;
             self.fence_on_error(|| old.iter().try_for_each(|segment| segment.keep_open(&self.files)))?;
             let bases = |segments: &[Segment]| segments.iter().map(|segment| segment.base).collect();
-            steps.swap = Some(SwapFile { old: bases(old), new: bases(new), keep_damaged: false });
-            steps.cleaned_before =
-                (step.is_some() && !self.compaction.was_ever_compacted).then_some(self.compaction.cleaned);
+            let files = FileSwap { old: bases(old), new: bases(new), keep_damaged: false };
+            steps.swap = Some((files, new.iter().map(Segment::listing).collect()));
         }
         *self.context.pending() = Some(Box::new(steps));
         self.swap = Some(Box::new(swap));

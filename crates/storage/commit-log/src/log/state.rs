@@ -25,7 +25,7 @@ use super::{
     unapplied::UnappliedLoss,
 };
 use crate::{
-    checkpoint::CheckpointFile,
+    checkpoint::{Checkpoint, CheckpointFile},
     derived::{
         AbortedTransaction, AbortedTransactions, DerivedState, EpochEnd, OpenTransaction, ProducerState,
     },
@@ -79,6 +79,9 @@ pub struct Log {
     pub(super) idle: (Offset, Option<i64>),
     /// See [`unsure`](crate::unsure).
     pub(crate) is_unsure: bool,
+    /// See [`Log::inconsistency`].
+    pub(super) inconsistency: Option<Box<str>>,
+    pub(super) has_old_copy: bool,
     /// Information about the age of segments.
     pub(super) ages: SegmentAges,
     /// When idle producers were last expired, in ms on the monotonic clock.
@@ -338,6 +341,11 @@ impl Log {
     /// Returns the index of the segment that contains `offset`, or would contain it.
     pub(super) fn segment_of(&self, offset: Offset) -> usize {
         self.segments.partition_point(|segment| segment.base <= offset).saturating_sub(1)
+    }
+
+    /// Changes the checkpoint durably. If that fails, the log is fenced.
+    pub(super) fn change_checkpoint(&self, change: impl FnOnce(&mut Checkpoint)) -> Result<(), LogError> {
+        self.fence_on_error(|| self.context.checkpoint.write(change))
     }
 
     /// Performs a change on disk. If it fails, the log is fenced.

@@ -1,7 +1,7 @@
 //! Truncates and resets a log. The derived state changes in the same step.
 //!
-//! **Crash safety.** First, a new incarnation invalidates the log's entries in the journal.
-//! Next, the recovery point is lowered. Then segments are removed from the end,
+//! **Crash safety.** First, a checkpoint lowers the recovery point, and its new incarnation
+//! invalidates the entries in the journal. Then segments are removed from the end,
 //! the remaining ones are synced, and the last one is truncated. After that, the log accepts
 //! appends. After a crash in between, the log ends somewhere between the old and the new end. The
 //! caller must then truncate it again.
@@ -12,10 +12,11 @@ use common::Offset;
 use record_batch::Batch;
 
 use super::{
-    Log, positions::Positions, read::with_index, recovery_point::Snapshots, unapplied::UnappliedLoss,
+    Log, consistency::Inconsistency, positions::Positions, read::with_index, recovery_point::Snapshots,
+    start_over::OLD_SUFFIX, unapplied::UnappliedLoss,
 };
 use crate::{
-    checkpoint::{State, decode_derived, encode_derived, read_snapshot, write_snapshot},
+    checkpoint::{Checkpoint, State, decode_derived, encode_derived, read_snapshot, write_snapshot},
     derived::{BatchSummary, DerivedState},
     error::{DiskError, IndexError, LogError},
     segment::{Segment, file_name},
@@ -44,6 +45,10 @@ impl Log {
         let mut kept = match segment.truncated_below(&self.files, to) {
             Err(IndexError::Damaged(_)) => {
                 let (rebuilt, _) = segment.with_rebuilt_index(&self.files)?;
+                if rebuilt.listing() != segment.listing() && to > segment.base {
+                    // Nothing verifies the remaining headers, but the next checkpoint lists them.
+                    self.inconsistency = Some(Inconsistency::NotAsListed(segment.base).to_string().into());
+                }
                 rebuilt.truncated_below(&self.files, to)
             }
             kept => kept,
@@ -52,19 +57,14 @@ impl Log {
         let end = kept.end;
         let (derived, unapplied) = self.derived_at(end)?;
         let first_timestamp_ms = kept.first_timestamp_ms(&self.files)?;
-        self.begin_incarnation()?;
-        self.truncate_cleaned(end)?;
-        if let Some(unapplied) =
-            unapplied.as_ref().filter(|unapplied| self.unapplied.as_deref() != Some(unapplied))
-        {
-            self.fence_on_error(|| unapplied.write(&self.files, &self.dir))?;
-        }
-        self.truncating_to = Some(end);
-        self.lower_checkpoint(end, &derived)?;
+        self.lower_checkpoint(&kept, &derived, unapplied.as_ref())?;
         self.remove_segments_after(index, end)?;
         self.segments.truncate(index);
         self.sync_segments()?;
         self.truncate_segment(&mut kept)?;
+        if self.context.checkpoint.current().state == State::Truncating {
+            self.change_checkpoint(|next| next.state = State::Open)?;
+        }
         self.active_since_ms = first_timestamp_ms;
         self.segments.push(kept);
         self.derived = derived;
@@ -85,28 +85,41 @@ impl Log {
     }
 
     pub(super) fn reset_with_state(&mut self, start: Offset, derived: DerivedState) -> Result<(), LogError> {
+        self.empty(start, derived, |next| next.state = State::Emptying)
+    }
+
+    /// Empties the log. `commit` sets the state of the checkpoint with which this takes effect.
+    pub(super) fn empty(
+        &mut self,
+        start: Offset,
+        derived: DerivedState,
+        commit: impl FnOnce(&mut Checkpoint),
+    ) -> Result<(), LogError> {
         self.finish_swap()?;
         self.begin_changes()?;
         self.guards.clear();
-        self.begin_incarnation()?;
-        self.truncate_cleaned(start)?;
-        self.cancel_jobs();
-        self.truncating_to = Some(start);
-        self.fence_on_error(|| {
-            self.context.checkpoint.write(|next| {
-                next.state = State::Emptying;
-                (next.log_start, next.recovery_point) = (start, start);
-                next.derived = encode_derived(&derived);
-                next.missing.clear();
-            })
+        self.begin_incarnation(start, |_, next| {
+            next.end_at(start, [], encode_derived(&derived));
+            (next.log_start, next.missing, next.unapplied) = (start, Vec::new(), None);
+            commit(next);
         })?;
+        let keeps_copy = self.context.checkpoint.current().state == State::StartingOver;
         self.active = None;
         let segments = std::mem::take(&mut self.segments);
         let snapshots = self.snapshots.retain(|_| false);
         self.fence_on_error(|| {
             for segment in segments.iter().rev() {
                 segment.retire(&self.files)?;
-                segment.remove_files(&self.files)?;
+                if keeps_copy {
+                    segment.rename_files(&self.files, OLD_SUFFIX)?;
+                } else {
+                    segment.remove_files(&self.files)?;
+                }
+            }
+            if keeps_copy {
+                // The next segment must not become part of the old copy.
+                self.sync_dir()?;
+                self.context.checkpoint.write(|next| next.state = State::Emptying)?;
             }
             self.remove_snapshots(&snapshots)
         })?;
@@ -114,7 +127,7 @@ impl Log {
         self.truncating_to = None;
         self.derived = derived;
         self.missing.clear();
-        self.forget_unapplied()?;
+        self.unapplied = None;
         self.tail.restart(start);
         self.roll(start)?;
         self.snapshots = Snapshots::default();
@@ -157,8 +170,15 @@ impl Log {
                 return Ok((from, derived));
             }
         }
-        for base in self.snapshots.stored.iter().rev().filter(|base| **base <= end) {
-            if let Some(derived) = read_snapshot(&self.files, &self.dir.join(file_name(*base, "snapshot")))? {
+        // An outdated file can lie before deleted batches, or follow truncated ones.
+        let first = self.segments.first().map_or(end, |first| first.base).min(self.log_start());
+        for base in self.snapshots.stored.iter().rev().filter(|base| (first..=end).contains(base)) {
+            if let Some(derived) = read_snapshot(&self.files, &self.dir.join(file_name(*base, "snapshot")))?
+                && self
+                    .epoch_at(Offset(base.0 - 1))
+                    .is_none_or(|epoch| derived.epochs.latest() == Some(epoch))
+                && derived.epochs.latest() <= self.epoch_at(self.log_start().max(*base))
+            {
                 return Ok((*base, derived));
             }
         }
@@ -205,26 +225,48 @@ impl Log {
         }
     }
 
-    /// Lowers the recovery point before batches above `end` are removed.
-    fn lower_checkpoint(&mut self, end: Offset, derived: &DerivedState) -> Result<(), LogError> {
+    /// Writes the checkpoint that precedes the removal of the batches from `end` on. Entries of the
+    /// journal and running jobs no longer apply afterwards.
+    fn begin_incarnation(
+        &mut self,
+        end: Offset,
+        change: impl FnOnce(&Self, &mut Checkpoint),
+    ) -> Result<(), LogError> {
         self.cancel_jobs();
-        let missing: Vec<_> = self.missing.iter().filter(|missing| missing.start < end).cloned().collect();
-        self.fence_on_error(|| {
-            let checkpoint = &self.context.checkpoint;
-            let current = checkpoint.current();
-            let log_start = self.log_start().min(end);
-            if current.recovery_point <= end
-                && current.log_start == log_start
-                && missing.len() == self.missing.len()
-            {
-                return Ok(());
-            }
-            checkpoint.write(|next| {
-                (next.missing, next.log_start) = (missing, log_start);
-                if next.recovery_point > end {
-                    (next.recovery_point, next.derived) = (end, encode_derived(derived));
+        self.compaction.truncations += 1;
+        self.fence_on_error(|| self.context.sync_deferred())?;
+        self.truncating_to = Some(end);
+        self.change_checkpoint(|next| {
+            next.begin_incarnation(end);
+            change(self, next);
+        })?;
+        self.compaction.cleaned = self.compaction.cleaned.truncated(end);
+        if let Some(journal) = &mut self.journal {
+            journal.incarnation = self.context.checkpoint.current().incarnation;
+        }
+        Ok(())
+    }
+
+    /// Lowers the recovery point before the batches after `kept` are removed.
+    fn lower_checkpoint(
+        &mut self,
+        kept: &Segment,
+        derived: &DerivedState,
+        unapplied: Option<&UnappliedLoss>,
+    ) -> Result<(), LogError> {
+        let end = kept.end;
+        self.begin_incarnation(end, |log, next| {
+            next.missing = log.missing.iter().filter(|missing| missing.start < end).cloned().collect();
+            next.log_start = log.log_start().min(end);
+            next.unapplied = unapplied.cloned().map(Box::new).or_else(|| next.unapplied.take());
+            next.inconsistency.clone_from(&log.inconsistency);
+            if next.recovery_point > end {
+                let before = log.segments.iter().take_while(|segment| segment.base < kept.base);
+                next.end_at(end, before.chain([kept]), encode_derived(derived));
+                if next.cleaned.is_some() {
+                    next.state = State::Truncating;
                 }
-            })
+            }
         })
     }
 

@@ -5,66 +5,42 @@
 //! twice. Once the missing offsets have been filled from another replica, the derived state is
 //! recomputed.
 //!
-//! **Crash safety.** The file `unapplied` contains the state before the first lost batch. It is
+//! **Crash safety.** The checkpoint contains the state before the first lost batch. It is
 //! made durable before the recovery point moves past the loss, and is removed once a checkpoint
 //! contains the corrected state.
 
-use std::{ops::Range, path::Path};
+use std::ops::Range;
 
 use common::Offset;
 use record_batch::binary::Reader;
 
 use super::{Log, compaction::forget_transactions_without_marker};
 use crate::{
-    checkpoint::{decode_derived, encode_derived, read_small, seal, unseal},
+    checkpoint::{decode_derived, encode_derived},
     derived::DerivedState,
-    error::{DiskError, LogError},
-    open_files::OpenFiles,
+    error::LogError,
 };
-
-pub(super) const UNAPPLIED_NAME: &str = "unapplied";
-
-const MAGIC: &[u8; 8] = b"dmqlst\0\x01";
 
 /// The derived state before the first lost batch that was never applied.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct UnappliedLoss {
+pub(crate) struct UnappliedLoss {
     /// The offset of this state.
-    pub(super) from: Offset,
-    pub(super) derived: DerivedState,
+    pub(crate) from: Offset,
+    pub(crate) derived: DerivedState,
 }
 
 impl UnappliedLoss {
-    /// Reads the file. Returns `None` if it is missing or damaged.
-    pub(super) fn read(files: &OpenFiles, dir: &Path) -> Result<Option<Self>, DiskError> {
-        let bytes = read_small(files, &dir.join(UNAPPLIED_NAME), *MAGIC)?;
-        Ok(bytes.and_then(|bytes| Self::decode(&bytes)))
-    }
-
-    /// Writes the file durably.
-    pub(super) fn write(&self, files: &OpenFiles, dir: &Path) -> Result<(), DiskError> {
-        let path = dir.join(UNAPPLIED_NAME);
-        files.replace(&path, &self.encode()).map_err(DiskError::during("replace", &path))
-    }
-
-    /// Removes the file durably, because its content would be outdated if it reappeared.
-    pub(super) fn remove(files: &OpenFiles, dir: &Path) -> Result<(), DiskError> {
-        let path = dir.join(UNAPPLIED_NAME);
-        files.remove(&path).map_err(DiskError::during("remove", &path))?;
-        files.disk().sync_dir(dir).map_err(DiskError::during("sync", dir))
-    }
-
     /// Whether any of the missing ranges lies after this state's offset.
     pub(super) fn affects(&self, missing: &[Range<Offset>]) -> bool {
         missing.iter().any(|missing| missing.end > self.from)
     }
 
-    pub(super) fn encode(&self) -> Vec<u8> {
-        seal(*MAGIC, &[&self.from.0.to_be_bytes()[..], &encode_derived(&self.derived)].concat())
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        [&self.from.0.to_be_bytes()[..], &encode_derived(&self.derived)].concat()
     }
 
-    fn decode(bytes: &[u8]) -> Option<Self> {
-        let mut reader = Reader::new(unseal(*MAGIC, bytes)?);
+    pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
+        let mut reader = Reader::new(bytes);
         let from = Offset(reader.i64()?);
         let derived = decode_derived(reader.take_slice(reader.len())?)?;
         Some(Self { from, derived })
@@ -125,7 +101,7 @@ impl Log {
     /// Forgets the loss when it is repaired and stored, or when the missing offsets were deleted.
     pub(super) fn forget_unapplied(&mut self) -> Result<(), LogError> {
         if self.unapplied.take_if(|unapplied| !unapplied.affects(&self.missing)).is_some() {
-            self.fence_on_error(|| UnappliedLoss::remove(&self.files, &self.dir))?;
+            self.change_checkpoint(|next| next.unapplied = None)?;
         }
         Ok(())
     }

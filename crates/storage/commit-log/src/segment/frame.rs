@@ -2,7 +2,7 @@
 //!
 //! | position | bytes | content |
 //! |---|---|---|
-//! | 0 | 4 | position of the batch in `.log` |
+//! | 0 | 4 | position of the batch in `.log`; in entry 0, the epoch before the segment |
 //! | 4 | 4 | size of the batch |
 //! | 8 | 4 | last offset of the batch minus the base offset of the segment |
 //! | 12 | 4 | number of bytes of `.log` that were durable when the entry was created |
@@ -66,7 +66,7 @@ impl Frame {
     pub(super) fn decode(bytes: &[u8], base: Offset, index: u32) -> Option<Self> {
         let mut reader = Reader::new(bytes);
         let frame = Self {
-            position: reader.u32()?,
+            position: reader.u32().map(|position| if index == 0 { 0 } else { position })?,
             size: reader.u32()?,
             last_delta: reader.u32()?,
             synced: reader.u32()?,

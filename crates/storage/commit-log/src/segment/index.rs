@@ -12,6 +12,7 @@ use super::{
     search::PAGE_FRAMES,
 };
 use crate::{
+    derived::EpochLink,
     disk::{DiskFile, read_exact_at},
     error::{Damage, DiskError, IndexError, LogError},
     open_files::OpenFiles,
@@ -56,6 +57,7 @@ impl Segment {
         let mut cut = Self::empty(Arc::clone(&self.dir), self.base);
         let Some(last) = count.checked_sub(1) else { return Ok(cut) };
         let frame = self.frame(files, last)?;
+        cut.link = self.link;
         cut.stored = count.min(self.stored);
         let in_tail = usize::try_from(count - cut.stored).unwrap_or(0);
         cut.tail = Arc::new(self.tail.iter().take(in_tail).copied().collect());
@@ -163,6 +165,16 @@ impl Segment {
         Ok(valid)
     }
 
+    /// Reads the link in the first frame, which [`Self::load_valid_frames`] has validated.
+    pub(crate) fn stored_link(&self, files: &OpenFiles) -> Result<EpochLink, DiskError> {
+        let mut link = [0; 4];
+        if self.stored > 0 {
+            let read = self.open_frames(files).and_then(|file| file.read_at(&mut link, 0));
+            read.map_err(DiskError::during("read", &self.frames_path()))?;
+        }
+        Ok(EpochLink(u32::from_be_bytes(link)))
+    }
+
     /// Reads the frame with this zero-based number.
     pub(crate) fn frame(&self, files: &OpenFiles, index: u32) -> Result<Frame, IndexError> {
         self.frames(files, index, index.saturating_add(1))?.first().copied().ok_or(IndexError::Damaged(index))
@@ -233,6 +245,7 @@ impl Segment {
     /// returns why the scan ended.
     pub(crate) fn with_rebuilt_index(&self, files: &OpenFiles) -> Result<(Self, ScanEnd), DiskError> {
         let mut segment = Self::empty(Arc::clone(&self.dir), self.base);
+        segment.link = self.link;
         segment.retired = Arc::clone(&self.retired);
         let file = self.open_log(files)?;
         let end = segment.extend_from_log(file, u64::from(self.size), |_, _| Ok(Ok(())))?;

@@ -10,7 +10,9 @@ use common::Offset;
 use record_batch::{BatchHeader, HEADER_BYTES};
 
 use super::frame::{FRAME_BYTES, Frame};
-use crate::{disk::DiskFile, error::DiskError, open_files::OpenFiles};
+use crate::{
+    checkpoint::ListedSegment, derived::EpochLink, disk::DiskFile, error::DiskError, open_files::OpenFiles,
+};
 
 /// Maximum number of frames in memory before the older half is written. Keeping these lets
 /// consumers at the end of the log find their position without I/O.
@@ -48,6 +50,8 @@ pub(crate) struct Segment {
     pub(super) tail: Arc<Vec<Frame>>,
     /// Chained checksum of all headers.
     pub(super) header_check: u32,
+    /// The epoch before the segment. The first frame stores it in place of its position.
+    pub(crate) link: EpochLink,
     /// Shared by all snapshots of the same files. See [`Segment::retire`].
     pub(super) retired: Arc<OnceLock<Retired>>,
 }
@@ -72,6 +76,7 @@ impl Segment {
             stored: 0,
             tail: Arc::default(),
             header_check: 0,
+            link: EpochLink::UNKNOWN,
             retired: Arc::default(),
         }
     }
@@ -80,6 +85,11 @@ impl Segment {
     /// frames in memory.
     pub(crate) fn snapshot_for_sync(&self) -> Self {
         Self { dir: Arc::clone(&self.dir), tail: Arc::default(), retired: Arc::clone(&self.retired), ..*self }
+    }
+
+    /// Returns the entry of the segment in a checkpoint.
+    pub(crate) fn listing(&self) -> ListedSegment {
+        ListedSegment { base: self.base, size: self.size, header_check: self.header_check }
     }
 
     pub(crate) fn log_path(&self) -> PathBuf {
@@ -169,7 +179,8 @@ impl Segment {
     pub(super) fn encode_tail(&self, count: usize) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(count * FRAME_BYTES);
         for (index, frame) in (self.stored..).zip(self.tail.iter().take(count)) {
-            bytes.extend_from_slice(&frame.encode(self.base, index));
+            let position = if index == 0 { self.link.0 } else { frame.position };
+            bytes.extend_from_slice(&Frame { position, ..*frame }.encode(self.base, index));
         }
         bytes
     }

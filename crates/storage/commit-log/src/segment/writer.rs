@@ -34,6 +34,8 @@ pub(crate) struct SegmentWriter {
     buffer: Vec<u8>,
     /// A batch that exceeds this size of the segment fails as on a full disk.
     pub(crate) bytes_max: u64,
+    /// Makes each frame count its own batch as durable. Recovery recognizes a compaction by that.
+    pub(crate) is_compaction: bool,
 }
 
 impl SegmentWriter {
@@ -48,7 +50,21 @@ impl SegmentWriter {
         let (log_path, log) = create("log.new")?;
         let (frames_path, frames) = create("frames.new")?;
         let segment = Segment::empty(Arc::clone(&dir), base);
-        Ok(Self { segment, log, log_path, frames, frames_path, buffer: Vec::new(), bytes_max: u64::MAX })
+        Ok(Self {
+            segment,
+            log,
+            log_path,
+            frames,
+            frames_path,
+            buffer: Vec::new(),
+            bytes_max: u64::MAX,
+            is_compaction: false,
+        })
+    }
+
+    /// Returns the batches so far.
+    pub(crate) fn segment(&self) -> &Segment {
+        &self.segment
     }
 
     pub(crate) fn push(&mut self, batch: &Batch<'_>) -> Result<(), DiskError> {
@@ -58,7 +74,8 @@ impl SegmentWriter {
         }
         self.buffer.extend_from_slice(batch.bytes());
         // The files are used only after all batches are durable.
-        self.segment.synced = self.segment.size;
+        let own = if self.is_compaction { u32::try_from(batch.bytes().len()).unwrap_or(0) } else { 0 };
+        self.segment.synced = self.segment.size.saturating_add(own);
         self.segment.push(head, batch.header());
         if self.buffer.len() >= CHUNK_BYTES {
             self.write_batches()?;

@@ -194,7 +194,11 @@ fn check_log(
     let verified =
         inspector.with_journal(writer::link(journal, index)).verify().map_err(|error| error.to_string())?;
     let (log, recovered) = writer::open(journal, index).map_err(|error| error.to_string())?;
-    if !recovered.damage.is_empty() || !verified.sound || verified.log_end != log.log_end() {
+    if !recovered.damage.is_empty()
+        || log.inconsistency().is_some()
+        || !verified.sound
+        || verified.log_end != log.log_end()
+    {
         return Err(format!(
             "a power cut must not be reported as damage: {recovered:?} {:?}",
             verified.findings

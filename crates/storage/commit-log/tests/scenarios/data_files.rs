@@ -193,8 +193,7 @@ fn documented_reader_handles_an_unfinished_swap_with_python() {
         let disk = SimDisk::new();
         let was_interrupted = compact(&disk, calls);
         let files = disk.list(Path::new("log")).unwrap();
-        if files.iter().any(|file| file.name == "swap") {
-            pending += 1;
+        if files.iter().any(|file| file.name.ends_with(".new")) {
             let dir = tempfile::tempdir().unwrap();
             for file in &files {
                 let mut bytes = vec![0; usize::try_from(file.size).unwrap()];
@@ -202,6 +201,7 @@ fn documented_reader_handles_an_unfinished_swap_with_python() {
                 std::fs::write(dir.path().join(&file.name), bytes).unwrap();
             }
             let output = run_script(dir.path());
+            pending += usize::from(!output["checkpoint"]["swap"].is_null());
             let log = open(Path::new("log"), OpenFiles::new(Arc::new(disk.clone()), 64));
             assert_eq!(output["segments"].as_array().unwrap().len(), log.segment_count());
             assert_eq!(records(&output), read_from_log(&log), "power cut after {calls} calls");
@@ -211,5 +211,5 @@ fn documented_reader_handles_an_unfinished_swap_with_python() {
             break;
         }
     }
-    assert!(pending > 5, "only {pending} power cuts left an unfinished `swap`");
+    assert!(pending > 5, "only {pending} power cuts left an unfinished swap");
 }

@@ -9,7 +9,7 @@ use common::Offset;
 
 use super::{Log, LogRecovery, RecoveryReport, Sizes};
 use crate::{
-    checkpoint::{CHECKPOINT_NAME, State, encode_derived},
+    checkpoint::{CHECKPOINT_NAME, State},
     disk::FileEntry,
     error::LogError,
     journal::JournalLink,
@@ -69,26 +69,19 @@ impl Log {
 }
 
 impl LogRecovery {
-    /// Takes an empty checkpoint file for that of a new log, unless the files contradict this.
-    pub(super) fn adopt_empty_checkpoint(&mut self, first_segment: Option<Offset>) {
-        self.has_empty_checkpoint &= first_segment == Some(Offset(0)) && self.cleaned.is_none();
-        if self.has_empty_checkpoint {
-            self.checkpoint.derived = encode_derived(&self.derived);
-        }
-    }
-
     /// Whether the segment before `next` was probably durable, although the checkpoint does not
     /// show it. Damage can also leave the file empty, but snapshots come with a checkpoint.
     pub(super) fn was_checkpointed_before(&self, next: Offset) -> bool {
-        self.checkpoint_lost || self.has_empty_checkpoint && self.snapshots.iter().any(|base| *base >= next)
+        self.has_empty_checkpoint && self.snapshots.iter().any(|base| *base >= next)
     }
 
     /// Whether the files can stay as they are. All batches of the last segment are valid.
     pub(super) fn is_intact(&self, last: &Segment, sizes: Sizes) -> bool {
         let needs_repair = self.was_fenced
-            || self.checkpoint_lost
+            || self.checkpoint.segments.is_none()
             || self.replay.needs_sync
-            || self.replay.may_lack_records(last.end)
+            || self.replay.next_incarnation(self.checkpoint.incarnation, last.end)
+                != self.checkpoint.incarnation
             || !self.checkpoint.missing.is_empty()
             || !self.report.indexes_rebuilt.is_empty()
             || self.checkpoint.log_start > last.end

@@ -56,31 +56,6 @@ fn read_each_batch(log: &Log, model: &Model) -> (usize, usize) {
 }
 
 #[test]
-fn a_discarded_tail_is_remembered_through_any_further_crash() {
-    let (disk, _) = log_on_disk(false);
-    let (log, _) = open(&disk, options()).unwrap();
-    assert!(!log.is_unsure(), "nothing was discarded");
-    let path = log.segments.last().unwrap().log_path();
-    disk.damage(&path, |bytes| bytes.extend([7; 100])).unwrap();
-    for calls in 0.. {
-        let disk = disk.fork();
-        disk.fail_after(calls, crate::disk::sim::Fault::PowerCut);
-        let is_complete = open(&disk, options()).and_then(|(log, _)| log.close()).is_ok();
-        for seed in 0..8 {
-            let disk = disk.fork();
-            disk.reboot(seed);
-            let (log, _) = open(&disk, options()).unwrap();
-            assert!(log.is_unsure(), "after {calls} calls");
-            crate::unsure::unmark(&log.files, log.dir()).unwrap();
-            assert!(!open(&disk, options()).unwrap().0.is_unsure());
-        }
-        if is_complete {
-            break;
-        }
-    }
-}
-
-#[test]
 fn flipped_bits_are_detected_and_affect_at_most_one_batch() {
     for clean in [true, false] {
         let (disk, model) = log_on_disk(clean);
@@ -119,6 +94,7 @@ fn lost_indexes_and_checkpoints_are_restored() {
             }
             let (log, recovered) = open(&disk, options()).unwrap();
             assert_eq!(recovered.damage, []);
+            assert_eq!(log.inconsistency().is_some(), suffix == "checkpoint");
             check(&log, &model);
         }
     }

@@ -7,10 +7,14 @@ use std::{fmt::Write, path::Path};
 use common::{LeaderEpoch, Offset};
 
 use super::support::{DIR, Model, append, batch, check, open, options};
-use crate::disk::{Disk, read_exact_at, sim::SimDisk};
+use crate::{
+    checkpoint::{Checkpoint, State},
+    disk::{Disk, read_exact_at, sim::SimDisk},
+    log::{CleanedOffsets, FileSwap, UnappliedLoss},
+};
 
-fn golden_dir() -> std::path::PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/format-1")
+fn golden_dir(format: u8) -> std::path::PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("testdata/format-{format}"))
 }
 
 fn closed_log() -> (SimDisk, Model) {
@@ -50,7 +54,8 @@ fn file_formats_are_unchanged() {
     for file in disk.list(Path::new(DIR)).unwrap() {
         let open = disk.open(&Path::new(DIR).join(&file.name)).unwrap();
         let text = to_hex(&read_exact_at(&*open, 0, usize::try_from(file.size).unwrap()).unwrap());
-        assert_matches_stored_copy(&golden_dir().join(format!("{}.hex", file.name)), &text);
+        let format = if file.name.ends_with(".log") || file.name.ends_with(".snapshot") { 1 } else { 2 };
+        assert_matches_stored_copy(&golden_dir(format).join(format!("{}.hex", file.name)), &text);
     }
 }
 
@@ -62,51 +67,66 @@ fn assert_matches_stored_copy(path: &Path, text: &str) {
     assert!(std::fs::read_to_string(path).unwrap() == text, "{} has changed", path.display());
 }
 
-/// These files exist only temporarily: `swap` during a replacement of segments, `cleaned` after a
-/// compaction, `unapplied` after a loss, and a `checkpoint` while the log is emptied.
 #[test]
-fn formats_of_temporary_files_are_unchanged() {
-    use crate::{
-        checkpoint::{Checkpoint, State, encode_derived, seal},
-        derived::DerivedState,
-        log::{SwapFile, compaction::CLEANED_MAGIC, unapplied::UnappliedLoss},
-    };
-    let swap = SwapFile { old: vec![Offset(3), Offset(70)], new: vec![Offset(3)], keep_damaged: true };
+fn format_of_rare_checkpoint_sections_is_unchanged() {
+    let swap = FileSwap { old: vec![Offset(3), Offset(70)], new: vec![Offset(3)], keep_damaged: true };
     let checkpoint = Checkpoint {
         state: State::Emptying,
-        log_start: Offset(12),
-        recovery_point: Offset(99),
         missing: vec![Offset(20)..Offset(31), Offset(40)..Offset(41)],
-        derived: encode_derived(&DerivedState::default()),
+        incarnation: 5,
+        cleaned: Some(CleanedOffsets { until: Offset(12), highest: Offset(13) }),
+        swap: Some(Box::new(swap)),
+        unapplied: Some(Box::new(UnappliedLoss { from: Offset(12), derived: Default::default() })),
+        inconsistency: Some("reason".into()),
+        ..Checkpoint::default()
     };
-    let files = [
-        ("swap", swap.encode()),
-        ("cleaned", seal(*CLEANED_MAGIC, &12_i64.to_be_bytes())),
-        ("checkpoint-emptying", checkpoint.encode()),
-        ("unapplied", UnappliedLoss { from: Offset(12), derived: DerivedState::default() }.encode()),
-    ];
-    for (name, bytes) in files {
-        assert_matches_stored_copy(
-            &golden_dir().join("passing").join(format!("{name}.hex")),
-            &to_hex(&bytes),
-        );
+    assert_matches_stored_copy(&golden_dir(2).join("checkpoint-sections.hex"), &to_hex(&checkpoint.encode()));
+}
+
+fn copy_to(disk: &SimDisk, name: &str, stored: &str) {
+    let bytes = from_hex(&std::fs::read_to_string(golden_dir(1).join(format!("{stored}.hex"))).unwrap());
+    let path = Path::new(DIR).join(name);
+    let _ = disk.remove(&path);
+    disk.create(&path).unwrap().append(&mut [std::io::IoSlice::new(&bytes)]).unwrap();
+}
+
+fn log_of_format_1() -> SimDisk {
+    let disk = SimDisk::new();
+    disk.create_dir(Path::new(DIR)).unwrap();
+    for entry in std::fs::read_dir(golden_dir(1)).unwrap() {
+        if let Some(name) = entry.unwrap().file_name().to_str().unwrap().strip_suffix(".hex") {
+            copy_to(&disk, name, name);
+        }
     }
+    disk
 }
 
 #[test]
-fn log_of_format_1_can_be_opened() {
-    let disk = SimDisk::new();
-    disk.create_dir(Path::new(DIR)).unwrap();
-    for entry in std::fs::read_dir(golden_dir()).unwrap() {
-        let path = entry.unwrap().path();
-        if path.is_dir() {
-            continue;
-        }
-        let bytes = from_hex(&std::fs::read_to_string(&path).unwrap());
-        let file = disk.create(&Path::new(DIR).join(path.file_stem().unwrap())).unwrap();
-        file.append(&mut [std::io::IoSlice::new(&bytes)]).unwrap();
+fn log_of_format_1_is_adopted() {
+    let disk = log_of_format_1();
+    let files = disk.list(Path::new(DIR)).unwrap().len();
+    for name in ["cleaned", "swap", "unapplied"] {
+        copy_to(&disk, name, &format!("passing/{name}"));
     }
-    let (log, recovered) = open(&disk, options()).unwrap();
-    assert!(recovered.clean, "{recovered:?}");
-    check(&log, &closed_log().1);
+    // The swap has replaced this segment.
+    copy_to(&disk, "00000000000000000070.log", "00000000000000000026.log");
+    disk.create(&Path::new(DIR).join("00000000000000000004.incarnation")).unwrap();
+    for disk in [&log_of_format_1(), &disk, &disk] {
+        let (log, recovered) = open(disk, options()).unwrap();
+        assert_eq!((recovered.scanned_bytes, recovered.cut_bytes, log.inconsistency()), (0, 0, None));
+        assert_eq!(disk.list(Path::new(DIR)).unwrap().len(), files);
+        assert!(log.context.checkpoint.current().listed(Offset(14)).is_some());
+        check(&log, &closed_log().1);
+    }
+    let (log, _) = open(&disk, options()).unwrap();
+    assert_eq!((log.compacted_until(), log.context.checkpoint.current().incarnation), (Offset(12), 4));
+}
+
+#[test]
+fn reset_of_format_1_is_finished() {
+    let disk = log_of_format_1();
+    copy_to(&disk, "checkpoint", "passing/checkpoint-emptying");
+    copy_to(&disk, "unapplied", "passing/unapplied");
+    let (log, _) = open(&disk, options()).unwrap();
+    assert_eq!((log.log_start(), log.size_bytes(), log.has_unapplied_loss()), (Offset(12), 0, true));
 }

@@ -92,7 +92,10 @@ fn perform(log: &mut Log, operation: OwnerOperation) -> Result<(), LogError> {
                     break;
                 }
             }
-            if let Some(job) = log.start_checkpoint()? {
+            // A real job would wait for the checkpoint of the swap.
+            if !log.context.checkpoint.is_being_written()
+                && let Some(job) = log.start_checkpoint()?
+            {
                 log.complete_checkpoint(job.run())?;
             }
         }
@@ -200,7 +203,7 @@ fn power_cut_leaves_the_old_or_the_new_segments() {
             let completed = disk.has_fault();
             disk.reboot(call * 31 + interrupted_at);
             let (log, recovered) = open(&disk, options()).unwrap();
-            assert_eq!(recovered.damage, []);
+            assert_eq!((recovered.damage, log.inconsistency()), (vec![], None));
             let (end, found) = (before.last().unwrap().0, records(&log));
             let found: Vec<_> = found.into_iter().filter(|(offset, _)| *offset <= end).collect();
             assert!(

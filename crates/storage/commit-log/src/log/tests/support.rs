@@ -217,6 +217,7 @@ pub(super) fn check(log: &Log, model: &Model) {
 /// Truncates the model accordingly.
 pub(super) fn check_recovered(log: &Log, recovered: &RecoveryReport, model: &mut Model, durable: Offset) {
     assert_eq!(recovered.damage, [], "a crash must not be reported as damage");
+    assert_eq!((log.inconsistency(), &recovered.set_aside[..]), (None, &[][..]));
     // Frames below the recovery point are durable, except those of a segment that is being deleted.
     let kept = |base: &&Offset| {
         log.segments.iter().any(|segment| segment.base == **base && segment.end > log.log_start())

@@ -13,11 +13,8 @@ use super::{
 };
 use crate::{
     Log, LogError, Origin, ProducerError, RejectedBatch,
-    disk::{
-        Disk,
-        sim::{Fault, SimDisk},
-    },
-    log::unapplied::UNAPPLIED_NAME,
+    checkpoint::CheckpointFile,
+    disk::sim::{Fault, SimDisk},
 };
 
 /// Number of batches below the recovery point.
@@ -50,8 +47,9 @@ fn damage_and_close(disk: &SimDisk, log: Log, model: &Model, lost: Range<usize>)
     drop(log);
 }
 
-fn has_unapplied_file(disk: &SimDisk) -> bool {
-    disk.list(Path::new(DIR)).unwrap().iter().any(|file| file.name == UNAPPLIED_NAME)
+fn stores_unapplied(disk: &SimDisk) -> bool {
+    let files = crate::OpenFiles::new(std::sync::Arc::new(disk.clone()), 8);
+    CheckpointFile::read(&files, Path::new(DIR)).unwrap().unwrap().unapplied.is_some()
 }
 
 #[test]
@@ -66,7 +64,7 @@ fn repaired_batches_are_applied() {
         let (disk, log, model) = log_with_batches();
         damage_and_close(&disk, log, &model, first..first + 3);
         let (mut log, _) = open(&disk, options()).unwrap();
-        assert_eq!(has_unapplied_file(&disk), first as u64 + 3 > CHECKPOINTED, "from batch {first} on");
+        assert_eq!(stores_unapplied(&disk), first as u64 + 3 > CHECKPOINTED, "from batch {first} on");
         scrub(&mut log).unwrap();
         assert!(!log.missing().is_empty());
         append(&mut log, &[batch(90)], LeaderEpoch(6)).unwrap();
@@ -77,7 +75,7 @@ fn repaired_batches_are_applied() {
         let (mut log, _) = open(&disk, options()).unwrap();
         fill_missing(&mut log, &model).unwrap();
         check(&log, &model);
-        assert!(!has_unapplied_file(&disk));
+        assert!(!stores_unapplied(&disk));
         log.close().unwrap();
         let (mut log, _) = open(&disk, options()).unwrap();
         check(&log, &model);
@@ -113,7 +111,7 @@ fn truncation_skips_missing_offsets() {
             let mut log = if cut == 18 { open(&disk, options()).unwrap().0 } else { log };
             fill_missing(&mut log, &model).unwrap();
             check(&log, &model);
-            assert!(!has_unapplied_file(&disk));
+            assert!(!stores_unapplied(&disk));
         }
     }
 }
@@ -139,7 +137,7 @@ fn repair_can_be_interrupted_at_any_call() {
             repair(&disk).unwrap();
             let (log, _) = open(&disk, options()).unwrap();
             check(&log, &model);
-            assert!(!has_unapplied_file(&disk));
+            assert!(!stores_unapplied(&disk));
             if !was_interrupted && completed {
                 assert!(call > 60, "{call} calls");
                 break;
@@ -155,14 +153,14 @@ fn deleted_offsets_no_longer_count_as_missing() {
     for emptied in [false, true] {
         let disk = disk.fork();
         let (mut log, _) = open(&disk, options()).unwrap();
-        assert!(has_unapplied_file(&disk));
+        assert!(stores_unapplied(&disk));
         let start = model.batches[16].0.start;
         if emptied {
             log.reset(start).unwrap()
         } else {
             log.advance_start(start, 100).unwrap()
         }
-        assert!(!has_unapplied_file(&disk) && log.missing().is_empty());
+        assert!(!stores_unapplied(&disk) && log.missing().is_empty());
     }
 }
 
@@ -178,7 +176,7 @@ fn unapplied_file_exists_while_offsets_are_missing() {
         let completed = log.advance_start(model.batches[16].0.start, 100).is_ok();
         disk.reboot(call);
         let (log, _) = open(&disk, options()).unwrap();
-        assert_eq!(has_unapplied_file(&disk), !log.missing().is_empty(), "call {call}");
+        assert_eq!(stores_unapplied(&disk), !log.missing().is_empty(), "call {call}");
         if completed {
             assert!(call > 5, "{call} calls");
             break;
