@@ -10,6 +10,7 @@ use metadata_cache::{
     broker_config::LiveConfig, controller_handle::ControllerHandle, image::SharedImage, peer_time::PeerClocks,
 };
 use metadata_client::{HttpClient, MetadataClient, MetadataClientOptions};
+use object_storage::StorageAddress;
 use prometheus_client::registry::Registry;
 use queue_service::QueueService;
 use record_service::RecordService;
@@ -196,6 +197,10 @@ fn start_tier(
     metadata: &MetadataClient,
 ) -> Result<(), StartError> {
     let Some((url, cache_bytes)) = settings.tier_storage() else { return Ok(()) };
+    if let Ok(StorageAddress::Directory(target)) = StorageAddress::parse(&url) {
+        data_dirs::check_outside(&target)
+            .map_err(|error| StartError::Configuration(format!("`remote.storage.url`: {error}")))?;
+    }
     let tier = TieredStorage {
         broker_id: settings.broker_id,
         partitions: (**partitions).clone(),

@@ -231,6 +231,9 @@ impl BackupCommand {
     pub(crate) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         match self {
             Self::Create { storage, topics, bootstrap, source_config, full, allow_missing } => {
+                if let Ok(StorageAddress::Directory(target)) = StorageAddress::parse(&storage.url) {
+                    data_dirs::check_outside(&target).map_err(Failure::usage)?;
+                }
                 let source = if bootstrap.is_empty() {
                     own_cluster(connection).await?
                 } else {
