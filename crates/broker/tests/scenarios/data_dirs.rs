@@ -349,3 +349,70 @@ async fn a_disk_that_is_not_mounted_is_reported_to_a_recovery() {
     fs::rename(&away, &second).unwrap();
     assert_eq!(unreadable().await, "");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_sole_replica_without_its_identity_or_directory_is_not_emptied() {
+    for fault in ["deleted", "earlier", "vanished"] {
+        let (quorum, root) = (Quorum::start(1).await, tempfile::tempdir().unwrap());
+        let settings = || Settings { more_data_dirs: Vec::new(), ..settings(&quorum, root.path()) };
+        let broker = BrokerFixture::start_ready(settings()).await;
+        let earlier = quorum.create_topic("orders", 1, &[101]);
+        broker.stop().await.unwrap();
+        quorum.delete_topic("orders");
+        let broker = BrokerFixture::start_ready(settings()).await;
+        let topic_id = quorum.create_topic("orders", 2, &[101]);
+        produce_when_possible(&broker, 0, "before").await;
+        broker.stop().await.unwrap();
+        let replica = root.path().join("a/orders-0");
+        let file = replica.join("partition.metadata");
+        let identify = |id| fs::write(&file, format!("version: 0\ntopic_id: {id}\n"));
+        match fault {
+            "deleted" => {
+                fs::remove_file(&file).and_then(|()| fs::remove_file(root.path().join("a/high-watermarks")))
+            }
+            "earlier" => identify(earlier),
+            _ => fs::remove_dir_all(&replica),
+        }
+        .unwrap();
+
+        // The evidence must survive a restart.
+        for _ in 0..2 {
+            let broker = BrokerFixture::start(settings()).await;
+            broker.wait_for_listener().await;
+            produce_when_possible(&broker, 1, "other").await;
+            eventually(fault, async || {
+                produce(&broker, 0, "lost").error_code == ErrorCode::KAFKA_STORAGE_ERROR
+            })
+            .await;
+            assert!(!broker.readiness().await.ready);
+            broker.stop().await.unwrap();
+        }
+
+        fs::create_dir_all(&replica).unwrap();
+        identify(topic_id).unwrap();
+        let broker = BrokerFixture::start_ready(settings()).await;
+        produce_when_possible(&broker, 0, "after").await;
+        assert!(fault == "vanished" || values(&broker, 0) == ["before", "after"], "{fault}");
+        broker.stop().await.unwrap();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_earlier_topic_on_another_disk_does_not_displace_a_replica() {
+    let (quorum, root) = (Quorum::start(1).await, tempfile::tempdir().unwrap());
+    let broker = BrokerFixture::start_ready(settings(&quorum, root.path())).await;
+    quorum.create_topic("orders", 2, &[101]);
+    for partition in 0..2 {
+        produce_when_possible(&broker, partition, "current").await;
+    }
+    broker.stop().await.unwrap();
+    let partition = partition_in(&root.path().join("b"), "orders").unwrap();
+    let earlier = root.path().join(format!("a/orders-{partition}"));
+    fs::create_dir(&earlier).unwrap();
+    let identity = format!("version: 0\ntopic_id: {}\n", common::TopicId(uuid::Uuid::new_v4()));
+    fs::write(earlier.join("partition.metadata"), identity).unwrap();
+    fs::write(earlier.join("00000000000000000000.log"), "earlier").unwrap();
+    let broker = BrokerFixture::start_ready(settings(&quorum, root.path())).await;
+    eventually("the records can be read", async || values(&broker, partition) == ["current"]).await;
+    broker.stop().await.unwrap();
+}

@@ -17,10 +17,12 @@ async fn start(quorum: &Quorum, dir: &TempDir) -> BrokerFixture {
     BrokerFixture::start_ready(BrokerFixture::settings(quorum.urls(), dir.path())).await
 }
 
-/// The content of `partition.metadata` without the random log id. Empty without the file.
+/// The content of `partition.metadata` with only its format and topic. Empty without the file.
 fn partition_metadata(dir: &Path) -> String {
     let text = fs::read_to_string(dir.join("partition.metadata")).unwrap_or_default();
-    text.split_inclusive('\n').filter(|line| !line.starts_with("log_id: ")).collect()
+    text.split_inclusive('\n')
+        .filter(|line| !line.starts_with("log_id: ") && !line.starts_with("topic_id_copy: "))
+        .collect()
 }
 
 fn metadata_for(id: TopicId) -> String {

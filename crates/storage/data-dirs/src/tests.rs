@@ -341,7 +341,8 @@ fn a_broker_never_registers_without_stamps() {
 /// Deletes, damages or rolls back each pair of files, and follows the remedies.
 #[test]
 fn changed_files_have_a_remedy_and_never_pass_for_the_last_start() {
-    let root = tempfile::tempdir().unwrap();
+    // Thousands of syncs are slow on a real disk.
+    let root = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap();
     let root = root.path();
     let names = [IDENTITY, STAMPS, PAIRS, KNOWN, QUORUM, REFUSAL];
     let files = ["a", "b"].map(|dir| names.map(|name| root.join(dir).join(name))).concat();

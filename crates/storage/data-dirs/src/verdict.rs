@@ -70,7 +70,7 @@ pub(crate) fn verdict(dir: &DirectoryFacts, broker: &BrokerFacts) -> Verdict {
     use Verdict::{Current, Damaged, Foreign, New, OlderCopy, Returned};
     let first = &broker.first;
 
-    // Who owns it? A broker must not serve the records of another one as its own.
+    // Is it ours? A broker must not serve the records of another one as its own.
     if dir.is_of_kafka {
         let remedy = "choose an empty directory, and copy the topics with `dmq mirror start`";
         return Foreign(format!("belongs to Apache Kafka, whose files this broker cannot use; {remedy}"));

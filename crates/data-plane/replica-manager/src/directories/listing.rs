@@ -30,7 +30,7 @@ pub(super) fn list(root: &Path) -> io::Result<impl Iterator<Item = ListedDir> + 
     for entry in fs::read_dir(root)? {
         let entry = entry?;
         let kind = entry.file_name().to_str().map_or(DirKind::Other, dir_kind);
-        if !matches!(kind, DirKind::Other) && entry.file_type()?.is_dir() {
+        if !matches!(kind, DirKind::Other) && (entry.file_type()?.is_dir() || entry.path().is_dir()) {
             dirs.push((entry.ino(), entry.path(), kind));
         }
     }

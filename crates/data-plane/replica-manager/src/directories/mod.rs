@@ -3,9 +3,7 @@
 //!
 //! ```text
 //! <data dir>/
-//!   meta.properties                     identity of the data directory, see `data_dir`
-//!   .lock                               locked by the running process
-//!   directory-stamps                    identifies this copy, see `directory_stamps`
+//!   meta.properties, ...                the files of the crate `data-dirs`
 //!   high-watermarks                     stored high watermarks, see `partition::durability`
 //!   journal/                            recent small appends of all replicas
 //!   orders-0/                           partition 0 of topic `orders`
@@ -42,9 +40,9 @@
 //!
 //! # Crashes
 //! A directory has no data before its `partition.metadata` is complete. A directory without this
-//! file is therefore completed or reused at the next start. New directories are synced before a log
-//! is opened in them. Renames need not be durable: if a crash undoes one, the next start finds a
-//! replica whose topic was deleted.
+//! file and without records is therefore reused; `replica_dirs/evidence.rs` decides about others.
+//! New directories are synced before a log is opened in them. Renames need not be durable: if a
+//! crash undoes one, the next start finds a replica whose topic was deleted.
 
 mod disk_check;
 mod history;

@@ -11,6 +11,9 @@ const NAME_BYTES_MAX: usize = 255;
 /// The first line of the file. A different version number indicates a different format.
 const FORMAT_LINE: &str = "version: 0";
 
+/// Precedes a copy of the topic id. Without it, a flipped bit would give the log to another topic.
+const COPY_KEY: &str = "topic_id_copy: ";
+
 /// The kind of a directory, according to its name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum DirKind {
@@ -111,17 +114,20 @@ pub(super) fn dir_kind(name: &str) -> DirKind {
 /// Returns the text of a [`PARTITION_METADATA`] file, with a new log id for each call.
 pub(super) fn partition_metadata(topic_id: TopicId) -> String {
     let log_id = LogId(Uuid::new_v4().as_u128()).to_line();
-    format!("{FORMAT_LINE}\n{log_id}topic_id: {topic_id}\n")
+    format!("{FORMAT_LINE}\n{log_id}{COPY_KEY}{topic_id}\ntopic_id: {topic_id}\n")
 }
 
 /// Returns the topic id in the text of a [`PARTITION_METADATA`] file. `None` if the file is
-/// incomplete or has another format.
+/// incomplete or damaged, or has another format.
 pub(super) fn parse_partition_metadata(text: &str) -> Option<TopicId> {
     let complete = text.strip_suffix('\n')?;
     let (format, rest) = complete.split_once('\n')?;
     if format != FORMAT_LINE {
         return None;
     }
-    let topic_id = rest.rsplit_once("topic_id: ")?.1;
-    topic_id.parse().ok()
+    let (optional, topic_id) = rest.rsplit_once("topic_id: ")?;
+    let is_confirmed = optional.split_once(COPY_KEY).is_none_or(|(_, copy)| copy.trim_end() == topic_id);
+    // Without its id, a log cannot find its records in the journal.
+    let is_log_known = optional.is_empty() || LogId::find_in(optional.as_bytes()).is_some();
+    topic_id.parse().ok().filter(|_| is_confirmed && is_log_known)
 }

@@ -123,7 +123,7 @@ pub struct DirectoryReconciler {
     link: ControllerHandle,
     /// The directory stamp of `known` that the controllers have stored.
     registered_stamp: Option<DirectoryStamp>,
-    /// Replicas on data directories that are missing or have failed. They are not replaced while
+    /// Replicas whose directories are missing or on failed disks. They are not replaced while
     /// the controllers or a leader may count on their records.
     missing: BTreeSet<ReplicaId>,
     /// Topics whose directories occupy names that another topic needs, and whose deletion is not
@@ -263,8 +263,12 @@ impl DirectoryReconciler {
             self.has_due_work = true;
             return self;
         }
-        self.retire_duplicates(&mut error);
         let is_first_image = changes.full && !self.applied_full_image;
+        self.image.read(|state| self.dirs.prefer_current_topics(state));
+        if is_first_image && !self.known.has_missing() {
+            self.missing.extend(self.image.read(|state| self.dirs.find_lost(state, self.options.broker_id)));
+        }
+        self.retire_duplicates(&mut error);
         self.applied_full_image |= changes.full;
         if changes.full {
             self.retire_former_names(&mut error);

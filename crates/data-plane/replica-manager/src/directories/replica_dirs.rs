@@ -1,7 +1,9 @@
 //! The replica directories on disk and the operations on them. All operations block.
 
+mod evidence;
+
 use std::{
-    collections::{BTreeMap, BTreeSet, btree_map::Entry},
+    collections::{BTreeMap, BTreeSet},
     fs, io,
     ops::RangeInclusive,
     path::{Path, PathBuf},
@@ -10,9 +12,11 @@ use std::{
 
 use commit_log::NEW_LOG_FILES;
 use common::{BrokerId, CollectTree, PartitionId, Topic, TopicId, TopicName};
+use data_dirs::check_device;
 use metadata_core::State;
 use settings::broker_config::LOG_CLEANUP_PAUSED;
 
+use self::evidence::log_extent;
 use super::{
     listing::{ListedDir, list},
     log_copy::LogCopy,
@@ -41,7 +45,7 @@ pub struct ReplicaDirs {
     undecided: Vec<PathBuf>,
     /// Those that stay until the metadata of their topic changes.
     kept: BTreeMap<TopicId, Vec<PathBuf>>,
-    /// The most recently renamed directory of each replica. It is reused if the topic is restored.
+    /// The renamed directory with the longest log of each replica, for a restoration of its topic.
     restorable: BTreeMap<ReplicaId, PathBuf>,
     /// Directories of replicas that are also in an earlier data directory.
     duplicates: Vec<PathBuf>,
@@ -81,8 +85,7 @@ pub struct EnsureResult {
 }
 
 impl ReplicaDirs {
-    /// Reads the data directories. If a replica is in two of them, the first one with records takes
-    /// precedence.
+    /// Reads the data directories, which are ordered by precedence.
     pub fn open(roots: &[PathBuf]) -> io::Result<Self> {
         let mut dirs = Self {
             roots: Roots::new(roots),
@@ -137,42 +140,6 @@ impl ReplicaDirs {
                 DirKind::Stray => self.strays += 1,
                 DirKind::Other => {}
             }
-        }
-        Ok(())
-    }
-
-    fn add_found(&mut self, replica: (TopicName, PartitionId), found: ReplicaDir, journals: &StoredJournals) {
-        let name = replica_dir_name(&replica.0, replica.1);
-        let dir = found.root.join(&name);
-        match self.replicas.entry(replica) {
-            Entry::Vacant(entry) => {
-                self.roots.add_replica(&found.root, false);
-                entry.insert(found);
-            }
-            Entry::Occupied(mut entry) => {
-                let known = entry.get().root.join(&name);
-                // A directory created just before its disk failed has no records, so prefer the one
-                // with data.
-                let has_data = |dir: &Path| io::Result::Ok(holds_data(dir)? || journals.have_entries(dir)?);
-                let is_better = !has_data(&known).unwrap_or(true) && has_data(&dir).unwrap_or(false);
-                if is_better {
-                    self.roots.remove_replica(&entry.get().root);
-                    self.roots.add_replica(&found.root, false);
-                    entry.insert(found);
-                }
-                self.duplicates.push(if is_better { known } else { dir });
-            }
-        }
-    }
-
-    /// Renames directories of replicas that are also in another data directory. Their records may
-    /// be outdated, so an operator has to check them.
-    pub(super) fn retire_duplicates(&mut self) -> io::Result<()> {
-        while let Some(dir) = self.duplicates.last().cloned() {
-            self.vacate(&dir)?;
-            let root = dir.parent().unwrap_or(&dir);
-            sync_dir(root).map_err(|error| with_path(error, root))?;
-            self.duplicates.pop();
         }
         Ok(())
     }
@@ -288,6 +255,15 @@ impl ReplicaDirs {
             }
         }
         self.kept = kept;
+        // A replica that moves here before the removal must not continue with these records.
+        for dir in &deletable {
+            if let Some(Some(replica)) = self.deleted.get(dir)
+                && state.topic_by_id(replica.0).is_some()
+                && self.restorable.get(replica) == Some(dir)
+            {
+                self.restorable.remove(replica);
+            }
+        }
         deletable
     }
 
@@ -325,7 +301,9 @@ impl ReplicaDirs {
     fn add_deleted(&mut self, dir: PathBuf, topic_id: Option<TopicId>) {
         let partition = dir.file_name().and_then(|name| renamed_partition(name.to_str()?));
         let replica = topic_id.zip(partition);
-        if let Some(replica) = replica {
+        if let Some(replica) = replica
+            && self.restorable.get(&replica).is_none_or(|known| log_extent(known) <= log_extent(&dir))
+        {
             self.restorable.insert(replica, dir.clone());
         }
         self.undecided.push(dir.clone());
@@ -391,7 +369,10 @@ impl ReplicaDirs {
         for root in self.roots.paths() {
             let dir = root.join(name);
             match read_topic_id(&dir) {
-                Ok(Some(topic_id)) => return Ok(Some(ReplicaDir { topic_id, root: Arc::clone(root) })),
+                Ok(Some(topic_id)) => {
+                    check_device(root, &dir).map_err(io::Error::other)?;
+                    return Ok(Some(ReplicaDir { topic_id, root: Arc::clone(root) }));
+                }
                 Ok(None) => {}
                 // It may have records, so the replica must not be created elsewhere.
                 Err(error) if self.unreadable.contains(&dir) => return Err(error),
@@ -412,6 +393,7 @@ impl ReplicaDirs {
     fn restore(&mut self, name: &str, replica: ReplicaId) -> io::Result<Option<Arc<Path>>> {
         let Some(deleted) = self.restorable.get(&replica).cloned() else { return Ok(None) };
         let Some(root) = self.root_of(&deleted) else { return Ok(None) };
+        check_device(&root, &deleted).map_err(io::Error::other)?;
         let to = root.join(name);
         self.vacate(&to)?;
         fs::rename(&deleted, &to).map_err(|error| with_path(error, &deleted))?;
@@ -690,8 +672,7 @@ fn partitions_of(topic: &TopicName) -> RangeInclusive<(TopicName, PartitionId)> 
     (topic.clone(), PartitionId(i32::MIN))..=(topic.clone(), PartitionId(i32::MAX))
 }
 
-/// Returns the topic id of a directory. `None` if the directory is incomplete. It then has no data
-/// and can be reused.
+/// Returns the topic id of a directory. `None` if its file is missing, incomplete or damaged.
 pub(super) fn read_topic_id(dir: &Path) -> io::Result<Option<TopicId>> {
     let path = dir.join(PARTITION_METADATA);
     match fs::read(&path) {

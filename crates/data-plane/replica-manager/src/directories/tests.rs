@@ -209,3 +209,35 @@ fn incomplete_partition_metadata_is_recognized() {
     }
     assert_eq!(parse_partition_metadata(&text.replace("version: 0", "version: 1")), None);
 }
+
+#[test]
+fn damaged_partition_metadata_names_no_other_topic() {
+    let id = orders().topic_id;
+    let text = partition_metadata(id);
+    let parse_flipped = |bits: &[usize]| {
+        let mut bytes = text.clone().into_bytes();
+        bits.iter().for_each(|bit| bytes[bit / 8] ^= 1 << (bit % 8));
+        parse_partition_metadata(&String::from_utf8_lossy(&bytes))
+    };
+    assert!((0..text.len() * 8).all(|bit| parse_flipped(&[bit]).is_none_or(|found| found == id)));
+    assert_eq!(parse_flipped(&[30 * 8, 70 * 8]), None, "both copies of the log id");
+    let without_copy: String = text.split_inclusive('\n').filter(|line| !line.contains("copy")).collect();
+    assert_eq!(parse_partition_metadata(&without_copy), Some(id));
+}
+
+#[test]
+fn an_earlier_directory_of_a_log_does_not_replace_the_current_one() {
+    let [deleted, copied] =
+        [RenameReason::Deleted, RenameReason::Copied].map(|reason| renamed_dir_name("orders-0", reason));
+    for (earlier, current) in [("orders-0", "orders-0"), (&deleted, &deleted), (&copied, &deleted)] {
+        for first in [0, 1] {
+            let dir = tempfile::tempdir().unwrap();
+            let roots = roots(dir.path());
+            let (earlier, current) = (roots[first].join(earlier), roots[1 - first].join(current));
+            write_replica(&earlier, "one");
+            write_replica(&current, "one, two");
+            fs::copy(earlier.join(PARTITION_METADATA), current.join(PARTITION_METADATA)).unwrap();
+            assert_eq!(record_after_start(&roots), "one, two", "{earlier:?}");
+        }
+    }
+}

@@ -67,7 +67,10 @@ pub(super) fn replay_unused(
             continue;
         }
         let log = match read_log_id(&dir) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+            // Such a directory is not a replica, and must not keep the journal full.
+            Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::InvalidData) => {
+                None
+            }
             log => log?,
         };
         existing.extend(log);

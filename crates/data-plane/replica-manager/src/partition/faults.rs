@@ -40,7 +40,8 @@ impl Partition {
 
     /// Records that the replica's data directory was missing at startup.
     pub(crate) fn record_missing(&self) {
-        let (partition, reason) = (self.name(), "its data directory is missing");
+        let partition = self.name();
+        let reason = "its directory is missing; mount its disk, or see the log event `replica.lost`";
         tracing::error!(event = "partition.failed", %partition, "cannot open the log: {reason}");
         self.record_data_dir_failure(reason);
         self.lock().stage = Stage::Failed(OpenFailure::until_restart(reason));
