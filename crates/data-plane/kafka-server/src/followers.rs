@@ -25,7 +25,7 @@ use kafka_wire::{ErrorCode, messages::FetchRequest};
 use metadata_cache::{controller_handle::ControllerHandle, image::SharedImage};
 use metadata_core::State;
 use replica_manager::{
-    Partition, Services,
+    Partition, Quota, Services,
     replication::{FollowerHandshake, LeaderHost, serve_follower},
 };
 use runtime::{
@@ -202,6 +202,10 @@ pub(super) async fn serve(stream: &mut Stream, server: &Arc<Server>, follower: F
 impl LeaderHost for Server {
     fn services(&self) -> &Services {
         self.partitions.services()
+    }
+
+    fn quota(&self) -> &Quota {
+        self.partitions.leader_quota()
     }
 
     fn replica(&self, topic: TopicId, partition: PartitionId) -> Option<Arc<Partition>> {

@@ -34,24 +34,24 @@ pub use partition::{
     IntegrityMetrics, LeaderHint, Partition, PartitionError, PartitionEvent, PartitionHistory, PartitionName,
     PartitionQueue, PartitionSettings, PartitionTable, PendingAck, ProducerPools, ROLE_WAIT, RequestKind,
     Services, THIS_REPLICA, TopicRef, Watch,
+    confirmations::{Confirmations, ReplicationTimes},
+    decompression::{Decompression, DecompressionBusy, DecompressionJob, ReservedMemory},
+    error::InvalidRecord,
+    throttle::Quota,
 };
 pub use reconciler::PartitionReconciler;
 pub use recovery::status::RecoveryStatus;
 pub use recovery::unsure::UnsureReplicaTask;
 pub use replica::Hold;
 pub use serve::{
-    confirmations::ReplicationTimes,
-    decompression::{Decompression, DecompressionBusy, DecompressionJob, ReservedMemory},
     fetch::{PartitionOffsets, PlannedRead, ReadRecords, Reader},
-    follow::{FetchOutcome, NextFetch},
     leadership::LeadershipCheck,
     offsets::{FoundOffset, LogStats, OffsetLookup, OffsetSpec},
     prepare::PreparedBatch,
     produce::ProducedBatch,
     schemas::{
-        BatchValidation, INVALID_RECORDS_MAX, InvalidRecord, RecordValidator, SchemaCheck,
-        ValidationAllowance, ValidationEffort, ValidationVerdict,
+        BatchValidation, INVALID_RECORDS_MAX, RecordValidator, SchemaCheck, ValidationAllowance,
+        ValidationEffort, ValidationVerdict,
     },
-    throttle::{Quota, Throttles},
 };
 pub use tier::{TierSize, TieredStorage, Tiers};

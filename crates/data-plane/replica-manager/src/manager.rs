@@ -8,7 +8,7 @@ use metadata_cache::broker_config::LiveConfig;
 use crate::{
     cleanup::cleaner::Cleaner,
     maintenance::open_transactions::OpenTransactions,
-    partition::{PartitionSettings, PartitionTable},
+    partition::{PartitionSettings, PartitionTable, throttle::Quota},
     recovery::status::RecoveryStatus,
     tier::Tiers,
 };
@@ -17,6 +17,7 @@ use crate::{
 #[derive(Debug, Clone)]
 pub struct Partitions {
     table: PartitionTable,
+    leader_quota: Arc<Quota>,
     recovery: Arc<RecoveryStatus>,
     cleaner: Arc<Cleaner>,
     open_transactions: Arc<OpenTransactions>,
@@ -25,8 +26,15 @@ pub struct Partitions {
 impl Partitions {
     /// Creates a broker's services without any replicas. The logs are on `disk`.
     pub fn new(settings: PartitionSettings, config: LiveConfig, disk: Arc<dyn Disk>) -> Self {
+        let leader_quota = Arc::new(Quota::for_leader(&config));
         let table = PartitionTable::new(settings, config, disk);
-        Self { table, recovery: Arc::default(), cleaner: Arc::default(), open_transactions: Arc::default() }
+        Self {
+            table,
+            leader_quota,
+            recovery: Arc::default(),
+            cleaner: Arc::default(),
+            open_transactions: Arc::default(),
+        }
     }
 
     pub fn cleaner(&self) -> &Arc<Cleaner> {
@@ -39,6 +47,11 @@ impl Partitions {
 
     pub fn open_transactions(&self) -> &OpenTransactions {
         &self.open_transactions
+    }
+
+    /// Returns the bandwidth limit for serving throttled followers.
+    pub fn leader_quota(&self) -> &Quota {
+        &self.leader_quota
     }
 
     pub fn recovery(&self) -> &Arc<RecoveryStatus> {

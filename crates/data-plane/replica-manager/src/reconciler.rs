@@ -88,7 +88,7 @@ impl PartitionReconciler {
                 to_open = self.partitions.next_logs_to_open() => self.schedule(to_open).await,
                 (changes, version) = self.feed.next() => {
                     self.assign(self.affected(&changes)).await;
-                    self.services.set_metadata_version(version);
+                    self.services.session.set_metadata_version(version);
                 }
                 Some(()) = running.next(), if !running.is_empty() => {}
                 () = stop.requested() => break,

@@ -246,12 +246,12 @@ mod tests {
 
     #[test]
     fn compaction_removes_nothing_without_a_session() {
-        assert_canceled_by(|_, it| it.services.set_session(None));
+        assert_canceled_by(|_, it| it.services.session.set_end(None));
     }
 
     #[test]
     fn compaction_removes_nothing_with_outdated_settings() {
-        assert_canceled_by(|_, it| it.services.set_settings_expiry(None));
+        assert_canceled_by(|_, it| it.services.session.set_settings_expiry(None));
     }
 
     #[test]

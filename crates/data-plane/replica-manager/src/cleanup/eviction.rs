@@ -6,12 +6,9 @@ use std::{cmp::Reverse, sync::Arc};
 use commit_log::{Log, RequestProducer};
 use common::{Offset, TopicId};
 
-use crate::{
-    partition::{
-        Partition, PartitionTable,
-        producer_memory::{PRODUCER_BYTES, ProducerPools},
-    },
-    serve::produce::RETRIES_MS,
+use crate::partition::{
+    Partition, PartitionTable,
+    producer_memory::{PRODUCER_BYTES, ProducerPools, RETRIES_MS},
 };
 
 /// The fraction of the pool (1/n) that idle single-request producers keep longer than other idle

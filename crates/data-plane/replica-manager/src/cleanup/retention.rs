@@ -183,7 +183,7 @@ mod tests {
         let partition = leader(&SimDisk::new(), &[("segment.bytes", "1024"), ("retention.bytes", "2000")]);
         (0..40).for_each(|_| produce(&partition));
         let start_after_retention = |session_ends| {
-            partition.services.set_session(session_ends);
+            partition.services.session.set_end(session_ends);
             Cleaner::default().run_retention_passes(&partition);
             partition.lock().running().unwrap().log.log_start()
         };

@@ -7,6 +7,7 @@ use std::{
 };
 
 use runtime::{StopSignal, TaskKind, Tasks, blocking};
+use settings::broker_config::REPLICA_ALTER_LOG_DIRS_IO_MAX_BYTES_PER_SECOND;
 use tokio::time::Instant;
 
 use super::{
@@ -14,7 +15,7 @@ use super::{
     log_dirs::{LogDirs, ReplicaId},
     names::{RenameReason, renamed_dir_name},
 };
-use crate::{Partitions, disk_space::DiskSpace};
+use crate::{Partitions, disk_space::DiskSpace, partition::throttle::Quota};
 
 /// The number of passes over the files. Each one copies what changed during the previous one, so
 /// that little is left when the log is closed.
@@ -25,12 +26,15 @@ const PASSES: usize = 3;
 pub struct ReplicaMover {
     partitions: Partitions,
     log_dirs: LogDirs,
+    quota: Quota,
 }
 
 impl ReplicaMover {
     pub fn start(tasks: &Tasks, partitions: &Partitions) {
         let log_dirs = partitions.services().log_dirs().clone();
-        let mover = Self { partitions: partitions.clone(), log_dirs };
+        let quota =
+            Quota::new(partitions.services().config(), REPLICA_ALTER_LOG_DIRS_IO_MAX_BYTES_PER_SECOND);
+        let mover = Self { partitions: partitions.clone(), log_dirs, quota };
         tasks.spawn(TaskKind::Background, "replica-mover", move |stop| async move {
             // `None` means that the process is shutting down. The next startup removes the copy.
             let _ = mover.run(&stop).await;
@@ -102,9 +106,8 @@ impl ReplicaMover {
         target: &Path,
         mut file: FileCopy,
     ) -> io::Result<Option<FileCopy>> {
-        let quota = &self.partitions.services().throttles().log_dirs;
         loop {
-            while let Err(again) = quota.allowance(Instant::now()) {
+            while let Err(again) = self.quota.allowance(Instant::now()) {
                 tokio::time::sleep_until(again).await;
             }
             let (current, copied) = blocking::run(move || {
@@ -114,7 +117,7 @@ impl ReplicaMover {
             .await;
             file = current;
             let bytes = copied?;
-            quota.spend(bytes, Instant::now());
+            self.quota.spend(bytes, Instant::now());
             if !self.log_dirs.record_copied(replica, target, bytes) {
                 return Ok(None);
             }

@@ -152,9 +152,8 @@ mod tests {
     use crate::{
         Cleaner,
         partition::PartitionEvent,
-        serve::follow::NextFetch,
-        testing,
-        testing::{ME, leader},
+        replication::follow::NextFetch,
+        testing::{self, ME, leader},
     };
 
     fn produce(partition: &Arc<Partition>) -> Offset {

@@ -5,9 +5,8 @@ use std::sync::Arc;
 use common::Offset;
 use replica::Replica;
 
-use crate::{
-    partition::{Partition, PartitionName, partition_map::PartitionMap, state::Running},
-    serve::produce::RETRIES_MS,
+use crate::partition::{
+    Partition, PartitionName, partition_map::PartitionMap, producer_memory::RETRIES_MS, state::Running,
 };
 
 /// Transactions that stay open longer than this (in ms) are reported. As in Kafka, the value is the

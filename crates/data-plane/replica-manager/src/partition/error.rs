@@ -2,12 +2,12 @@
 
 use std::ops::Range;
 
-use commit_log::{LogError, RejectedBatch};
+use commit_log::{LogError, RejectedBatch, ReplicaError};
 use common::{LeaderEpoch, Offset};
 use replica::{FetchError, NotEnoughReplicas, OffsetNotAvailable, ProduceError, WrongEpoch};
 use thiserror::Error;
 
-use crate::serve::schemas::InvalidRecord;
+use super::PartitionName;
 
 /// The reason why an operation on a partition failed. `kafka_server::errors` maps each variant to
 /// one Kafka error code.
@@ -80,11 +80,47 @@ pub enum PartitionError {
 }
 
 impl PartitionError {
+    /// Returns the error for batches of another log that were not appended.
+    pub(crate) fn not_copied(partition: &PartitionName, error: ReplicaError) -> Self {
+        match error {
+            ReplicaError::Log(error) => error.into(),
+            error => {
+                tracing::warn!(
+                    event = "partition.fetch_refused", %partition,
+                    "cannot append the leader's records to the log: {error}",
+                );
+                Self::Storage(error.to_string())
+            }
+        }
+    }
+
     /// Returns the error to report if the failure occurred before the batch was appended.
     pub(crate) fn before_append(self) -> Self {
         match self {
             Self::Storage(why) => Self::NothingAppended(why),
             other => other,
+        }
+    }
+}
+
+/// A record that does not match the schema settings of its topic.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct InvalidRecord {
+    /// The position in the batch, from 0.
+    pub index: usize,
+    /// The place and the reason, such as `value: Order.total: ...`.
+    pub reason: String,
+}
+
+impl InvalidRecord {
+    /// Describes the first of these records. Most clients show only this text.
+    pub fn summary(records: &[Self]) -> String {
+        match records {
+            [] => "a record is invalid".to_owned(),
+            [Self { index, reason }] => format!("record {index}: {reason}"),
+            [Self { index, reason }, rest @ ..] => {
+                format!("record {index} (and {} more): {reason}", rest.len())
+            }
         }
     }
 }

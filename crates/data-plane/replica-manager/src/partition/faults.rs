@@ -125,7 +125,7 @@ impl Partition {
         state.closed_by_panic = true;
         let mut acks = std::mem::take(&mut state.acks);
         acks.fail(&PartitionError::Storage(REASON.to_owned()));
-        self.notify_role_change();
+        self.services.role_changes.notify(self);
         self.wake_readers();
         state
     }

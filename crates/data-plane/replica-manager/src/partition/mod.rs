@@ -10,15 +10,19 @@
 
 pub(crate) mod acks;
 pub(crate) mod activity;
+pub(crate) mod confirmations;
+pub(crate) mod decompression;
 mod deletion_facts;
 pub(crate) mod error;
 pub(crate) mod error_codes;
 mod faults;
+pub(crate) mod follower_session;
 pub(crate) mod history;
 pub(crate) mod idle_replicas;
 pub(crate) mod integrity;
 mod lifecycle;
 pub(crate) mod lookup;
+pub(crate) mod name;
 pub(crate) mod options;
 #[expect(clippy::module_inception, reason = "the file defines the type that the module is named after")]
 pub(crate) mod partition;
@@ -26,9 +30,12 @@ pub(crate) mod partition_map;
 pub(crate) mod pause_gate;
 pub(crate) mod peers;
 pub(crate) mod producer_memory;
+pub(crate) mod required_work;
 pub(crate) mod services;
+pub(crate) mod session;
 pub(crate) mod state;
 pub(crate) mod table;
+pub(crate) mod throttle;
 pub(crate) mod tier_access;
 pub(crate) mod watchers;
 
@@ -37,7 +44,8 @@ pub use error::PartitionError;
 pub use history::PartitionHistory;
 pub use integrity::IntegrityMetrics;
 pub use lookup::{LeaderHint, ROLE_WAIT, TopicRef};
-pub use partition::{Partition, PartitionEvent, PartitionName};
+pub use name::PartitionName;
+pub use partition::{Partition, PartitionEvent};
 pub(crate) use peers::Peers;
 pub use peers::{COMPACTED_TIMESTAMP, HAS_SPACE_TIMESTAMP, THIS_REPLICA};
 pub use producer_memory::{ProducerPools, RequestKind};

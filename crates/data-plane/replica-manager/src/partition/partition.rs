@@ -1,56 +1,29 @@
 //! One replica of a partition: its log, its role, and the clients that wait for either.
 
 use std::{
-    fmt,
     path::Path,
-    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, TryLockError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError, TryLockError},
 };
 
 use commit_log::{Log, LogError, LogFiles, LogOptions};
-use common::{LeaderEpoch, Offset, PartitionId, TopicId, TopicName};
+use common::{BrokerId, LeaderEpoch, Offset};
 use replica::{Effects, IsrProposal, IsrResult, Replica, RoleChange};
-use tokio::{
-    sync::{Notify, Semaphore},
-    time::Instant,
-};
+use tokio::{sync::Notify, time::Instant};
 
 use super::{
-    PartitionError, Services,
+    PartitionError, PartitionName, Services,
     acks::{AckCondition, AckQueue},
     options::{log_options, unsynced_records_max},
     producer_memory::ProducerMemory,
+    required_work::RequiredWork,
     state::{DesiredState, LogView, OpenFailure, PartitionState, Running, Stage},
     watchers::{ChangedPartitions, EventMark, Watch, Watchers},
 };
-use crate::{
-    durability::clean_mark::CleanMark, recovery::unsure::role_metadata, serve::prepare::RequiredWork,
-};
+use crate::{durability::clean_mark::CleanMark, recovery::unsure::role_metadata};
 
 /// Memory for the latest batches of a log that was just opened, in bytes. The maintenance task
 /// later adjusts it to the partition's share of the configured memory.
 const TAIL_BYTES: usize = 64 * 1024;
-
-/// The identity of a partition.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct PartitionName {
-    pub topic: TopicName,
-    /// The topic's id. A topic that is deleted and recreated gets a new id.
-    pub topic_id: TopicId,
-    /// The index of the partition in the topic.
-    pub partition: PartitionId,
-}
-
-impl PartitionName {
-    pub(crate) fn id(&self) -> (TopicId, PartitionId) {
-        (self.topic_id, self.partition)
-    }
-}
-
-impl fmt::Display for PartitionName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}-{}", self.topic, self.partition)
-    }
-}
 
 /// A replica hosted on this broker.
 #[derive(Debug)]
@@ -59,9 +32,6 @@ pub struct Partition {
     pub(crate) services: Arc<Services>,
     state: Mutex<PartitionState>,
     pub(crate) work: RequiredWork,
-    /// The decompression threads that batches of this partition may use, so that one partition
-    /// cannot occupy all of them.
-    pub(crate) decompressing: OnceLock<Arc<Semaphore>>,
     pub(crate) clean_mark: CleanMark,
     /// Held while the log is opened, so that its files are not deleted meanwhile.
     opening: Mutex<()>,
@@ -105,7 +75,6 @@ impl Partition {
             services,
             state: Mutex::new(state),
             work,
-            decompressing: OnceLock::new(),
             clean_mark: CleanMark::default(),
             opening: Mutex::new(()),
             leadership_proof: tokio::sync::Mutex::default(),
@@ -197,7 +166,7 @@ impl Partition {
         }
         drop(state);
         drop(opening);
-        self.notify_role_change();
+        self.services.role_changes.notify(self);
         self.wake_readers();
     }
 
@@ -298,7 +267,7 @@ impl Partition {
     pub(crate) fn announce_role(self: &Arc<Self>, change: RoleChange) {
         if change != RoleChange::None {
             self.services.role_changes.add(self);
-            self.notify_role_change();
+            self.services.role_changes.notify(self);
             self.wake_readers();
         } else {
             // The next fetch of a follower also depends on the ISR, see `next_fetch`.
@@ -320,7 +289,7 @@ impl Partition {
         state.acks.fail(&PartitionError::Unknown);
         drop(state);
         self.services.role_changes.add(self);
-        self.notify_role_change();
+        self.services.role_changes.notify(self);
         self.wake_readers();
     }
 
@@ -384,6 +353,15 @@ impl Partition {
         Some((running.replica.leader_epoch(), matches!(running.replica, Replica::Leader(_))))
     }
 
+    /// Returns the leader that the replica follows. `None` if the replica leads, the partition has
+    /// no leader, or the log is not open.
+    pub fn followed_leader(&self) -> Option<BrokerId> {
+        match self.lock().running() {
+            Ok(Running { replica: Replica::Follower(follower), .. }) => follower.leader(),
+            _ => None,
+        }
+    }
+
     /// Whether this broker considers itself the leader but may have been replaced, see
     /// [`replica::Leader::is_cut_off`].
     pub fn is_cut_off(&self) -> bool {
@@ -392,6 +370,20 @@ impl Partition {
         let Ok(running) = state.running() else { return false };
         let leads = matches!(running.replica, Replica::Leader(_));
         leads && running.serving_leader(&self.services, now).is_err()
+    }
+
+    /// Finishes a change to the log: an append, a truncation or a reset.
+    pub(crate) fn finish_change(
+        self: &Arc<Self>,
+        state: &mut PartitionState,
+        result: Result<(), LogError>,
+    ) -> Result<(), PartitionError> {
+        if let Err(error) = result {
+            self.storage_failed(state, &error);
+            return Err(error.into());
+        }
+        self.handle_append(state);
+        Ok(())
     }
 
     /// Handles appended records: queues a sync if one is due, updates the role, and wakes
@@ -419,7 +411,8 @@ impl Partition {
         let effects = match replica {
             Replica::Leader(leader) => {
                 let effects = leader.on_log_change(&LogView(log), now_ms);
-                self.note_confirmed(state, self.services.settings.broker_id, acknowledged);
+                let me = self.services.settings.broker_id;
+                self.services.confirmations.add_if_new(&self.name, &mut state.confirmed, me, acknowledged);
                 effects
             }
             Replica::Follower(_) => {
@@ -451,13 +444,6 @@ impl Partition {
     pub(crate) fn wake_readers(&self) {
         self.committed.wake();
         self.appended.wake();
-    }
-
-    pub(crate) fn notify_role_change(&self) {
-        self.services.role_changed.notify_waiters();
-        if self.name.topic.is_internal() {
-            self.services.internal_role_changed.notify_waiters();
-        }
     }
 
     pub(crate) fn opening(&self) -> MutexGuard<'_, ()> {

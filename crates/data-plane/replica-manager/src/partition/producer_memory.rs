@@ -27,7 +27,9 @@ use settings::broker_config::PRODUCER_STATE_MEMORY_MAX_BYTES;
 use tokio::sync::Notify;
 
 use super::PartitionError;
-use crate::serve::produce::RETRIES_MS;
+
+/// How long a producer normally retries a batch: the default `delivery.timeout.ms`.
+pub(crate) const RETRIES_MS: i64 = 120_000;
 
 /// The memory of a producer in one replica, with its copy in the last checkpoint.
 pub(crate) const PRODUCER_BYTES: usize = 512;

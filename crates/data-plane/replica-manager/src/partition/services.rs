@@ -3,15 +3,12 @@
 use std::{
     collections::BTreeMap,
     path::Path,
-    sync::{
-        Arc, Mutex, MutexGuard, OnceLock,
-        atomic::{AtomicBool, AtomicI64, Ordering},
-    },
+    sync::{Arc, Mutex, MutexGuard, OnceLock, atomic::AtomicBool},
     time::Duration,
 };
 
 use commit_log::{OpenFiles, disk::Disk};
-use common::{BrokerId, MetadataVersion, PartitionId, TopicId};
+use common::{BrokerId, PartitionId, TopicId};
 use metadata_cache::{
     broker_config::LiveConfig,
     wall_clock::{WallClock, WallTime},
@@ -24,21 +21,17 @@ use runtime::{
     lock::abort_if_poisoned,
 };
 use settings::topic_config::{FlushPolicy, TopicConfig};
-use tokio::{
-    sync::{Notify, watch},
-    time::Instant,
-};
+use tokio::sync::Notify;
 
 use super::{
-    IntegrityMetrics, Partition, Peers, ProducerPools, activity::Activity, pause_gate::PauseGate,
-    tier_access::TierAccess,
+    IntegrityMetrics, Partition, Peers, ProducerPools, activity::Activity, confirmations::Confirmations,
+    decompression::Decompression, pause_gate::PauseGate, session::Session, tier_access::TierAccess,
 };
 use crate::{
     directories::LogDirs,
     disk_space::{MIN_FREE_BYTES_DEFAULT, disks::Disks},
     durability::{journals::Journals, sync_threads::SyncThreads},
     recovery::unsure::UnsureReplicas,
-    serve::{confirmations::Confirmations, decompression::Decompression, throttle::Throttles},
 };
 
 /// Settings that apply to all partitions on a broker.
@@ -84,7 +77,6 @@ impl PartitionSettings {
 pub struct Services {
     pub(crate) settings: PartitionSettings,
     pub(crate) config: LiveConfig,
-    pub(crate) throttles: Throttles,
     pub(crate) decompression: Decompression,
     pub(crate) producers: ProducerPools,
     pub(crate) files: Arc<OpenFiles>,
@@ -92,7 +84,7 @@ pub struct Services {
     pub(crate) flush: SyncThreads,
     pub(crate) checkpoints: SyncThreads,
     pub(crate) isr_proposals: PartitionQueue,
-    pub(crate) role_changes: PartitionQueue,
+    pub(crate) role_changes: RoleChanges,
     pub(crate) repairs: PartitionQueue,
     /// Followers that need a read from their leader before they can empty their log.
     pub(crate) rebuild_checks: PartitionQueue,
@@ -107,17 +99,9 @@ pub struct Services {
     pub(crate) confirmations: Confirmations,
     log_dirs: LogDirs,
     pub(crate) disks: Arc<Disks>,
-    /// Notified when a partition changes its role.
-    pub(crate) role_changed: Notify,
-    /// The same for partitions of internal topics only.
-    pub(crate) internal_role_changed: Notify,
-    /// When the session with the controllers expires, on the monotonic clock.
-    session_ends_ms: AtomicI64,
-    /// When the applied settings count as outdated, on the monotonic clock.
-    settings_expire_ms: AtomicI64,
+    pub(crate) session: Session,
     /// Unset until replication has started.
     peers: OnceLock<Peers>,
-    metadata_version: watch::Sender<MetadataVersion>,
     pub(crate) pause_gate: PauseGate,
     clock: MonotonicClock,
     wall_clock: WallClock,
@@ -145,7 +129,6 @@ impl Services {
         let clock = MonotonicClock::start();
         Self {
             settings,
-            throttles: Throttles::new(&config),
             decompression: Decompression::default(),
             producers: ProducerPools::new(config.startup()),
             config,
@@ -154,7 +137,7 @@ impl Services {
             flush: SyncThreads::default(),
             checkpoints: SyncThreads::default(),
             isr_proposals: PartitionQueue::default(),
-            role_changes: PartitionQueue::default(),
+            role_changes: RoleChanges::default(),
             repairs: PartitionQueue::default(),
             rebuild_checks: PartitionQueue::default(),
             deletions: PartitionQueue::default(),
@@ -166,12 +149,8 @@ impl Services {
             confirmations: Confirmations::default(),
             log_dirs: LogDirs::default(),
             disks: Arc::default(),
-            role_changed: Notify::new(),
-            internal_role_changed: Notify::new(),
-            session_ends_ms: AtomicI64::new(i64::MAX),
-            settings_expire_ms: AtomicI64::new(i64::MAX),
+            session: Session::new(clock),
             peers: OnceLock::new(),
-            metadata_version: watch::Sender::default(),
             pause_gate: PauseGate::default(),
             clock,
             wall_clock: WallClock::new(clock),
@@ -218,21 +197,15 @@ impl Services {
         &self.decompression
     }
 
-    /// Returns the bandwidth limits of throttled replicas.
-    pub fn throttles(&self) -> &Throttles {
-        &self.throttles
+    /// Returns the times at which replicas confirmed the latest records.
+    pub fn confirmations(&self) -> &Confirmations {
+        &self.confirmations
     }
 
     /// Returns the queue of partitions that have an ISR change for the controllers, see
     /// [`Partition::isr_proposal`].
     pub fn isr_proposals(&self) -> &PartitionQueue {
         &self.isr_proposals
-    }
-
-    /// Returns the queue of partitions whose leader may have changed, see
-    /// [`Partition::followed_leader`].
-    pub fn role_changes(&self) -> &PartitionQueue {
-        &self.role_changes
     }
 
     /// Returns the queue of partitions with missing records, see [`Partition::missing_range`].
@@ -250,50 +223,24 @@ impl Services {
         &self.integrity
     }
 
-    /// Returns a lower bound on the metadata version that every partition has applied.
-    pub fn metadata_version(&self) -> MetadataVersion {
-        *self.metadata_version.borrow()
+    /// Whether this broker has applied all changes that are older than a session timeout.
+    /// Automatic deletions require this, because a missed change may forbid them.
+    pub fn has_current_settings(&self) -> bool {
+        self.session.has_current_settings()
+    }
+
+    /// Whether the session with the controllers is still valid.
+    pub fn has_session(&self) -> bool {
+        self.session.is_valid()
     }
 
     /// Waits until every partition has applied the metadata that this broker has now. Returns
     /// `false` if that takes longer than a session.
     pub async fn wait_until_applied(&self) -> bool {
         let version = self.config().image().version();
-        let mut versions = self.metadata_version.subscribe();
+        let mut versions = self.session.metadata_version.subscribe();
         let applied = versions.wait_for(|applied| *applied >= version);
         tokio::time::timeout(self.settings.session_timeout, applied).await.is_ok()
-    }
-
-    pub(crate) fn set_metadata_version(&self, version: MetadataVersion) {
-        self.metadata_version.send_modify(|applied| *applied = version.max(*applied));
-    }
-
-    /// Sets the end of the session: the time until which the controllers are guaranteed to consider
-    /// this broker alive. `None` means that the session may have ended.
-    ///
-    /// The argument is a point in time, not a duration. If the process is paused, the session still
-    /// expires on time.
-    pub fn set_session(&self, ends: Option<Instant>) {
-        self.session_ends_ms.store(self.deadline_ms(ends), Ordering::Relaxed);
-    }
-
-    pub(crate) fn set_settings_expiry(&self, expiry: Option<Instant>) {
-        self.settings_expire_ms.store(self.deadline_ms(expiry), Ordering::Relaxed);
-    }
-
-    fn deadline_ms(&self, deadline: Option<Instant>) -> i64 {
-        deadline.map_or(0, |at| i64::try_from(self.clock.ms_at(at)).unwrap_or(i64::MAX))
-    }
-
-    /// Whether this broker has applied all changes that are older than a session timeout.
-    /// Automatic deletions require this, because a missed change may forbid them.
-    pub fn has_current_settings(&self) -> bool {
-        self.has_session() && self.monotonic_ms() < self.settings_expire_ms.load(Ordering::Relaxed)
-    }
-
-    /// Whether the session with the controllers is still valid.
-    pub fn has_session(&self) -> bool {
-        self.monotonic_ms() < self.session_ends_ms.load(Ordering::Relaxed)
     }
 
     pub(crate) fn set_peers(&self, peers: Peers) {
@@ -316,6 +263,30 @@ impl Services {
     /// Like [`now`](Self::now), but reads only the monotonic clock.
     pub(crate) fn monotonic_ms(&self) -> i64 {
         i64::try_from(self.clock.now_ms()).unwrap_or(i64::MAX)
+    }
+}
+
+/// Reports new roles to the tasks that depend on them.
+#[derive(Debug, Default)]
+pub(crate) struct RoleChanges {
+    /// Partitions whose leader may have changed, for the fetchers.
+    pub(crate) queue: PartitionQueue,
+    pub(super) of_any_topic: Notify,
+    pub(super) of_internal_topic: Notify,
+}
+
+impl RoleChanges {
+    /// Makes the fetchers check [`Partition::followed_leader`].
+    pub(crate) fn add(&self, partition: &Arc<Partition>) {
+        self.queue.add(partition);
+    }
+
+    /// Wakes the requests and coordinators that wait for a role.
+    pub(crate) fn notify(&self, partition: &Partition) {
+        self.of_any_topic.notify_waiters();
+        if partition.name().topic.is_internal() {
+            self.of_internal_topic.notify_waiters();
+        }
     }
 }
 
@@ -346,27 +317,5 @@ impl PartitionQueue {
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<(TopicId, PartitionId), Arc<Partition>>> {
         abort_if_poisoned(self.waiting.lock())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use commit_log::disk::sim::SimDisk;
-
-    use super::*;
-    use crate::testing::leader;
-
-    #[test]
-    fn a_session_ends_on_time_even_if_its_end_is_set_late() {
-        let partition = leader(&SimDisk::new(), &[]);
-        let services = &partition.services;
-        let ends = Instant::now();
-        // The process was paused between computing the end and setting it.
-        services.set_session(Some(ends));
-        assert!(!services.has_session());
-        services.set_session(Some(ends + Duration::from_secs(3_600)));
-        assert!(services.has_session());
-        services.set_session(None);
-        assert!(!services.has_session());
     }
 }

@@ -9,10 +9,10 @@ use replica::{Leader, PartitionMetadata, Replica, ReplicaLog, UnsureReplica};
 use settings::topic_config::TopicConfig;
 
 use super::{
-    PartitionError, Services, acks::AckQueue, idle_replicas::IdleReplica, producer_memory::ProducerMemory,
-    services::Now,
+    PartitionError, Services, acks::AckQueue, follower_session::FollowerSession, idle_replicas::IdleReplica,
+    producer_memory::ProducerMemory, services::Now,
 };
-use crate::{recovery::rebuild_check::RebuildCheck, serve::lead::FollowerSession};
+use crate::recovery::rebuild_check::RebuildCheck;
 
 /// The state that the cluster metadata specifies for a replica.
 #[derive(Debug, Clone)]
@@ -93,6 +93,12 @@ pub(crate) struct Running {
 }
 
 impl Running {
+    /// Passes the latest heartbeats to the leader, see [`Leader::on_heartbeat`].
+    pub(crate) fn apply_heartbeats(&mut self) {
+        let Replica::Leader(leader) = &mut self.replica else { return };
+        self.follower_sessions.iter().for_each(|(session, _)| session.report_to(leader));
+    }
+
     /// Whether a sync is due. `now_ms` is a time on the monotonic clock.
     pub(crate) fn is_sync_due(&mut self, now_ms: i64) -> bool {
         let unsynced = self.log.log_end() - self.log.durable().offset();

@@ -116,12 +116,12 @@ impl PartitionTable {
     /// Waits until `find` returns a result. Calls it now, and again whenever a partition changes
     /// its role.
     pub async fn wait_for<R>(&self, find: impl FnMut() -> Option<R>) -> R {
-        Self::wait(&self.shared.services.role_changed, find).await
+        Self::wait(&self.shared.services.role_changes.of_any_topic, find).await
     }
 
     /// Like [`wait_for`](Self::wait_for), but only internal topics cause another call.
     pub async fn wait_for_internal<R>(&self, find: impl FnMut() -> Option<R>) -> R {
-        Self::wait(&self.shared.services.internal_role_changed, find).await
+        Self::wait(&self.shared.services.role_changes.of_internal_topic, find).await
     }
 
     async fn wait<R>(changes: &Notify, mut find: impl FnMut() -> Option<R>) -> R {

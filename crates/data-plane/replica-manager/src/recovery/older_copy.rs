@@ -29,7 +29,7 @@ use crate::{
         Partition, PartitionError,
         state::{DesiredState, LogView, PartitionState, Running},
     },
-    serve::follow::FetchOutcome,
+    replication::follow::FetchOutcome,
 };
 
 impl Partition {

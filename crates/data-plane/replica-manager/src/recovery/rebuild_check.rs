@@ -106,7 +106,7 @@ mod tests {
 
     use super::*;
     use crate::{
-        serve::follow::NextFetch,
+        replication::follow::NextFetch,
         testing::{ME, flush, partition},
     };
 

@@ -17,8 +17,7 @@ use tokio::time::Instant;
 
 use crate::{
     directories::FEW_LOGS,
-    partition::{Partition, PartitionTable, state::Stage},
-    serve::throttle::Quota,
+    partition::{Partition, PartitionTable, state::Stage, throttle::Quota},
 };
 
 /// The number of bytes that are read and checked at a time.

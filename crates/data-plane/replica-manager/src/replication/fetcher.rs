@@ -30,7 +30,7 @@ use super::{
     messages::{FollowerMessage, LeaderMessage},
     receiver::Receiver,
 };
-use crate::{cleanup::cleaner::Cleaner, partition::Services, serve::throttle::Quota};
+use crate::{cleanup::cleaner::Cleaner, partition::throttle::Quota};
 
 /// The back-off after a failure (`replica.fetch.backoff.ms`). A new leader epoch ends it.
 pub(super) const BACK_OFF: BackOff = BackOff::new(Duration::from_millis(20), Duration::from_secs(1));
@@ -46,7 +46,7 @@ pub(super) struct FetcherContext {
     pub(super) link: ControllerHandle,
     pub(super) suspicions: SuspicionReporter,
     pub(super) cleaner: Arc<Cleaner>,
-    pub(super) services: Arc<Services>,
+    pub(super) quota: Arc<Quota>,
     pub(super) metrics: ReplicationMetrics,
 }
 
@@ -144,8 +144,7 @@ impl Fetcher {
 
     /// Replicates until the connection fails, is no longer needed, or has an outdated broker epoch.
     async fn follow(&self, stream: &mut Stream, epoch: BrokerEpoch) -> io::Result<()> {
-        let FetcherContext { options, link, services, metrics, .. } = &self.context;
-        let quota = &services.throttles().follower;
+        let FetcherContext { options, link, quota, metrics, .. } = &self.context;
         let queued_bytes_max = usize::try_from(options.response_bytes_max).unwrap_or(usize::MAX);
         let (mut input, output) = stream.split();
         let mut inbox = Inbox::new(ConnectionOptions::default().response_bytes_max);

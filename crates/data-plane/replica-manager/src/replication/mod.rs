@@ -21,8 +21,10 @@
 
 mod assignment;
 mod fetcher;
+pub(crate) mod follow;
 mod frames;
 mod isr;
+pub(crate) mod lead;
 mod messages;
 mod metrics;
 mod options;

@@ -21,6 +21,7 @@ use super::{
     ReplicationMetrics,
     assignment::Assignment,
     fetcher::{BACK_OFF, sleep_until},
+    follow::{FetchOutcome, NextFetch},
     frames::{Outbox, SMALL_FRAME_BYTES},
     messages::{
         FollowerMessage, FollowerReport, HEAD_BYTES_MAX, LeaderMessage, PartitionKey, SubscriptionId,
@@ -31,7 +32,6 @@ use crate::{
     cleanup::cleaner::Cleaner,
     disk_space::admission::has_just_handed_over,
     partition::{ChangedPartitions, Partition, PartitionError, Watch},
-    serve::follow::{FetchOutcome, NextFetch},
 };
 
 /// The back-off while a new leader may still be starting up. It only has to open the log.

@@ -22,7 +22,10 @@ use super::{
     repair::Repairer,
     session,
 };
-use crate::{Partitions, partition::Peers};
+use crate::{
+    Partitions,
+    partition::{Peers, throttle::Quota},
+};
 
 /// The components that replication uses.
 #[derive(Debug)]
@@ -62,7 +65,7 @@ pub fn start(replication: Replication, tasks: &Tasks) -> ReplicationMetrics {
     };
     services.set_peers(Peers::new(Arc::clone(&image), metadata.clone(), connection));
     // The session starts with the first successful heartbeat.
-    services.set_session(None);
+    services.session.set_end(None);
     tasks.spawn(TaskKind::Replication, "replication.session", {
         let (services, link) = (Arc::clone(&services), link.clone());
         move |stop| session::watch(services, link, options.session_timeout, stop)
@@ -82,15 +85,15 @@ pub fn start(replication: Replication, tasks: &Tasks) -> ReplicationMetrics {
     });
     let suspicions =
         SuspicionReporter { broker_id: options.broker_id, link: link.clone(), http, tasks: tasks.clone() };
-    let (services_, metrics_) = (Arc::clone(&services), metrics.clone());
+    let quota = Arc::new(Quota::for_follower(services.config()));
     let context = FetcherContext {
         cleaner: Arc::clone(partitions.cleaner()),
         options,
         image,
         link,
         suspicions,
-        services: services_,
-        metrics: metrics_,
+        quota,
+        metrics: metrics.clone(),
     };
     let checker = Repairer {
         context: context.clone(),
@@ -108,7 +111,7 @@ pub fn start(replication: Replication, tasks: &Tasks) -> ReplicationMetrics {
 impl Router {
     async fn run(self, stop: StopSignal) {
         let services = Arc::clone(self.partitions.services());
-        while let Some(partitions) = stop.or(services.role_changes().take()).await {
+        while let Some(partitions) = stop.or(services.role_changes.queue.take()).await {
             for partition in partitions {
                 tokio::task::consume_budget().await;
                 let key = (partition.name().topic_id, partition.name().partition);

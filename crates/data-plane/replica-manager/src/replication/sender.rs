@@ -27,17 +27,15 @@ use super::{
     FollowerHandshake, LeaderHost,
     fetcher::sleep_until,
     frames::Outbox,
+    lead::LeaderStatus,
     messages::{
         FollowerMessage, FollowerReport, HEAD_BYTES_MAX, LeaderMessage, PartitionKey, SubscriptionId,
     },
     turns::{Turns, VISITS_PER_ROUND},
 };
 use crate::{
-    partition::{ChangedPartitions, Partition, PartitionError, Watch},
-    serve::{
-        fetch::ReadRecords,
-        lead::{FollowerSession, LeaderStatus},
-    },
+    partition::{ChangedPartitions, Partition, PartitionError, Watch, follower_session::FollowerSession},
+    serve::fetch::ReadRecords,
 };
 
 /// The maximum size of the records in one message, except for a single larger batch.
@@ -152,9 +150,13 @@ impl Sender {
         self.outbox.len() < self.window_bytes + READ_BYTES
     }
 
-    /// Whether the follower must connect again, see [`FollowerSession::has_expired`].
+    /// Whether this broker is [cut off](replica::Leader::is_cut_off) from the follower, which must
+    /// then connect again. Its next messages may be older than an election, so they must not make
+    /// the leaders serve clients again.
     pub(super) fn has_expired(&self) -> bool {
-        self.session.has_expired(self.host.services())
+        let services = self.host.services();
+        !services.has_session()
+            && self.session.is_silent(services.settings.session_timeout, services.monotonic_ms())
     }
 
     pub(super) fn set_urgent(&mut self) {
@@ -176,7 +178,7 @@ impl Sender {
     pub(super) fn handle(&mut self, message: FollowerMessage) {
         let (id, result) = match message {
             FollowerMessage::Heartbeat(allowance) => {
-                self.session.record_heartbeat(self.host.services());
+                self.session.record_heartbeat(self.host.services().monotonic_ms());
                 (self.allowance, self.throttled_until) = (allowance as usize, None);
                 return self.send(LeaderMessage::Heartbeat, Vec::new());
             }
@@ -446,7 +448,7 @@ impl Sender {
                 self.allowance = self.allowance.saturating_sub(bytes);
             }
             if status.is_throttled {
-                self.host.services().throttles().leader.spend(bytes, Instant::now());
+                self.host.quota().spend(bytes, Instant::now());
             }
             self.host.count_sent(bytes);
             if subscription.has_backlog {
@@ -485,7 +487,7 @@ fn allowed_bytes(
     if allowance == Some(0) {
         return Err(now + ALLOWANCE_PAUSE);
     }
-    let own = if status.is_throttled { host.services().throttles().leader.allowance(now)? } else { None };
+    let own = if status.is_throttled { host.quota().allowance(now)? } else { None };
     let own = own.and_then(|bytes| usize::try_from(bytes).ok());
     Ok([own, allowance].into_iter().flatten().fold(READ_BYTES, usize::min))
 }

@@ -24,7 +24,7 @@ pub(super) async fn watch(
     session_timeout: Duration,
     stop: StopSignal,
 ) {
-    let mut session = Session::default();
+    let mut session = Renewal::default();
     let mut settings = SettingsLease::default();
     let mut pauses = PauseDetector::new(&services.pause_gate, session_timeout / 2);
     loop {
@@ -35,11 +35,11 @@ pub(super) async fn watch(
         let status = link.status();
         let ends = status.last_success_sent.map(|sent| link.instant_of(sent) + session_timeout);
         let ends = ends.filter(|ends| *ends > Instant::now());
-        let metadata = (status.known_version, services.metadata_version());
-        services.set_settings_expiry(settings.update(metadata, ends));
+        let metadata = (status.known_version, services.session.metadata_version());
+        services.session.set_settings_expiry(settings.update(metadata, ends));
         // The session may have ended and started again since the last check.
         let ends = session.update(metadata, ends, !services.has_session());
-        services.set_session(ends);
+        services.session.set_end(ends);
         pauses.update_gate(ends);
         let pause = if ends.is_some() { session_timeout / 6 } else { PAUSE_WITHOUT.min(session_timeout / 6) };
         if stop.or(tokio::time::sleep(pause)).await.is_none() {
@@ -50,14 +50,14 @@ pub(super) async fn watch(
 
 /// The state of the session between two checks.
 #[derive(Debug, Default)]
-struct Session {
+struct Renewal {
     lasts: bool,
     /// The metadata version that must be applied before an expired session resumes. `None` if it is
     /// not known yet.
     resumes_at: Option<MetadataVersion>,
 }
 
-impl Session {
+impl Renewal {
     /// Returns the session's expiry time, or `None` without a session. `ends` is the expiry implied
     /// by the last contact with the controllers. `is_over` is set if the expiry returned by the
     /// previous call has passed. `known` is the latest metadata version that the controllers
@@ -90,7 +90,7 @@ struct SettingsLease {
 }
 
 impl SettingsLease {
-    /// Returns when the settings count as outdated. See [`Session::update`] for the arguments.
+    /// Returns when the settings count as outdated. See [`Renewal::update`] for the arguments.
     fn update(
         &mut self,
         (known, applied): (MetadataVersion, MetadataVersion),
@@ -130,7 +130,7 @@ mod tests {
 
     #[test]
     fn an_ended_session_starts_again_with_current_metadata() {
-        let mut session = Session::default();
+        let mut session = Renewal::default();
         let ends = Some(Instant::now());
         assert_eq!(session.update(versions(0, 0), None, false), None);
         assert_eq!(
@@ -152,7 +152,7 @@ mod tests {
 
     #[test]
     fn a_session_that_ended_between_two_checks_is_noticed() {
-        let mut session = Session::default();
+        let mut session = Renewal::default();
         let ends = Some(Instant::now());
         assert_eq!(session.update(versions(4, 4), ends, false), ends);
         assert_eq!(session.update(versions(9, 4), ends, true), None, "another leader may have been elected");

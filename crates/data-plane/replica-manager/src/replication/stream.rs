@@ -12,7 +12,7 @@ use super::{
     messages::{FollowerMessage, HEAD_BYTES_MAX},
     sender::Sender,
 };
-use crate::partition::{Partition, Services};
+use crate::partition::{Partition, Services, throttle::Quota};
 
 /// How long new high watermarks wait for records with which they can share a system call. No
 /// producer waits for them.
@@ -35,6 +35,9 @@ pub struct FollowerHandshake {
 /// The broker that serves a follower.
 pub trait LeaderHost: Send + Sync {
     fn services(&self) -> &Services;
+
+    /// Returns the bandwidth limit that all followers share.
+    fn quota(&self) -> &Quota;
 
     fn replica(&self, topic: TopicId, partition: PartitionId) -> Option<Arc<Partition>>;
 

@@ -18,9 +18,8 @@ use super::{
     sender::Sender,
 };
 use crate::{
-    partition::{Partition, Services},
-    testing,
-    testing::{EPOCH, ME, flush},
+    partition::{Partition, Services, throttle::Quota},
+    testing::{self, EPOCH, ME, flush},
 };
 
 /// Test partitions belong to [`ME`], so each side knows the other one under this id.
@@ -29,13 +28,17 @@ const PEER: BrokerId = BrokerId(2);
 const WINDOW_BYTES: usize = 2 << 20;
 const LARGE_BYTES: usize = 600_000;
 
-impl LeaderHost for Vec<Arc<Partition>> {
+impl LeaderHost for (Vec<Arc<Partition>>, Quota) {
+    fn quota(&self) -> &Quota {
+        &self.1
+    }
+
     fn services(&self) -> &Services {
-        self[0].services()
+        self.0[0].services()
     }
 
     fn replica(&self, _: TopicId, partition: PartitionId) -> Option<Arc<Partition>> {
-        self.get(partition.0 as usize).cloned()
+        self.0.get(partition.0 as usize).cloned()
     }
 
     fn count_sent(&self, _: usize) {}
@@ -49,6 +52,7 @@ struct BrokerPair {
     assignment: Arc<Assignment>,
     sender: Sender,
     receiver: Receiver,
+    quota: Quota,
     visits: usize,
     /// The sizes of the messages with records.
     transfers: Vec<usize>,
@@ -85,9 +89,11 @@ impl BrokerPair {
         let follower =
             FollowerHandshake { broker_id: PEER, broker_epoch: EPOCH, buffer_bytes: 3 * WINDOW_BYTES };
         let memory = Budget::new("test", 100 << 20).account(Owner::Follower(PEER), Class::Replication);
-        let sender = Sender::new(Arc::new(leaders.clone()), follower, memory);
+        let config = leaders[0].services().config();
+        let quota = Quota::for_follower(config);
+        let sender = Sender::new(Arc::new((leaders.clone(), Quota::for_leader(config))), follower, memory);
         let receiver = Receiver::new(PEER, Arc::clone(&assignment), Arc::default(), Default::default());
-        Self { leaders, followers, assignment, sender, receiver, visits: 0, transfers: Vec::new() }
+        Self { leaders, followers, assignment, sender, receiver, quota, visits: 0, transfers: Vec::new() }
     }
 
     fn append(&self, index: usize, count: usize, bytes: usize) {
@@ -99,11 +105,7 @@ impl BrokerPair {
 
     /// Exchanges a heartbeat, and then messages until both sides are idle. Syncs nothing.
     async fn run(&mut self) {
-        send_heartbeat(
-            &mut self.receiver,
-            &self.followers[0].services().throttles().follower,
-            Duration::ZERO,
-        );
+        send_heartbeat(&mut self.receiver, &self.quota, Duration::ZERO);
         loop {
             self.visits += self.receiver.run_round();
             for mut frame in take_frames(&mut self.receiver.outbox) {

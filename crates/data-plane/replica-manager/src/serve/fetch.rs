@@ -60,7 +60,7 @@ pub struct PartitionOffsets {
 }
 
 impl PartitionOffsets {
-    pub(super) fn at(positions: &Positions) -> Self {
+    pub(crate) fn at(positions: &Positions) -> Self {
         Self {
             log_start: positions.log_start(),
             last_stable: positions.last_stable(),

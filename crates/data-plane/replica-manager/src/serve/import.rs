@@ -36,7 +36,7 @@ impl Partition {
         let new = new_batches(records, log.log_end(), leader.leader_epoch())?;
         if !new.is_empty() {
             admit_produced(self, log, new.len())?;
-            log.append_replicated(&new).map_err(|error| self.append_error(error))?;
+            log.append_replicated(&new).map_err(|error| PartitionError::not_copied(self.name(), error))?;
         }
         let end = log.log_end();
         self.handle_append(&mut state);
@@ -89,7 +89,8 @@ impl Partition {
         let batch = BatchBuilder::end_import(now.wall.ms).leader_epoch(epoch).build(end);
         let batch =
             batch.map_err(|_| invalid(InvalidBatch::Malformed("the end of the import cannot be encoded")))?;
-        log.append_replicated(&batch.into()).map_err(|error| self.append_error(error))?;
+        log.append_replicated(&batch.into())
+            .map_err(|error| PartitionError::not_copied(self.name(), error))?;
         let end = log.log_end();
         self.handle_append(&mut state);
         Ok(end)

@@ -12,19 +12,14 @@
 //! - [`leadership`] confirms that this leader has not been replaced.
 //! - [`decompression`], [`producer_memory`] and [`throttle`] limit memory, threads and bandwidth.
 
-pub(crate) mod confirmations;
 mod coordinator_log;
 mod copied;
-pub(crate) mod decompression;
 pub(crate) mod fetch;
-pub(crate) mod follow;
 mod import;
-pub(crate) mod lead;
 pub(crate) mod leadership;
 pub(crate) mod offsets;
 pub(crate) mod prepare;
 pub(crate) mod produce;
 pub(crate) mod schemas;
-pub(crate) mod throttle;
 mod timestamps;
 mod transactions;

@@ -8,9 +8,9 @@ use metadata_core::StoredLog;
 use record_batch::ProducerId;
 use replica::{EpochEnd, Isolation, Replica};
 
-use super::decompression::DecompressionJob;
 use crate::partition::{
     Partition, PartitionError, PartitionName,
+    decompression::DecompressionJob,
     state::{LogView, Running},
 };
 

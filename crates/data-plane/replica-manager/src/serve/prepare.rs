@@ -2,10 +2,7 @@
 //! checked, unless the topic has disabled that. A batch whose codec differs from the topic's
 //! `compression.type` is converted, as in Kafka. Followers and compaction keep the codec.
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicBool, AtomicI16, Ordering},
-};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use commit_log::RejectedBatch;
@@ -13,13 +10,11 @@ use record_batch::{
     Batch, BatchError, BatchHeader, BatchRules, Compression, InvalidBatch, RecordCheck, TargetCodec,
     recompress, validate,
 };
-use settings::topic_config::{self, TopicConfig};
 
-use super::decompression::DecompressionJob;
-use crate::partition::{Partition, PartitionError, options::record_check, state::PartitionState};
-
-/// The sentinel for keeping the client's codec (`compression.type=producer`).
-const ANY: i16 = -1;
+use crate::partition::{
+    Partition, PartitionError, decompression::DecompressionJob, required_work::codec_of,
+    state::PartitionState,
+};
 
 /// Limits for a batch whose records are checked on the caller's thread: its size, its decompressed
 /// size and its number of records.
@@ -30,55 +25,12 @@ pub(super) const SMALL_RECORDS: i32 = 10_000;
 /// Memory that a conversion reserves for its result: the default of `max.message.bytes`.
 const CONVERTED_BYTES: usize = 1 << 20;
 
-/// The work that the topic settings require for each batch. It can be read without the partition
-/// lock.
-#[derive(Debug)]
-pub(crate) struct RequiredWork {
-    codec: AtomicI16,
-    checks_records: AtomicBool,
-    validates_schemas: AtomicBool,
-}
-
 /// A client's batch that is ready to be appended.
 #[derive(Debug)]
 pub struct PreparedBatch {
     pub(crate) batch: Bytes,
     /// How thoroughly the records were checked. `None` if the batch was not validated at all.
     pub(crate) validated: Option<RecordCheck>,
-}
-
-impl RequiredWork {
-    pub(crate) fn new(config: &TopicConfig) -> Self {
-        let work = Self {
-            codec: AtomicI16::new(ANY),
-            checks_records: AtomicBool::new(false),
-            validates_schemas: AtomicBool::new(false),
-        };
-        work.set(config);
-        work
-    }
-
-    pub(crate) fn set(&self, config: &TopicConfig) {
-        let code = codec_of(config.compression).map_or(ANY, |target| target.codec.code());
-        self.codec.store(code, Ordering::Relaxed);
-        let checks_records = record_check(config) > RecordCheck::Header;
-        self.checks_records.store(checks_records, Ordering::Relaxed);
-        self.validates_schemas.store(config.schema_validation.is_enabled(), Ordering::Relaxed);
-    }
-
-    pub(super) fn validates_schemas(&self) -> bool {
-        self.validates_schemas.load(Ordering::Relaxed)
-    }
-
-    /// Whether the batch's codec differs from the topic's. `false` if the header is invalid.
-    fn converts(&self, batch: &[u8]) -> bool {
-        let target = self.codec.load(Ordering::Relaxed);
-        if target == ANY {
-            return false;
-        }
-        let codec = BatchHeader::parse(batch).and_then(|header| header.attributes.compression());
-        codec.is_ok_and(|codec| codec.code() != target)
-    }
 }
 
 impl Partition {
@@ -91,7 +43,7 @@ impl Partition {
         if self.work.converts(batch) {
             return Ok(None);
         }
-        if !self.work.checks_records.load(Ordering::Relaxed) {
+        if !self.work.checks_records() {
             return (!self.needs_timestamp_scan(batch)).then(|| self.unvalidated(batch.clone())).transpose();
         }
         let rules = self.batch_rules()?;
@@ -120,7 +72,11 @@ impl Partition {
         request_bytes: usize,
     ) -> Result<PreparedBatch, PartitionError> {
         let memory_bytes = self.decompression_memory_bytes(&batch);
-        let job = DecompressionJob::Append { memory_bytes, request_bytes, partition: self.thread_permits() };
+        let job = DecompressionJob::Append {
+            memory_bytes,
+            request_bytes,
+            partition: self.work.thread_permits(&self.services.decompression),
+        };
         let producer = BatchHeader::parse(&batch).ok().and_then(|header| header.producer());
         let own = Arc::clone(self);
         let prepared = self.services.decompression.run(job, move || own.prepare(batch)).await;
@@ -136,19 +92,13 @@ impl Partition {
         }
     }
 
-    /// Returns the limit for the threads that the batches of this partition use.
-    pub(super) fn thread_permits(&self) -> &Arc<tokio::sync::Semaphore> {
-        let threads = self.services.decompression.threads_per_partition();
-        self.decompressing.get_or_init(|| Arc::new(tokio::sync::Semaphore::new(threads)))
-    }
-
     /// Prepares a batch of any size. Blocks for up to hundreds of milliseconds.
     ///
     /// # Errors
     /// Returns an error if the batch is invalid.
     pub fn prepare(&self, batch: Bytes) -> Result<PreparedBatch, PartitionError> {
         let converts = self.work.converts(&batch);
-        if !converts && !self.work.checks_records.load(Ordering::Relaxed) {
+        if !converts && !self.work.checks_records() {
             return self.unvalidated(batch);
         }
         let rules = self.batch_rules()?;
@@ -207,20 +157,6 @@ pub(super) fn single(bytes: &Bytes) -> Result<Batch<'_>, InvalidBatch> {
 
 fn target_codec(state: &PartitionState) -> Option<TargetCodec> {
     codec_of(state.desired.config.compression)
-}
-
-/// Returns the codec of a `compression.type`. `None` means that batches keep their codec.
-fn codec_of(compression: topic_config::Compression) -> Option<TargetCodec> {
-    use topic_config::Compression as Setting;
-    let (codec, level) = match compression {
-        Setting::Producer => return None,
-        Setting::Uncompressed => (Compression::None, None),
-        Setting::Gzip { level } => (Compression::Gzip, Some(level)),
-        Setting::Snappy => (Compression::Snappy, None),
-        Setting::Lz4 => (Compression::Lz4, None),
-        Setting::Zstd { level } => (Compression::Zstd, Some(level)),
-    };
-    Some(TargetCodec { codec, level })
 }
 
 #[cfg(test)]
@@ -286,7 +222,7 @@ mod tests {
             let stamp = ProducerStamp { id: ProducerId(7), epoch: 0, base_sequence };
             BatchBuilder::default().producer(stamp).record(1_000, None, None).build(Offset(0)).unwrap().into()
         };
-        partition.thread_permits().forget_permits(usize::MAX);
+        partition.work.thread_permits(&partition.services.decompression).forget_permits(usize::MAX);
         let busy = partition.prepare_on_thread(batch(0), 0).await.unwrap_err();
         assert!(matches!(busy, PartitionError::NothingAppended(_)), "{busy}");
         assert!(partition.produce(batch(1), Acks::All).is_err());

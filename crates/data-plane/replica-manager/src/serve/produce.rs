@@ -15,12 +15,10 @@ use crate::{
     partition::{
         Partition, PartitionError,
         acks::{AckCondition, PendingAck},
+        producer_memory::RETRIES_MS,
         state::Running,
     },
 };
-
-/// How long a producer normally retries a batch: the default `delivery.timeout.ms`.
-pub(crate) const RETRIES_MS: i64 = 120_000;
 
 /// An appended batch.
 #[derive(Debug)]

@@ -18,11 +18,12 @@ use record_batch::{Batch, BatchError, BatchHeader, InvalidBatch, RecordStream};
 use settings::topic_config::{SchemaValidation, ValidationMode};
 use tokio::{sync::Semaphore, time::Instant};
 
-use super::{
+use super::prepare::{PreparedBatch, SMALL_BYTES, SMALL_DECOMPRESSED_BYTES, SMALL_RECORDS, invalid, single};
+use crate::partition::{
+    Partition, PartitionError,
     decompression::{Decompression, DecompressionJob},
-    prepare::{PreparedBatch, SMALL_BYTES, SMALL_DECOMPRESSED_BYTES, SMALL_RECORDS, invalid, single},
+    error::InvalidRecord,
 };
-use crate::partition::{Partition, PartitionError};
 
 /// The most invalid records that are listed for one batch. Validation stops at that count.
 pub const INVALID_RECORDS_MAX: usize = 100;
@@ -72,28 +73,6 @@ impl ValidationAllowance {
     /// Counts the `steps` of a batch.
     pub fn charge(&self, steps: u64) {
         self.used.fetch_add(steps, Ordering::Relaxed);
-    }
-}
-
-/// A record that does not match the schema settings of its topic.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct InvalidRecord {
-    /// The position in the batch, from 0.
-    pub index: usize,
-    /// The place and the reason, such as `value: Order.total: ...`.
-    pub reason: String,
-}
-
-impl InvalidRecord {
-    /// Describes the first of these records. Most clients show only this text.
-    pub fn summary(records: &[Self]) -> String {
-        match records {
-            [] => "a record is invalid".to_owned(),
-            [Self { index, reason }] => format!("record {index}: {reason}"),
-            [Self { index, reason }, rest @ ..] => {
-                format!("record {index} (and {} more): {reason}", rest.len())
-            }
-        }
     }
 }
 
@@ -295,7 +274,7 @@ impl Partition {
         sent: &Bytes,
         prepared: &PreparedBatch,
     ) -> Result<Vec<InvalidRecord>, PartitionError> {
-        let threads = (&self.services.decompression, self.thread_permits());
+        let threads = (&self.services.decompression, self.work.thread_permits(&self.services.decompression));
         let error = match check.run(&self.name().topic, settings, sent, threads).await {
             Ok(reported) => return Ok(reported),
             Err(error) => error,

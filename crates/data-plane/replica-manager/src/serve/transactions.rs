@@ -158,9 +158,9 @@ mod tests {
     use super::*;
     use crate::{
         partition::state::DesiredState,
+        replication::follow::NextFetch,
         serve::{
             fetch::Reader,
-            follow::NextFetch,
             offsets::{OffsetLookup, OffsetSpec},
         },
         testing::{ME, leader, partition},

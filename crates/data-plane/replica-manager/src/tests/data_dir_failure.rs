@@ -10,7 +10,7 @@ use uuid::Uuid;
 
 use crate::{
     partition::{Partition, state::Stage},
-    serve::follow::NextFetch,
+    replication::follow::NextFetch,
     testing::{ME, leader, partition},
 };
 

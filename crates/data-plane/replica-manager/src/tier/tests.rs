@@ -21,13 +21,12 @@ use super::{
 use crate::{
     Cleaner,
     partition::{Partition, PartitionError, state::DesiredState},
+    replication::follow::NextFetch,
     serve::{
         fetch::Reader,
-        follow::NextFetch,
         offsets::{OffsetLookup, OffsetSpec},
     },
-    testing,
-    testing::{ME, leader},
+    testing::{self, ME, leader},
 };
 
 const TIERED: &[(&str, &str)] =

@@ -98,7 +98,7 @@ fn trace_local(
             .with("partition", partition.0)
             .with("offset", offset.0));
     };
-    let times = replica.replication_times(offset, batch.arrived);
+    let times = replica.services().confirmations().find(replica.name(), offset, batch.arrived);
     let us = |time: Duration| u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
     let confirmed = times.confirmed.into_iter();
     let confirmed = confirmed.map(|(broker_id, time)| ReplicaConfirmation { broker_id, after_us: us(time) });

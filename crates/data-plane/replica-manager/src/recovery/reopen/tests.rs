@@ -9,7 +9,7 @@ use replica::{Acks, EpochEnd, FollowerFetch, IsrProposal, LeaderResponse};
 use super::*;
 use crate::{
     partition::PartitionError,
-    serve::follow::{FetchOutcome, NextFetch},
+    replication::follow::{FetchOutcome, NextFetch},
     testing::{EPOCH, ME, leader, leader_with, partition},
 };
 

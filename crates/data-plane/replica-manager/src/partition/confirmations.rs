@@ -8,7 +8,7 @@ use std::time::Duration;
 use common::{BrokerId, Offset, PartitionId, TopicId};
 use tokio::time::Instant;
 
-use crate::partition::{Partition, PartitionHistory, PartitionName, state::PartitionState};
+use super::{PartitionHistory, PartitionName};
 
 /// When a record was replicated. All times are relative to its arrival at the leader.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -22,7 +22,7 @@ pub struct ReplicationTimes {
 
 /// The latest confirmations of all partitions that this broker leads. They use up to 15 MB.
 #[derive(Debug, Default)]
-pub(crate) struct Confirmations {
+pub struct Confirmations {
     history: PartitionHistory<Confirmation>,
 }
 
@@ -46,9 +46,26 @@ impl Confirmations {
         });
     }
 
+    /// Remembers that a replica has confirmed all records below `end`. `known` has the last
+    /// confirmation of each replica. Repetitions are skipped, or they would evict other entries.
+    pub(crate) fn add_if_new(
+        &self,
+        partition: &PartitionName,
+        known: &mut Vec<(BrokerId, Offset)>,
+        broker_id: BrokerId,
+        end: Offset,
+    ) {
+        match known.iter_mut().find(|(id, _)| *id == broker_id) {
+            Some((_, known_end)) if *known_end == end => return,
+            Some((_, known_end)) => *known_end = end,
+            None => known.push((broker_id, end)),
+        }
+        self.add(partition, Some(broker_id), end);
+    }
+
     /// Returns the replication times of the record that arrived at `arrived`. Empty if its entries
     /// were evicted.
-    fn find(&self, partition: &PartitionName, offset: Offset, arrived: Instant) -> ReplicationTimes {
+    pub fn find(&self, partition: &PartitionName, offset: Offset, arrived: Instant) -> ReplicationTimes {
         let mut times = ReplicationTimes::default();
         let list = self.history.list_of(partition);
         // Other partitions wait for this lock, so skip the entries from before the record arrived.
@@ -75,27 +92,6 @@ impl Confirmations {
     }
 }
 
-impl Partition {
-    /// Remembers that a replica has confirmed all records below `end`.
-    pub(crate) fn note_confirmed(&self, state: &mut PartitionState, broker_id: BrokerId, end: Offset) {
-        // Skip fetches that confirm no new records, because recording them would evict all other
-        // entries.
-        let known = state.confirmed.iter_mut().find(|(id, _)| *id == broker_id);
-        match known {
-            Some((_, known_end)) if *known_end == end => return,
-            Some((_, known_end)) => *known_end = end,
-            None => state.confirmed.push((broker_id, end)),
-        }
-        self.services.confirmations.add(self.name(), Some(broker_id), end);
-    }
-
-    /// Returns when the record at `offset` was replicated. `arrived` is the time at which this
-    /// leader received it.
-    pub fn replication_times(&self, offset: Offset, arrived: Instant) -> ReplicationTimes {
-        self.services.confirmations.find(self.name(), offset, arrived)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use commit_log::disk::sim::SimDisk;
@@ -111,9 +107,10 @@ mod tests {
     fn a_record_is_committed_after_all_replicas_have_confirmed_it() {
         let partition = leader_with(&SimDisk::new(), &[], &[ME.0, 2]);
         let arrived = Instant::now();
+        let times_of = |offset| partition.services.confirmations.find(partition.name(), offset, arrived);
         let batch = BatchBuilder::default().record(0, None, Some(&[7; 200])).build(Offset(0)).unwrap().into();
         partition.produce(batch, Acks::All).unwrap();
-        assert_eq!(partition.replication_times(Offset(0), arrived), ReplicationTimes::default());
+        assert_eq!(times_of(Offset(0)), ReplicationTimes::default());
 
         while partition.flush() {}
         let follower = BrokerId(2);
@@ -127,11 +124,11 @@ mod tests {
             high_watermark: Offset(0),
         };
         partition.accept_fetch(&fetch).unwrap();
-        let times = partition.replication_times(Offset(0), arrived);
+        let times = times_of(Offset(0));
         let replicas: Vec<BrokerId> = times.confirmed.iter().map(|(id, _)| *id).collect();
         assert_eq!(replicas, [ME, follower]);
         assert!(times.committed.is_some_and(|time| time >= times.confirmed[1].1), "{times:?}");
-        assert_eq!(partition.replication_times(Offset(1), arrived), ReplicationTimes::default());
+        assert_eq!(times_of(Offset(1)), ReplicationTimes::default());
     }
 
     #[test]

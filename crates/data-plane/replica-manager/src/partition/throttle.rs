@@ -18,31 +18,6 @@ use metadata_cache::broker_config::LiveConfig;
 /// The longest wait before the next check. The rate may have changed by then.
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 
-/// The bandwidth limits of a broker.
-#[derive(Debug)]
-pub struct Throttles {
-    /// For fetches from leaders (`follower.replication.throttled.rate`).
-    pub follower: Quota,
-    /// For serving followers (`leader.replication.throttled.rate`).
-    pub leader: Quota,
-    /// For moves between data directories (`replica.alter.log.dirs.io.max.bytes.per.second`).
-    pub log_dirs: Quota,
-}
-
-impl Throttles {
-    /// Creates limits that track the broker's live settings.
-    pub fn new(config: &LiveConfig) -> Self {
-        Self {
-            follower: Quota {
-                limits_balancing: true,
-                ..Quota::new(config, broker_config::FOLLOWER_REPLICATION_THROTTLED_RATE)
-            },
-            leader: Quota::new(config, broker_config::LEADER_REPLICATION_THROTTLED_RATE),
-            log_dirs: Quota::new(config, broker_config::REPLICA_ALTER_LOG_DIRS_IO_MAX_BYTES_PER_SECOND),
-        }
-    }
-}
-
 /// A bandwidth limit that several connections share.
 #[derive(Debug)]
 pub struct Quota {
@@ -58,6 +33,19 @@ impl Quota {
     /// Creates a limit that follows the current value of the setting `rate`.
     pub(crate) fn new(config: &LiveConfig, rate: SettingKey<RateLimit>) -> Self {
         Self { config: config.clone(), rate, limits_balancing: false, bucket: Mutex::default() }
+    }
+
+    /// Creates the limit for fetches from leaders.
+    pub(crate) fn for_follower(config: &LiveConfig) -> Self {
+        Self {
+            limits_balancing: true,
+            ..Self::new(config, broker_config::FOLLOWER_REPLICATION_THROTTLED_RATE)
+        }
+    }
+
+    /// Creates the limit for serving followers.
+    pub(crate) fn for_leader(config: &LiveConfig) -> Self {
+        Self::new(config, broker_config::LEADER_REPLICATION_THROTTLED_RATE)
     }
 
     fn current_rate(&self) -> Option<u64> {

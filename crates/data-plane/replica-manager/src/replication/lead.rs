@@ -1,49 +1,20 @@
 //! The leader's side of replication: accepts the positions of followers, and reads for them.
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicI64, Ordering},
-};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use commit_log::Log;
-use common::{BrokerEpoch, BrokerId, LeaderEpoch, Offset};
+use common::{LeaderEpoch, Offset};
 use replica::{EpochEnd, FetchDecision, FollowerFetch, Leader, Replica};
-use runtime::clock;
 
-use super::fetch::{PartitionOffsets, PlannedRead};
-use crate::partition::{
-    Partition, PartitionError, Services,
-    state::{LogView, PartitionState, Running},
+use crate::{
+    partition::{
+        Partition, PartitionError,
+        follower_session::FollowerSession,
+        state::{LogView, PartitionState, Running},
+    },
+    serve::fetch::{PartitionOffsets, PlannedRead},
 };
-
-/// The connection of a follower. All partitions that it follows share it, so a heartbeat visits
-/// none of them.
-#[derive(Debug)]
-pub(crate) struct FollowerSession {
-    pub(crate) broker_id: BrokerId,
-    pub(crate) broker_epoch: BrokerEpoch,
-    /// The time of the latest heartbeat, on the monotonic clock. Negative before the first one.
-    heartbeat_ms: AtomicI64,
-}
-
-impl FollowerSession {
-    pub(crate) fn new(broker_id: BrokerId, broker_epoch: BrokerEpoch) -> Self {
-        Self { broker_id, broker_epoch, heartbeat_ms: AtomicI64::new(i64::MIN) }
-    }
-
-    /// Whether this broker is [cut off](Leader::is_cut_off) from the follower. Its next messages
-    /// may then be older than an election, so they must not make the leaders serve clients again.
-    pub(crate) fn has_expired(&self, services: &Services) -> bool {
-        let Ok(heartbeat_ms) = u64::try_from(self.heartbeat_ms.load(Ordering::Relaxed)) else { return false };
-        let expiry_ms = heartbeat_ms.saturating_add(clock::as_ms(services.settings.session_timeout));
-        !services.has_session() && services.monotonic_ms().unsigned_abs() > expiry_ms
-    }
-
-    pub(crate) fn record_heartbeat(&self, services: &Services) {
-        self.heartbeat_ms.store(services.monotonic_ms(), Ordering::Relaxed);
-    }
-}
 
 /// The state of a leader that decides what one follower receives next.
 #[derive(Debug, Clone, Copy)]
@@ -55,17 +26,6 @@ pub(crate) struct LeaderStatus {
     pub(crate) is_awaited: bool,
     /// Whether the topic throttles this broker's traffic to followers.
     pub(crate) is_throttled: bool,
-}
-
-impl Running {
-    /// Passes the latest heartbeats to the leader, see [`Leader::on_heartbeat`].
-    pub(crate) fn apply_heartbeats(&mut self) {
-        let Replica::Leader(leader) = &mut self.replica else { return };
-        for (session, _) in &self.follower_sessions {
-            let at_ms = session.heartbeat_ms.load(Ordering::Relaxed);
-            leader.on_heartbeat(session.broker_id, session.broker_epoch, at_ms);
-        }
-    }
 }
 
 impl Partition {
@@ -82,7 +42,13 @@ impl Partition {
         match leader.on_fetch(fetch, &LogView(log), now_ms)? {
             FetchDecision::Diverged(end) => Ok(Some(end)),
             FetchDecision::Read { effects, .. } => {
-                self.note_confirmed(&mut state, fetch.broker_id, fetch.fetch_offset);
+                let confirmations = &self.services.confirmations;
+                confirmations.add_if_new(
+                    self.name(),
+                    &mut state.confirmed,
+                    fetch.broker_id,
+                    fetch.fetch_offset,
+                );
                 self.apply_effects(&mut state, effects);
                 Ok(None)
             }

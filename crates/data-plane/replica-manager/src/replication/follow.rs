@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use commit_log::{LogError, ProducerSnapshot};
-use common::{BrokerId, Offset};
+use commit_log::ProducerSnapshot;
+use common::Offset;
 use replica::{FetchPosition, LeaderResponse, LogAction, Replica};
 use settings::broker_config;
 
@@ -12,13 +12,13 @@ use crate::{
     disk_space::admission::admit_replicated,
     partition::{
         Partition, PartitionError,
-        state::{LogView, PartitionState, Running},
+        state::{LogView, Running},
     },
 };
 
 /// The replica's next request to its leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum NextFetch {
+pub(crate) enum NextFetch {
     /// Fetch from this position.
     Fetch {
         position: FetchPosition,
@@ -35,7 +35,7 @@ pub enum NextFetch {
 
 /// The outcome of a fetch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum FetchOutcome {
+pub(crate) enum FetchOutcome {
     /// The records were appended. The leader's next records belong at this position.
     Appended(FetchPosition),
     /// The log was truncated or emptied. Fetch again from its new end.
@@ -54,17 +54,8 @@ pub enum FetchOutcome {
 }
 
 impl Partition {
-    /// Returns the leader that the replica follows. `None` if the replica leads, the partition has
-    /// no leader, or the log is not open.
-    pub fn followed_leader(&self) -> Option<BrokerId> {
-        match self.lock().running() {
-            Ok(Running { replica: Replica::Follower(follower), .. }) => follower.leader(),
-            _ => None,
-        }
-    }
-
     /// Returns the next request to the leader.
-    pub fn next_fetch(&self) -> NextFetch {
+    pub(crate) fn next_fetch(&self) -> NextFetch {
         self.report_position(None)
     }
 
@@ -110,7 +101,7 @@ impl Partition {
     /// Applies the response to a fetch from `position`. Blocks if the log has to be truncated.
     /// With [`LeaderResponse::OutOfRange`], `records` is the leader's producer snapshot, and the
     /// caller first asks `Cleaner::permits_skip`.
-    pub fn apply_fetch(
+    pub(crate) fn apply_fetch(
         self: &Arc<Self>,
         position: &FetchPosition,
         response: &LeaderResponse,
@@ -131,7 +122,8 @@ impl Partition {
                     return Ok(FetchOutcome::NoProgress);
                 };
                 if has_space && !records.is_empty() {
-                    log.append_replicated(records).map_err(|error| self.append_error(error))?;
+                    log.append_replicated(records)
+                        .map_err(|error| PartitionError::not_copied(self.name(), error))?;
                 }
                 let pending_start = follower.pending_start(&LogView(log));
                 let progress = follower.on_append(high_watermark, log_start, &LogView(log));
@@ -163,33 +155,6 @@ impl Partition {
         self.finish_change(&mut state, result)?;
         Ok(outcome)
     }
-
-    /// Finishes a change to the log: an append, a truncation or a reset.
-    pub(crate) fn finish_change(
-        self: &Arc<Self>,
-        state: &mut PartitionState,
-        result: Result<(), LogError>,
-    ) -> Result<(), PartitionError> {
-        if let Err(error) = result {
-            self.storage_failed(state, &error);
-            return Err(error.into());
-        }
-        self.handle_append(state);
-        Ok(())
-    }
-
-    pub(crate) fn append_error(&self, error: commit_log::ReplicaError) -> PartitionError {
-        match error {
-            commit_log::ReplicaError::Log(error) => error.into(),
-            error => {
-                tracing::warn!(
-                    event = "partition.fetch_refused", partition = %self.name(),
-                    "cannot append the leader's records to the log: {error}",
-                );
-                PartitionError::Storage(error.to_string())
-            }
-        }
-    }
 }
 
 fn leader_producers(response: &LeaderResponse, bytes: &[u8]) -> Result<ProducerSnapshot, PartitionError> {
@@ -201,6 +166,7 @@ fn leader_producers(response: &LeaderResponse, bytes: &[u8]) -> Result<ProducerS
 #[cfg(test)]
 mod tests {
     use commit_log::disk::sim::SimDisk;
+    use common::BrokerId;
     use futures_util::FutureExt as _;
     use record_batch::BatchBuilder;
     use tokio::sync::Notify;

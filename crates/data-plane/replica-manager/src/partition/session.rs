@@ -1,0 +1,83 @@
+//! How current the metadata of the replicas is. Replication renews the deadlines.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use common::MetadataVersion;
+use runtime::clock::MonotonicClock;
+use tokio::{sync::watch, time::Instant};
+
+/// The session of this broker with the controllers. Requests read it without a lock.
+#[derive(Debug)]
+pub(crate) struct Session {
+    clock: MonotonicClock,
+    ends_ms: AtomicU64,
+    /// When the applied settings count as outdated.
+    settings_expire_ms: AtomicU64,
+    pub(super) metadata_version: watch::Sender<MetadataVersion>,
+}
+
+impl Session {
+    /// Creates a session without deadlines.
+    pub(super) fn new(clock: MonotonicClock) -> Self {
+        Self {
+            clock,
+            ends_ms: AtomicU64::new(u64::MAX),
+            settings_expire_ms: AtomicU64::new(u64::MAX),
+            metadata_version: watch::Sender::default(),
+        }
+    }
+
+    pub(super) fn is_valid(&self) -> bool {
+        self.clock.now_ms() < self.ends_ms.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn has_current_settings(&self) -> bool {
+        self.is_valid() && self.clock.now_ms() < self.settings_expire_ms.load(Ordering::Relaxed)
+    }
+
+    /// Returns a lower bound on the metadata version that every partition has applied.
+    pub(crate) fn metadata_version(&self) -> MetadataVersion {
+        *self.metadata_version.borrow()
+    }
+
+    pub(crate) fn set_metadata_version(&self, version: MetadataVersion) {
+        self.metadata_version.send_modify(|applied| *applied = version.max(*applied));
+    }
+
+    /// Sets the end of the session: the time until which the controllers are guaranteed to consider
+    /// this broker alive. `None` means that the session may have ended.
+    ///
+    /// The argument is a point in time, not a duration. If the process is paused, the session still
+    /// expires on time.
+    pub(crate) fn set_end(&self, ends: Option<Instant>) {
+        self.ends_ms.store(self.deadline_ms(ends), Ordering::Relaxed);
+    }
+
+    pub(crate) fn set_settings_expiry(&self, expiry: Option<Instant>) {
+        self.settings_expire_ms.store(self.deadline_ms(expiry), Ordering::Relaxed);
+    }
+
+    fn deadline_ms(&self, deadline: Option<Instant>) -> u64 {
+        deadline.map_or(0, |at| self.clock.ms_at(at))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn a_session_ends_on_time_even_if_its_end_is_set_late() {
+        let session = Session::new(MonotonicClock::start());
+        let ends = Instant::now();
+        // The process was paused between computing the end and setting it.
+        session.set_end(Some(ends));
+        assert!(!session.is_valid());
+        session.set_end(Some(ends + Duration::from_secs(3_600)));
+        assert!(session.is_valid());
+        session.set_end(None);
+        assert!(!session.is_valid());
+    }
+}
