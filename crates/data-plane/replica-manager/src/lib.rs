@@ -45,9 +45,11 @@ pub use recovery::unsure::UnsureReplicaTask;
 pub use replica::Hold;
 pub use serve::{
     fetch::{PartitionOffsets, PlannedRead, ReadRecords, Reader},
+    import::Import,
+    leader_log::LeaderLog,
     leadership::LeadershipCheck,
     offsets::{FoundOffset, LogStats, OffsetLookup, OffsetSpec},
-    prepare::PreparedBatch,
+    prepare::{ClientBatch, PreparedBatch},
     produce::ProducedBatch,
     schemas::{
         BatchValidation, INVALID_RECORDS_MAX, RecordValidator, SchemaCheck, ValidationAllowance,

@@ -11,7 +11,7 @@ use common::{
 };
 use kafka_wire::ErrorCode;
 use replica::Isolation;
-use replica_manager::{OffsetLookup, OffsetSpec, Partition, PartitionError};
+use replica_manager::{LeaderLog, OffsetLookup, OffsetSpec, Partition, PartitionError};
 use runtime::{TaskKind, Tasks, clock, lock::abort_if_poisoned};
 use settings::OffsetReset;
 use share::{InitializeState, Owner, ReadState, ShareState, StateKey, WriteState};
@@ -321,12 +321,12 @@ impl GroupPartitions {
 /// receive earlier records again.
 fn reset_after_loss(
     key: &StateKey,
-    partition: &Partition,
+    partition: &Arc<Partition>,
     epoch: LeaderEpoch,
     stored: &ShareState,
 ) -> Result<Option<InitializeState>, ErrorCode> {
     // This fails on a leader that lacks committed records and is about to step down.
-    let end = partition.leader_log_range(epoch).map_err(|error| error.code())?.end;
+    let end = LeaderLog::new(partition, epoch).range().map_err(|error| error.code())?.end;
     let used = stored.batches.last().map(|batch| batch.last + 1).max(stored.start);
     if used <= Some(end) {
         return Ok(None);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use common::{LeaderEpoch, MetadataVersion, Offset};
 use record_batch::Batch;
 use replica::Isolation;
-use replica_manager::{Partition, PartitionError, PartitionEvent, Reader};
+use replica_manager::{LeaderLog, Partition, PartitionError, PartitionEvent, Reader};
 use runtime::blocking;
 use tokio::sync::Notify;
 
@@ -25,13 +25,13 @@ pub(super) async fn last_version(
 ) -> Result<Option<MetadataVersion>, PartitionError> {
     let news = Arc::new(Notify::new());
     let _watch = partition.watch(PartitionEvent::Committed, &news);
-    let range = partition.leader_log_range(epoch)?;
+    let range = LeaderLog::new(partition, epoch).range()?;
     if range.start >= range.end {
         return Ok(None);
     }
     while partition.high_watermark().is_none_or(|high_watermark| high_watermark < range.end) {
         news.notified().await;
-        partition.leader_log_range(epoch)?;
+        LeaderLog::new(partition, epoch).range()?;
     }
     let reader = Reader {
         isolation: Isolation::ReadUncommitted,
@@ -85,7 +85,7 @@ mod tests {
             for version in versions {
                 batch.record(0, Some(key_of(MetadataVersion(version)).as_bytes()), Some(b"{}"));
             }
-            partition.append_for_coordinator(batch.build(Offset(0)).unwrap().into(), epoch, None).unwrap();
+            LeaderLog::new(&partition, epoch).append(batch.build(Offset(0)).unwrap().into(), None).unwrap();
         }
         assert_eq!(last_version(&partition, epoch).await, Ok(Some(MetadataVersion(9))));
         let later = LeaderEpoch(epoch.0 + 1);

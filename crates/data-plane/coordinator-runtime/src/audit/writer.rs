@@ -10,7 +10,7 @@ use http_api::{HistoryEntry, audit::AuditEntry};
 use metadata_cache::{controller_handle::ControllerHandle, image::SharedImage};
 use metadata_client::MetadataClient;
 use record_batch::{BatchBuilder, BuildError};
-use replica_manager::{Partition, PartitionError, Partitions};
+use replica_manager::{LeaderLog, Partition, PartitionError, Partitions};
 use runtime::{StopSignal, clock};
 use serde_json::Value;
 use thiserror::Error;
@@ -159,7 +159,7 @@ impl AuditWriter {
                     }
                 }
                 _ = interval.tick() => {
-                    partition.check_append(epoch)?;
+                    LeaderLog::new(partition, epoch).check_append()?;
                     self.copy_changes(partition, epoch, &mut progress).await?;
                 }
             }
@@ -222,7 +222,7 @@ async fn append(
     for entry in entries {
         batch.record(now_ms, Some(key.as_bytes()), Some(entry.to_string().as_bytes()));
     }
-    let produced = partition.append_for_coordinator(batch.build(Offset(0))?.into(), epoch, None)?;
+    let produced = LeaderLog::new(partition, epoch).append(batch.build(Offset(0))?.into(), None)?;
     if let Some(ack) = produced.ack {
         // If no result arrives, the replica was removed.
         ack.await.unwrap_or(Err(PartitionError::Unknown))?;

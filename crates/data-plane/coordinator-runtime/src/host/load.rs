@@ -11,7 +11,7 @@ use common::{LeaderEpoch, Offset};
 use coordinator::ProducerId;
 use record_batch::{Batch, BatchError, ControlRecord, TransactionResult};
 use replica::Isolation;
-use replica_manager::{Partition, PartitionError, PartitionEvent, Reader};
+use replica_manager::{LeaderLog, Partition, PartitionError, PartitionEvent, Reader};
 use runtime::blocking;
 use thiserror::Error;
 use tokio::sync::Notify;
@@ -56,7 +56,7 @@ pub(super) async fn load<M: StateMachine>(
 ) -> Result<(M, u64), LoadError> {
     let news = Arc::new(Notify::new());
     let _watch = partition.watch(PartitionEvent::Committed, &news);
-    let Range { start, end } = partition.leader_log_range(epoch)?;
+    let Range { start, end } = LeaderLog::new(partition, epoch).range()?;
     let mut progress = Progress { machine, next: start, high_watermark: start, records: 0 };
     while progress.next < end {
         let partition = Arc::clone(partition);

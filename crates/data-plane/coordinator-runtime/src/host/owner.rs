@@ -6,7 +6,7 @@ use std::{sync::Arc, time::Duration};
 
 use commit_log::{TransactionGuard, TransactionMarker};
 use common::{BackOff, LeaderEpoch};
-use replica_manager::{Partition, PartitionError};
+use replica_manager::{LeaderLog, Partition, PartitionError};
 use runtime::{RunningClock, StopSignal};
 use tokio::{
     sync::{OwnedSemaphorePermit, mpsc, oneshot, watch},
@@ -69,6 +69,10 @@ pub(super) struct Owner<M: StateMachine> {
 }
 
 impl<M: StateMachine> Owner<M> {
+    pub(super) fn log(&self) -> LeaderLog<'_> {
+        LeaderLog::new(&self.partition, self.epoch)
+    }
+
     /// Runs until the broker stops, or until the task is aborted because another broker has become
     /// the leader.
     pub(super) async fn run(mut self, stop: StopSignal) {

@@ -110,7 +110,7 @@ impl<M: StateMachine> Host<M> {
         let owner =
             self.read(|owners| owners.get(&partition).map(|it| (Arc::clone(&it.partition), it.epoch)));
         let (partition, epoch) = owner.ok_or(CoordinatorError::NotCoordinator)?;
-        partition.check_leadership(epoch, Instant::now()).map_err(|_| CoordinatorError::NotAvailable)
+        LeadershipCheck::begin(&partition, epoch, Instant::now()).map_err(|_| CoordinatorError::NotAvailable)
     }
 
     /// Sends a request to the owner of a partition, and waits for the reply.

@@ -244,7 +244,7 @@ impl<'a, M: StateMachine> Serving<'a, M> {
     /// Checks whether the partition accepts records.
     fn check_partition(&mut self) {
         let now_ms = self.owner.clock.now_ms();
-        match (self.owner.partition.check_append(self.owner.epoch), &mut self.suspension) {
+        match (self.owner.log().check_append(), &mut self.suspension) {
             (Ok(()), None) => {}
             (Ok(()), Some(suspension)) => {
                 self.suspended_ms += now_ms - suspension.since_ms;
@@ -307,7 +307,7 @@ impl<'a, M: StateMachine> Serving<'a, M> {
         // Append the open batch first, so that the log has seen all of the producer's earlier
         // records.
         self.append()?;
-        Ok(self.owner.partition.check_transaction(transaction.producer(), transaction.guard.as_ref()))
+        Ok(self.owner.log().check_transaction(transaction.producer(), transaction.guard.as_ref()))
     }
 
     /// Appends a marker and ends the transaction in memory. The reply is sent after the commit,
@@ -375,9 +375,7 @@ impl<'a, M: StateMachine> Serving<'a, M> {
     fn append(&mut self) -> Result<(), StoreError> {
         let (batch, replies) = self.batch.take()?;
         let ack = match batch {
-            Some(ClosedBatch { bytes, guard }) => {
-                self.owner.partition.append_for_coordinator(bytes, self.owner.epoch, guard.as_ref())?.ack
-            }
+            Some(ClosedBatch { bytes, guard }) => self.owner.log().append(bytes, guard.as_ref())?.ack,
             None => None,
         };
         match (ack, self.in_flight.back_mut()) {

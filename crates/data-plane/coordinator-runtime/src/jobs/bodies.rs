@@ -11,7 +11,7 @@ use common::{LeaderEpoch, Offset};
 use coordinator::jobs::{BodyChunk, StoredBody};
 use record_batch::{Batch, BatchBuilder};
 use replica::Isolation;
-use replica_manager::{Partition, PendingAck, Reader};
+use replica_manager::{LeaderLog, Partition, PendingAck, Reader};
 use runtime::blocking;
 use uuid::Uuid;
 
@@ -70,7 +70,7 @@ fn append(
     let mut builder = BatchBuilder::default();
     builder.record(partition.services().wall_clock().now().ms, Some(key), Some(data));
     let batch = builder.build(Offset(0)).map_err(|_| CoordinatorError::NotAvailable)?;
-    let produced = partition.append_for_coordinator(batch.into(), epoch, None);
+    let produced = LeaderLog::new(partition, epoch).append(batch.into(), None);
     let produced = produced.map_err(|_| CoordinatorError::NotAvailable)?;
     Ok((produced.appended.base_offset, produced.ack))
 }

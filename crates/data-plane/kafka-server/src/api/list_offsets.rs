@@ -126,7 +126,7 @@ async fn find(
         Some(isolation) => partition.offset(spec, isolation, leader_epoch),
         None => partition.offset_of_replica(spec, leader_epoch),
     };
-    partition.search(lookup.map_err(code)?).await.map_err(code)
+    lookup.map_err(code)?.search(partition.services().decompression()).await.map_err(code)
 }
 
 /// Returns the first version that supports this special timestamp.

@@ -21,6 +21,7 @@ mod transactional;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use self::transactional::BeginResult;
 use access::{Allowed, operations::Write, quota::QuotaKey};
 use auth::quotas::BROKER_CLIENT_IDS;
 use bytes::Bytes;
@@ -38,14 +39,16 @@ use kafka_wire::{
 };
 use record_batch::{BatchHeader, Compression, InvalidBatch, ProducerId};
 use replica::Acks;
-use replica_manager::{Partition, PartitionError, PendingAck, ProducedBatch, TopicRef, ValidationAllowance};
+use replica_manager::{
+    ClientBatch, LeadershipCheck, Partition, PartitionError, PendingAck, ProducedBatch, SchemaCheck,
+    TopicRef, ValidationAllowance,
+};
 use runtime::{
     blocking, cpu,
     spans::{self, Span},
 };
 use tokio::time::{Instant, timeout_at};
 
-use self::transactional::BeginResult;
 use super::shared::{
     RequestContext,
     topics::{Node, needs_new_leader},
@@ -314,17 +317,18 @@ async fn produce(
     {
         cpu::take_turn().await;
     }
-    let prepared = match partition.prepare_if_quick(&batch)? {
+    let sent = ClientBatch::new(partition, &batch);
+    let prepared = match sent.prepare_if_quick()? {
         Some(prepared) => prepared,
-        None => partition.prepare_on_thread(batch.clone(), context.memory.bytes()).await?,
+        None => sent.prepare_on_thread(context.memory.bytes()).await?,
     };
-    if let Some(settings) = partition.schema_validation() {
+    if let Some(settings) = SchemaCheck::required_by(partition) {
         // Boxed, so that other topics do not reserve memory for this future.
         Box::pin(schemas::validate(context, partition, settings, &batch, &prepared, allowance)).await?;
     }
     match partition.produce_prepared(prepared, acks, guard) {
         Ok(produced) => Ok(produced),
-        Err(error) => Err(partition.confirm_refusal(error, context.arrived).await),
+        Err(error) => Err(LeadershipCheck::confirm_refusal(partition, error, context.arrived).await),
     }
 }
 

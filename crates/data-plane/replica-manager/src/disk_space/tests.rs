@@ -15,7 +15,8 @@ use super::{
     rules::{ReserveAccess, SpaceLevel, SpaceVerdict, fits_new_replicas},
 };
 use crate::{
-    FetchOutcome, NextFetch, Partition, PartitionError,
+    Partition, PartitionError,
+    replication::follow::{FetchOutcome, NextFetch},
     testing::{ME, leader, partition},
 };
 
@@ -130,7 +131,7 @@ fn a_full_leader_refuses_only_producers_and_keeps_their_order() {
     };
     set_free(&partition, 15 * MIB);
     assert!(matches!(send(0), Err(PartitionError::NothingAppended(why)) if why.contains("is full")));
-    partition.append_for_coordinator(batch(Offset(0)), LeaderEpoch::default(), None).unwrap();
+    crate::LeaderLog::new(&partition, LeaderEpoch::default()).append(batch(Offset(0)), None).unwrap();
     set_free(&partition, 50 * MIB);
     assert!(send(1).is_err(), "it must not overtake the refused batch");
     assert!(send(0).is_ok() && send(1).is_ok());

@@ -102,7 +102,7 @@ mod tests {
     use replica::Acks;
 
     use super::*;
-    use crate::testing::leader;
+    use crate::{serve::prepare::ClientBatch, testing::leader};
 
     fn partition_with_transaction() -> Arc<Partition> {
         let partition = leader(&SimDisk::new(), &[]);
@@ -110,7 +110,7 @@ mod tests {
         let guard = partition.transaction_guard(producer, V1).unwrap();
         let mut builder = BatchBuilder::default().producer(producer).transactional();
         let batch = builder.record(0, None, None).build(Offset(0)).unwrap();
-        let prepared = partition.prepare(batch.into()).unwrap();
+        let prepared = ClientBatch::new(&partition, &batch.into()).prepare().unwrap();
         partition.produce_prepared(prepared, Acks::All, guard.as_ref()).unwrap();
         while partition.flush() {}
         partition

@@ -273,6 +273,7 @@ mod tests {
     use super::*;
     use crate::{
         partition::{Partition, state::Running},
+        serve::prepare::ClientBatch,
         testing::{ME, leader, partition},
     };
 
@@ -326,7 +327,11 @@ mod tests {
             let mut batch = BatchBuilder::default().producer(producer).transactional();
             let batch = batch.record(1_000, None, None).build(Offset(0)).unwrap().into();
             partition
-                .produce_prepared(partition.prepare(batch).unwrap(), Acks::None, guard.as_ref())
+                .produce_prepared(
+                    ClientBatch::new(&partition, &batch).prepare().unwrap(),
+                    Acks::None,
+                    guard.as_ref(),
+                )
                 .unwrap();
             // Without a connection, the calls above count for the cluster.
             admit(&partition, "mallory", 1).unwrap();

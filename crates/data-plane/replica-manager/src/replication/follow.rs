@@ -61,11 +61,7 @@ impl Partition {
 
     /// Returns the durable position of a replica that has received records up to `received`.
     /// Returns [`NextFetch::Idle`] if the leader or the log has changed in another way.
-    pub(crate) fn next_confirmation(&self, received: &FetchPosition) -> NextFetch {
-        self.report_position(Some(received))
-    }
-
-    fn report_position(&self, received: Option<&FetchPosition>) -> NextFetch {
+    pub(super) fn report_position(&self, received: Option<&FetchPosition>) -> NextFetch {
         let me = self.services.settings.broker_id;
         let mut state = self.lock();
         let in_isr = state.desired.metadata.partition.isr.contains(&me);

@@ -55,54 +55,6 @@ impl Partition {
         }
     }
 
-    /// Lets the heartbeats of `session` count for this partition. Returns the subscription of the
-    /// same session that `subscription` replaces.
-    pub(crate) fn attach_session(&self, session: &Arc<FollowerSession>, subscription: u64) -> Option<u64> {
-        let mut state = self.lock();
-        let running = state.running().ok()?;
-        let sessions = &mut running.follower_sessions;
-        let replaced = sessions.extract_if(.., |(it, _)| it.broker_id == session.broker_id).next();
-        sessions.push((Arc::clone(session), subscription));
-        replaced.filter(|(it, _)| Arc::ptr_eq(it, session)).map(|(_, subscription)| subscription)
-    }
-
-    /// Ends the effect of [`attach_session`](Self::attach_session). Earlier heartbeats still count.
-    pub(crate) fn detach_session(&self, session: &Arc<FollowerSession>, subscription: u64) {
-        if let Ok(running) = self.lock().running() {
-            running.apply_heartbeats();
-            running.follower_sessions.retain(|(it, id)| !(Arc::ptr_eq(it, session) && *id == subscription));
-        }
-    }
-
-    /// Returns the status for a follower. Fails if its `accepted` fetch no longer counts.
-    pub(crate) fn leader_status(&self, accepted: &FollowerFetch) -> Result<LeaderStatus, PartitionError> {
-        let (me, now_ms) = (self.services.settings.broker_id, self.services.monotonic_ms());
-        let mut state = self.lock();
-        let is_throttled = state.desired.config.leader_throttled_replicas.contains(self.name().partition, me);
-        let (log, leader) = leading_since(&mut state, accepted)?;
-        Ok(LeaderStatus {
-            log_start: log.log_start(),
-            high_watermark: leader.high_watermark(),
-            log_end: log.log_end(),
-            is_awaited: leader.waits_for(accepted.broker_id, &LogView(log), now_ms),
-            is_throttled,
-        })
-    }
-
-    /// Plans a read for a follower. It includes records that the leader has not synced yet.
-    pub(crate) fn plan_for_follower(
-        self: &Arc<Self>,
-        accepted: &FollowerFetch,
-        from: Offset,
-        max_bytes: usize,
-    ) -> Result<PlannedRead, PartitionError> {
-        let mut state = self.lock();
-        let (log, leader) = leading_since(&mut state, accepted)?;
-        let offsets = PartitionOffsets::at(&leader.positions(&LogView(log)));
-        let plan = Some(log.plan_read(from, log.log_end(), max_bytes)?);
-        Ok(PlannedRead { plan, ..PlannedRead::without_records(self, from, offsets) })
-    }
-
     /// Returns the encoded producers for a follower that restarts its log at `start`.
     pub(crate) fn producer_snapshot(
         &self,
@@ -115,6 +67,59 @@ impl Partition {
         let snapshot = log.producer_snapshot(start);
         drop(state);
         Ok(snapshot.encode())
+    }
+}
+
+/// The access of one follower to a partition. It is valid while the accepted fetch counts.
+pub(super) struct FollowerFeed {
+    pub(super) partition: Arc<Partition>,
+    pub(super) accepted: FollowerFetch,
+}
+
+impl FollowerFeed {
+    /// Lets the heartbeats of `session` count for this partition. Returns the subscription of the
+    /// same session that `subscription` replaces.
+    pub(super) fn attach_session(&self, session: &Arc<FollowerSession>, subscription: u64) -> Option<u64> {
+        let mut state = self.partition.lock();
+        let running = state.running().ok()?;
+        let sessions = &mut running.follower_sessions;
+        let replaced = sessions.extract_if(.., |(it, _)| it.broker_id == session.broker_id).next();
+        sessions.push((Arc::clone(session), subscription));
+        replaced.filter(|(it, _)| Arc::ptr_eq(it, session)).map(|(_, subscription)| subscription)
+    }
+
+    /// Ends the effect of [`attach_session`](Self::attach_session). Earlier heartbeats still count.
+    pub(super) fn detach_session(&self, session: &Arc<FollowerSession>, subscription: u64) {
+        if let Ok(running) = self.partition.lock().running() {
+            running.apply_heartbeats();
+            running.follower_sessions.retain(|(it, id)| !(Arc::ptr_eq(it, session) && *id == subscription));
+        }
+    }
+
+    /// Returns the status for the follower.
+    pub(super) fn status(&self) -> Result<LeaderStatus, PartitionError> {
+        let me = self.partition.services.settings.broker_id;
+        let now_ms = self.partition.services.monotonic_ms();
+        let mut state = self.partition.lock();
+        let is_throttled =
+            state.desired.config.leader_throttled_replicas.contains(self.partition.name().partition, me);
+        let (log, leader) = leading_since(&mut state, &self.accepted)?;
+        Ok(LeaderStatus {
+            log_start: log.log_start(),
+            high_watermark: leader.high_watermark(),
+            log_end: log.log_end(),
+            is_awaited: leader.waits_for(self.accepted.broker_id, &LogView(log), now_ms),
+            is_throttled,
+        })
+    }
+
+    /// Plans a read for a follower. It includes records that the leader has not synced yet.
+    pub(super) fn plan_read(&self, from: Offset, max_bytes: usize) -> Result<PlannedRead, PartitionError> {
+        let mut state = self.partition.lock();
+        let (log, leader) = leading_since(&mut state, &self.accepted)?;
+        let offsets = PartitionOffsets::at(&leader.positions(&LogView(log)));
+        let plan = Some(log.plan_read(from, log.log_end(), max_bytes)?);
+        Ok(PlannedRead { plan, ..PlannedRead::without_records(&self.partition, from, offsets) })
     }
 }
 

@@ -13,6 +13,7 @@
 //!   the connection to that leader, and `receiver` appends and confirms the records.
 //! - On a leader, `stream` is the connection of one follower, and `sender` decides what it receives
 //!   next. Both sides keep the partitions that have work in `turns`.
+//! - `follow` and `lead` are the steps of both sides under the lock of a partition.
 //! - `isr` sends ISR changes as compare-and-set operations, many partitions in one request.
 //! - `repair` fetches records that bit rot has damaged on this disk.
 //! - `session` tracks the session with the controllers.
@@ -24,7 +25,7 @@ mod fetcher;
 pub(crate) mod follow;
 mod frames;
 mod isr;
-pub(crate) mod lead;
+mod lead;
 mod messages;
 mod metrics;
 mod options;

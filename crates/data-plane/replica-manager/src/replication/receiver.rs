@@ -333,7 +333,7 @@ impl Receiver {
             }
             Stage::Active { received, reported } => {
                 let NextFetch::Fetch { position, throttled } =
-                    subscription.partition.next_confirmation(received)
+                    subscription.partition.report_position(Some(received))
                 else {
                     return self.restart(id, None);
                 };

@@ -27,14 +27,14 @@ use super::{
     FollowerHandshake, LeaderHost,
     fetcher::sleep_until,
     frames::Outbox,
-    lead::LeaderStatus,
+    lead::{FollowerFeed, LeaderStatus},
     messages::{
         FollowerMessage, FollowerReport, HEAD_BYTES_MAX, LeaderMessage, PartitionKey, SubscriptionId,
     },
     turns::{Turns, VISITS_PER_ROUND},
 };
 use crate::{
-    partition::{ChangedPartitions, Partition, PartitionError, Watch, follower_session::FollowerSession},
+    partition::{ChangedPartitions, PartitionError, Watch, follower_session::FollowerSession},
     serve::fetch::ReadRecords,
 };
 
@@ -68,8 +68,7 @@ enum Lane {
 const LANES: [Lane; 4] = [Lane::Changed, Lane::Backlog, Lane::CatchingUp, Lane::Throttled];
 
 struct Subscription {
-    partition: Arc<Partition>,
-    accepted: FollowerFetch,
+    feed: FollowerFeed,
     /// Whether the follower throttles the partition.
     is_throttled: bool,
     /// The end of the records that were sent.
@@ -250,13 +249,13 @@ impl Sender {
             self.send(LeaderMessage::Update(id, next, response), producers);
             return Ok(());
         }
-        if let Some(replaced) = partition.attach_session(&self.session, id) {
+        let feed = FollowerFeed { partition, accepted };
+        if let Some(replaced) = feed.attach_session(&self.session, id) {
             self.unsubscribe(replaced);
         }
         let subscription = Subscription {
-            _watch: partition.watch_replication(&self.changed, id),
-            partition,
-            accepted,
+            _watch: feed.partition.watch_replication(&self.changed, id),
+            feed,
             is_throttled: report.is_throttled,
             next,
             sent_offsets: None,
@@ -272,7 +271,7 @@ impl Sender {
 
     fn confirm(&mut self, id: SubscriptionId, report: &FollowerReport) -> Result<(), PartitionError> {
         let Some(subscription) = self.subscriptions.get_mut(&id) else { return Ok(()) };
-        if subscription.partition.accept_fetch(&fetch_of(&self.session, report))?.is_some() {
+        if subscription.feed.partition.accept_fetch(&fetch_of(&self.session, report))?.is_some() {
             // The follower's log may have grown since. Its next subscription finds the divergence.
             return Err(PartitionError::NotLeader);
         }
@@ -293,7 +292,7 @@ impl Sender {
 
     fn unsubscribe(&mut self, id: SubscriptionId) {
         let Some(ended) = self.subscriptions.remove(&id) else { return };
-        ended.partition.detach_session(&self.session, id);
+        ended.feed.detach_session(&self.session, id);
         let catching_up = ended.unconfirmed.iter().filter(|it| it.is_catching_up);
         self.catching_up_bytes -= catching_up.map(|it| it.bytes).sum::<usize>();
         self.lanes.iter_mut().for_each(|lane| lane.remove(id));
@@ -345,7 +344,7 @@ impl Sender {
         let Some(subscription) = self.subscriptions.get_mut(&id).filter(|it| !it.is_reading) else {
             return Ok(());
         };
-        let status = subscription.partition.leader_status(&subscription.accepted)?;
+        let status = subscription.feed.status()?;
         let (lane, window_bytes) = match status.is_awaited {
             true if subscription.has_backlog => (Lane::Backlog, self.window_bytes),
             true => (Lane::Changed, self.window_bytes),
@@ -362,7 +361,7 @@ impl Sender {
         // The records of a backlog bring the high watermark, but DeleteRecords waits for the start.
         let has_news = match subscription.sent_offsets {
             Some((start, _)) if subscription.has_backlog => start != status.log_start,
-            None if subscription.has_backlog => subscription.accepted.log_start < status.log_start,
+            None if subscription.has_backlog => subscription.feed.accepted.log_start < status.log_start,
             sent => sent != Some((status.log_start, status.high_watermark)),
         };
         if has_news {
@@ -387,8 +386,7 @@ impl Sender {
                 return Ok(());
             }
         };
-        let planned =
-            subscription.partition.plan_for_follower(&subscription.accepted, subscription.next, max_bytes)?;
+        let planned = subscription.feed.plan_read(subscription.next, max_bytes)?;
         if planned.is_ready() {
             self.send_records(id, &status, planned.read()?);
             return Ok(());
@@ -419,7 +417,7 @@ impl Sender {
         let Some(subscription) = self.subscriptions.get_mut(&id) else { return };
         subscription.is_reading = false;
         // A leader that has stepped down may have truncated the files during the read.
-        let current = subscription.partition.leader_status(&subscription.accepted);
+        let current = subscription.feed.status();
         let result = current.and(records).and_then(|records| {
             if records.pieces.is_empty() {
                 // Another visit would repeat the read without a pause.

@@ -8,7 +8,9 @@ use common::{BrokerId, LeaderEpoch, Offset};
 use record_batch::{BatchHeader, HEADER_BYTES};
 use replica::{EpochEnd, Isolation, Positions, Replica};
 use tiered_storage::TierRecords;
+use tokio::time::Instant;
 
+use super::leadership::LeadershipCheck;
 use crate::partition::{
     Partition, PartitionError,
     state::{LogView, Running},
@@ -118,6 +120,24 @@ impl Partition {
             return self.plan_at_follower(isolation, leader_epoch, from, max_bytes);
         }
         self.plan_for_consumer(isolation, leader_epoch, last_fetched_epoch, from, max_bytes)
+    }
+
+    /// Like [`plan_read`](Self::plan_read), but reports an offset beyond the end only if no newer
+    /// leader can have it. That error makes consumers reset their position.
+    pub async fn plan_client_read(
+        self: &Arc<Self>,
+        reader: Reader,
+        from: Offset,
+        max_bytes: usize,
+        arrived: Instant,
+    ) -> Result<PlannedRead, PartitionError> {
+        match self.plan_read(reader, from, max_bytes) {
+            Err(PartitionError::OffsetOutOfRange { range, .. }) if from > range.end => {}
+            planned => return planned,
+        }
+        LeadershipCheck::confirm_current(self, arrived).await?;
+        // The first attempt may have been made in an earlier leader epoch.
+        self.plan_read(reader, from, max_bytes)
     }
 
     fn plan_for_consumer(

@@ -1,52 +1,61 @@
 //! Imports batches of another log into a read-only topic. They keep their offsets, timestamps and
 //! leader epochs.
 
-use std::sync::Arc;
+use std::sync::{Arc, MutexGuard};
 
 use bytes::Bytes;
-use commit_log::{RejectedBatch, TransactionMarker, TransactionVersion};
+use commit_log::{TransactionMarker, TransactionVersion};
 use common::{LeaderEpoch, Offset};
 use record_batch::{
     Batch, BatchBuilder, CompactedBatchBuilder, InvalidBatch, TransactionResult, buffer_bytes_max,
     encode_without_records,
 };
 
+use super::prepare::invalid;
 use crate::{
     disk_space::admission::admit_produced,
     partition::{Partition, PartitionError, options::retention_limits, state::PartitionState},
 };
 
-impl Partition {
+/// An import into one partition: append all batches, finish it, and then set the start.
+#[derive(Debug, Clone)]
+pub struct Import {
+    partition: Arc<Partition>,
+}
+
+impl Import {
+    pub fn new(partition: &Arc<Partition>) -> Self {
+        Self { partition: Arc::clone(partition) }
+    }
+
     /// Appends batches at their original offsets. `end` is the log end offset that the caller
     /// expects. If the log ends elsewhere, another caller has changed it, and nothing is appended.
     /// Returns the new log end offset. Blocks.
     ///
     /// # Errors
     /// Returns [`PartitionError::NotReadOnly`], or another [`PartitionError`].
-    pub fn import(self: &Arc<Self>, end: Offset, records: &Bytes) -> Result<Offset, PartitionError> {
-        let now = self.services.now();
-        let mut state = self.lock();
-        if !state.desired.config.read_only {
-            return Err(PartitionError::NotReadOnly);
-        }
-        let (log, leader) = state.running()?.serving_leader(&self.services, now)?;
+    pub fn append(&self, end: Offset, records: &Bytes) -> Result<Offset, PartitionError> {
+        let now = self.partition.services.now();
+        let mut state = self.lock_if_read_only()?;
+        let (log, leader) = state.running()?.serving_leader(&self.partition.services, now)?;
         if log.log_end() != end {
             return Ok(log.log_end());
         }
         let new = new_batches(records, log.log_end(), leader.leader_epoch())?;
         if !new.is_empty() {
-            admit_produced(self, log, new.len())?;
-            log.append_replicated(&new).map_err(|error| PartitionError::not_copied(self.name(), error))?;
+            admit_produced(&self.partition, log, new.len())?;
+            log.append_replicated(&new)
+                .map_err(|error| PartitionError::not_copied(self.partition.name(), error))?;
         }
         let end = log.log_end();
-        self.handle_append(&mut state);
+        self.partition.handle_append(&mut state);
         Ok(end)
     }
 
     /// Removes the records below `start` from the first batch that a protected topic imports. The
     /// source has deleted them, and the protection would keep them after the import. Blocks.
-    pub fn trim_first_import(&self, end: Offset, start: Offset, records: Bytes) -> Bytes {
-        if end > Offset(0) || !self.lock().desired.config.deletion_protection {
+    pub fn trim_first(&self, end: Offset, start: Offset, records: Bytes) -> Bytes {
+        if end > Offset(0) || !self.partition.lock().desired.config.deletion_protection {
             return records;
         }
         trim_first_batch(&records, start).unwrap_or(records)
@@ -57,7 +66,7 @@ impl Partition {
     /// # Errors
     /// Returns [`PartitionError`] if the log is not open.
     pub fn latest_epoch(&self) -> Result<Option<LeaderEpoch>, PartitionError> {
-        Ok(self.lock().running()?.log.latest_epoch())
+        Ok(self.partition.lock().running()?.log.latest_epoch())
     }
 
     /// Ends an import whose last record is before `end`: aborts the open transactions, and appends
@@ -65,14 +74,11 @@ impl Partition {
     /// above `end`. Returns the new log end offset. Blocks.
     ///
     /// # Errors
-    /// Returns the same errors as [`import`](Self::import).
-    pub fn finish_import(self: &Arc<Self>, end: Offset) -> Result<Offset, PartitionError> {
-        let now = self.services.now();
-        let mut state = self.lock();
-        if !state.desired.config.read_only {
-            return Err(PartitionError::NotReadOnly);
-        }
-        let (log, leader) = state.running()?.serving_leader(&self.services, now)?;
+    /// Returns the same errors as [`append`](Self::append).
+    pub fn finish(&self, end: Offset) -> Result<Offset, PartitionError> {
+        let now = self.partition.services.now();
+        let mut state = self.lock_if_read_only()?;
+        let (log, leader) = state.running()?.serving_leader(&self.partition.services, now)?;
         let epoch = leader.leader_epoch();
         let producers = log.producers();
         for producer in producers.iter().filter(|producer| producer.open_transaction.is_some()) {
@@ -90,9 +96,9 @@ impl Partition {
         let batch =
             batch.map_err(|_| invalid(InvalidBatch::Malformed("the end of the import cannot be encoded")))?;
         log.append_replicated(&batch.into())
-            .map_err(|error| PartitionError::not_copied(self.name(), error))?;
+            .map_err(|error| PartitionError::not_copied(self.partition.name(), error))?;
         let end = log.log_end();
-        self.handle_append(&mut state);
+        self.partition.handle_append(&mut state);
         Ok(end)
     }
 
@@ -100,22 +106,18 @@ impl Partition {
     /// protected topic loses only records that exceed its own retention limits. Blocks.
     ///
     /// # Errors
-    /// Returns the same errors as [`import`](Self::import).
-    pub fn allowed_import_start(&self, start: Offset) -> Result<Offset, PartitionError> {
-        self.limit_import_start(&mut self.lock(), start)
+    /// Returns the same errors as [`append`](Self::append).
+    pub fn allowed_start(&self, start: Offset) -> Result<Offset, PartitionError> {
+        self.limit_start(&mut self.partition.lock(), start)
     }
 
-    fn limit_import_start(
-        &self,
-        state: &mut PartitionState,
-        start: Offset,
-    ) -> Result<Offset, PartitionError> {
+    fn limit_start(&self, state: &mut PartitionState, start: Offset) -> Result<Offset, PartitionError> {
         if !state.desired.config.deletion_protection {
             return Ok(start);
         }
-        let (now, retention) = (self.services.now(), retention_limits(&state.desired.config));
-        let (log, leader) = state.running()?.serving_leader(&self.services, now)?;
-        let expired_end = match retention.filter(|_| self.services.has_current_settings()) {
+        let (now, retention) = (self.partition.services.now(), retention_limits(&state.desired.config));
+        let (log, leader) = state.running()?.serving_leader(&self.partition.services, now)?;
+        let expired_end = match retention.filter(|_| self.partition.services.has_current_settings()) {
             Some(retention) => {
                 log.expired_end(&retention, now.wall.confirmed_ms(), leader.high_watermark())?
             }
@@ -131,19 +133,16 @@ impl Partition {
     }
 
     /// Sets the start offset of an imported log, which may fall inside its first batch. All records
-    /// must be committed. The start moves only [as far as allowed](Self::allowed_import_start).
+    /// must be committed. The start moves only [as far as allowed](Self::allowed_start).
     /// Blocks.
     ///
     /// # Errors
-    /// Returns the same errors as [`import`](Self::import).
-    pub fn set_import_start(self: &Arc<Self>, start: Offset) -> Result<(), PartitionError> {
-        let now = self.services.now();
-        let mut state = self.lock();
-        if !state.desired.config.read_only {
-            return Err(PartitionError::NotReadOnly);
-        }
-        let start = self.limit_import_start(&mut state, start)?;
-        let (log, leader) = state.running()?.serving_leader(&self.services, now)?;
+    /// Returns the same errors as [`append`](Self::append).
+    pub fn set_start(&self, start: Offset) -> Result<(), PartitionError> {
+        let now = self.partition.services.now();
+        let mut state = self.lock_if_read_only()?;
+        let start = self.limit_start(&mut state, start)?;
+        let (log, leader) = state.running()?.serving_leader(&self.partition.services, now)?;
         let high_watermark = leader.high_watermark();
         if start > high_watermark {
             return Err(PartitionError::OffsetOutOfRange {
@@ -153,7 +152,7 @@ impl Partition {
         }
         let job = (start > log.log_start()).then(|| log.plan_log_start(start));
         drop(state);
-        job.map_or(Ok(0), |job| self.advance_log_start(job)).map(drop)
+        job.map_or(Ok(0), |job| self.partition.advance_log_start(job)).map(drop)
     }
 
     /// Whether all in-sync replicas have stored the leader's log start. Until then, a failover can
@@ -162,11 +161,16 @@ impl Partition {
     /// # Errors
     /// Returns [`PartitionError`] if this broker does not lead the partition.
     pub fn is_start_replicated(&self) -> Result<bool, PartitionError> {
-        let (now, mut state) = (self.services.now(), self.lock());
+        let (now, mut state) = (self.partition.services.now(), self.partition.lock());
         let is_tiered = state.desired.tier().is_used();
-        let (log, leader) = state.running()?.serving_leader(&self.services, now)?;
+        let (log, leader) = state.running()?.serving_leader(&self.partition.services, now)?;
         let mut in_sync = leader.followers().filter(|(id, _)| leader.may_be_in_isr(*id));
         Ok(is_tiered || in_sync.all(|(_, follower)| follower.log_start >= log.log_start()))
+    }
+
+    fn lock_if_read_only(&self) -> Result<MutexGuard<'_, PartitionState>, PartitionError> {
+        let state = self.partition.lock();
+        if state.desired.config.read_only { Ok(state) } else { Err(PartitionError::NotReadOnly) }
     }
 }
 
@@ -205,7 +209,7 @@ fn trim_first_batch(records: &[u8], start: Offset) -> Option<Bytes> {
 fn new_batches(records: &Bytes, end: Offset, epoch: LeaderEpoch) -> Result<Bytes, PartitionError> {
     let mut known_bytes = 0;
     for batch in Batch::all(records) {
-        let batch = batch.map_err(|error| invalid(error.into()))?;
+        let batch = batch.map_err(invalid)?;
         let requested = batch.header().leader_epoch;
         if requested > epoch {
             // The leader epoch was bumped before the import, but this broker has not received the
@@ -217,10 +221,6 @@ fn new_batches(records: &Bytes, end: Offset, epoch: LeaderEpoch) -> Result<Bytes
         }
     }
     Ok(records.slice(known_bytes..))
-}
-
-fn invalid(error: InvalidBatch) -> PartitionError {
-    PartitionError::Refused(RejectedBatch::Invalid(error))
 }
 
 #[cfg(test)]
@@ -255,12 +255,12 @@ mod tests {
         let replicas = [ME, common::BrokerId(2)];
         for (isr, expected) in [(&replicas[..], false), (&[ME], true)] {
             let partition = partition(&SimDisk::new(), &settings, &[], &replicas, isr);
-            partition.import(Offset(0), &stored(5, 0, false).into()).unwrap();
+            Import::new(&partition).append(Offset(0), &stored(5, 0, false).into()).unwrap();
             while partition.flush() {}
-            assert_eq!(partition.is_start_replicated(), Ok(true));
+            assert_eq!(Import::new(&partition).is_start_replicated(), Ok(true));
             let job = partition.lock().running().unwrap().log.plan_log_start(Offset(5));
             partition.advance_log_start(job).unwrap();
-            assert_eq!(partition.is_start_replicated(), Ok(expected));
+            assert_eq!(Import::new(&partition).is_start_replicated(), Ok(expected));
         }
     }
 
@@ -268,25 +268,33 @@ mod tests {
     fn records_keep_their_offsets_and_repeated_ones_are_skipped() {
         let partition = read_only();
         let first: Bytes = [stored(5, 0, false), stored(7, 1, false)].concat().into();
-        assert_eq!(partition.import(Offset(0), &first), Ok(Offset(8)));
+        assert_eq!(Import::new(&partition).append(Offset(0), &first), Ok(Offset(8)));
         let again: Bytes = [stored(7, 1, false), stored(8, 2, false)].concat().into();
-        assert_eq!(partition.import(Offset(8), &again), Ok(Offset(9)));
-        assert_eq!(partition.import(Offset(12), &stored(12, 3, false).into()), Ok(Offset(9)), "no gap");
-        assert_eq!(partition.import(Offset(8), &stored(9, 3, false).into()), Ok(Offset(9)), "no old request");
-        assert_eq!(partition.latest_epoch(), Ok(Some(LeaderEpoch(0))));
+        assert_eq!(Import::new(&partition).append(Offset(8), &again), Ok(Offset(9)));
+        assert_eq!(
+            Import::new(&partition).append(Offset(12), &stored(12, 3, false).into()),
+            Ok(Offset(9)),
+            "no gap"
+        );
+        assert_eq!(
+            Import::new(&partition).append(Offset(8), &stored(9, 3, false).into()),
+            Ok(Offset(9)),
+            "no old request"
+        );
+        assert_eq!(Import::new(&partition).latest_epoch(), Ok(Some(LeaderEpoch(0))));
         let refused = partition.produce(stored(0, 3, false).into(), Acks::All).unwrap_err();
         assert_eq!(refused, PartitionError::ReadOnly);
-        assert_eq!(partition.finish_import(Offset(20)), Ok(Offset(21)));
+        assert_eq!(Import::new(&partition).finish(Offset(20)), Ok(Offset(21)));
         while partition.flush() {}
-        assert_eq!(partition.set_import_start(Offset(7)), Ok(()));
+        assert_eq!(Import::new(&partition).set_start(Offset(7)), Ok(()));
         assert_eq!(partition.lock().running().unwrap().log.log_start(), Offset(7));
     }
 
     #[test]
     fn transactions_end_and_producers_are_forgotten() {
         let partition = read_only();
-        partition.import(Offset(0), &stored(0, 5, true).into()).unwrap();
-        partition.finish_import(Offset(1)).unwrap();
+        Import::new(&partition).append(Offset(0), &stored(0, 5, true).into()).unwrap();
+        Import::new(&partition).finish(Offset(1)).unwrap();
         while partition.flush() {}
         let latest = partition.offset(OffsetSpec::Latest, Isolation::ReadCommitted, None).unwrap();
         assert!(matches!(latest, OffsetLookup::Known(Offset(3), _)), "no transaction is open");
@@ -303,13 +311,15 @@ mod tests {
             builder.record(1_000, None, Some(b"value"));
         }
         let records = builder.build(Offset(20)).unwrap().into();
-        partition.import(Offset(0), &partition.trim_first_import(Offset(0), Offset(25), records)).unwrap();
+        Import::new(&partition)
+            .append(Offset(0), &Import::new(&partition).trim_first(Offset(0), Offset(25), records))
+            .unwrap();
         while partition.flush() {}
         for start in [26, 30] {
-            assert!(partition.allowed_import_start(Offset(start)).unwrap() <= Offset(20));
+            assert!(Import::new(&partition).allowed_start(Offset(start)).unwrap() <= Offset(20));
         }
-        assert_eq!(partition.set_import_start(Offset(25)), Ok(()));
-        assert_eq!(partition.allowed_import_start(Offset(27)), Ok(Offset(25)));
+        assert_eq!(Import::new(&partition).set_start(Offset(25)), Ok(()));
+        assert_eq!(Import::new(&partition).allowed_start(Offset(27)), Ok(Offset(25)));
     }
 
     #[test]
@@ -321,10 +331,12 @@ mod tests {
                 leader(&SimDisk::new(), &[&protected[..], &[("retention.ms", "-1"), setting]].concat());
             for sequence in 0..100 {
                 let offset = i64::from(sequence);
-                partition.import(Offset(offset), &stored(offset, sequence, false).into()).unwrap();
+                Import::new(&partition)
+                    .append(Offset(offset), &stored(offset, sequence, false).into())
+                    .unwrap();
                 while partition.flush() {}
             }
-            assert_eq!(partition.set_import_start(Offset(100)), Ok(()));
+            assert_eq!(Import::new(&partition).set_start(Offset(100)), Ok(()));
             let mut state = partition.lock();
             state.running().unwrap().log.log_start().0
         };
@@ -337,7 +349,7 @@ mod tests {
     #[test]
     fn other_topics_accept_no_import() {
         let partition = partition(&SimDisk::new(), &Configs::new(), &[], &[ME], &[ME]);
-        let refused = partition.import(Offset(0), &stored(0, 0, false).into());
+        let refused = Import::new(&partition).append(Offset(0), &stored(0, 0, false).into());
         assert_eq!(refused, Err(PartitionError::NotReadOnly));
     }
 }

@@ -17,7 +17,7 @@ use common::{BrokerId, LeaderEpoch, Offset};
 use futures_util::future::try_join_all;
 use tokio::time::{Instant, timeout, timeout_at};
 
-use super::fetch::{PlannedRead, Reader};
+use super::leader_log::LeaderLog;
 use crate::partition::{
     Partition, PartitionError,
     peers::{LATEST_TIMESTAMP, Peers},
@@ -37,36 +37,18 @@ pub struct LeadershipCheck {
     arrived: Instant,
 }
 
-impl Partition {
+impl LeadershipCheck {
     /// Begins a check for a request that arrived at `arrived`.
     ///
     /// # Errors
     /// Returns [`PartitionError::NotLeader`] unless this broker leads in leader epoch `epoch`.
-    pub fn check_leadership(
-        self: &Arc<Self>,
+    pub fn begin(
+        partition: &Arc<Partition>,
         epoch: LeaderEpoch,
         arrived: Instant,
-    ) -> Result<LeadershipCheck, PartitionError> {
-        let log_end = self.leader_log_range(epoch)?.end;
-        Ok(LeadershipCheck { partition: Arc::clone(self), epoch, log_end, arrived })
-    }
-
-    /// Like [`plan_read`](Self::plan_read), but reports an offset beyond the end only if no newer
-    /// leader can have it. That error makes consumers reset their position.
-    pub async fn plan_client_read(
-        self: &Arc<Self>,
-        reader: Reader,
-        from: Offset,
-        max_bytes: usize,
-        arrived: Instant,
-    ) -> Result<PlannedRead, PartitionError> {
-        match self.plan_read(reader, from, max_bytes) {
-            Err(PartitionError::OffsetOutOfRange { range, .. }) if from > range.end => {}
-            planned => return planned,
-        }
-        self.confirm_leadership(arrived).await?;
-        // The first attempt may have been made in an earlier leader epoch.
-        self.plan_read(reader, from, max_bytes)
+    ) -> Result<Self, PartitionError> {
+        let log_end = LeaderLog::new(partition, epoch).range()?.end;
+        Ok(Self { partition: Arc::clone(partition), epoch, log_end, arrived })
     }
 
     /// Returns the error to send for a batch that was just refused with `error`.
@@ -74,26 +56,27 @@ impl Partition {
     /// A replaced leader lacks the producer's latest batches. If it reported a gap in the sequence
     /// numbers, the producer would renumber a batch that the successor already has (KIP-360).
     pub async fn confirm_refusal(
-        self: &Arc<Self>,
+        partition: &Arc<Partition>,
         error: PartitionError,
         arrived: Instant,
     ) -> PartitionError {
         match error {
             PartitionError::Refused(RejectedBatch::Producer(ProducerError::OutOfOrder { .. })) => {
-                self.confirm_leadership(arrived).await.err().unwrap_or(error)
+                Self::confirm_current(partition, arrived).await.err().unwrap_or(error)
             }
             _ => error,
         }
     }
 
-    async fn confirm_leadership(self: &Arc<Self>, arrived: Instant) -> Result<(), PartitionError> {
-        let (epoch, _) = self.leader_epoch().ok_or(PartitionError::NotLeader)?;
+    pub(super) async fn confirm_current(
+        partition: &Arc<Partition>,
+        arrived: Instant,
+    ) -> Result<(), PartitionError> {
+        let (epoch, _) = partition.leader_epoch().ok_or(PartitionError::NotLeader)?;
         // Boxed, so that this rare case does not enlarge the future of each request.
-        Box::pin(self.check_leadership(epoch, arrived)?.confirm()).await
+        Box::pin(Self::begin(partition, epoch, arrived)?.confirm()).await
     }
-}
 
-impl LeadershipCheck {
     /// Waits for a proof, until the broker's session timeout has passed since the arrival.
     /// Concurrent checks of a partition share their requests.
     ///
@@ -111,16 +94,11 @@ impl LeadershipCheck {
     /// Returns the high watermark and the other replicas that can be elected. The first successor
     /// that commits records is one of them.
     fn leader_state(&self) -> Result<(Offset, Vec<BrokerId>), PartitionError> {
-        let services = &self.partition.services;
-        let now = services.now();
-        let mut state = self.partition.lock();
-        let (_, leader) = state.running()?.serving_leader(services, now)?;
-        if leader.leader_epoch() != self.epoch {
-            return Err(PartitionError::NotLeader);
-        }
-        // Below the minimum, replicas outside of the ISR can be eligible (KIP-966).
-        let is_electable = |id: &BrokerId| leader.may_be_in_isr(*id) || leader.is_under_min_isr();
-        Ok((leader.high_watermark(), leader.followers().map(|(id, _)| id).filter(is_electable).collect()))
+        LeaderLog::new(&self.partition, self.epoch).inspect(|_, leader, _| {
+            // Below the minimum, replicas outside of the ISR can be eligible (KIP-966).
+            let is_electable = |id: &BrokerId| leader.may_be_in_isr(*id) || leader.is_under_min_isr();
+            (leader.high_watermark(), leader.followers().map(|(id, _)| id).filter(is_electable).collect())
+        })
     }
 
     async fn query(&self) -> Result<(), PartitionError> {

@@ -10,7 +10,7 @@ use replica::{EpochEnd, Isolation, Replica};
 
 use crate::partition::{
     Partition, PartitionError, PartitionName,
-    decompression::DecompressionJob,
+    decompression::{Decompression, DecompressionJob},
     state::{LogView, Running},
 };
 
@@ -121,7 +121,7 @@ impl Partition {
         if let Some(found) = self.find_copied(timestamp_ms).await? {
             return Ok(Some(found));
         }
-        let found = self.search(lookup).await?;
+        let found = lookup.search(&self.services.decompression).await?;
         let start = self.offset(OffsetSpec::Earliest, isolation, leader_epoch)?;
         match (found, start) {
             // The record has been deleted but is still on disk. The client will retry.
@@ -130,17 +130,6 @@ impl Partition {
             }
             _ => Ok(found),
         }
-    }
-
-    /// Completes a lookup. A search runs on another thread, because it may have to decompress a
-    /// batch to read its timestamps.
-    pub async fn search(&self, lookup: OffsetLookup) -> Result<Option<FoundOffset>, PartitionError> {
-        if matches!(lookup, OffsetLookup::Known(..)) {
-            return lookup.find();
-        }
-        let job = DecompressionJob::Read { memory_bytes: SEARCH_MEMORY_BYTES };
-        let found = self.services.decompression().run(job, move || lookup.find()).await;
-        found.map_or(Err(PartitionError::OffsetNotAvailable), |(found, _memory)| found)
     }
 
     /// Looks up an offset in the log of this replica, whether or not it is the leader. Uncommitted
@@ -284,6 +273,17 @@ impl Partition {
 impl OffsetLookup {
     /// No record matches.
     pub(crate) const NONE: Self = Self::Known(Offset(-1), None);
+
+    /// Completes a lookup. A search runs on another thread, because it may have to decompress a
+    /// batch to read its timestamps.
+    pub async fn search(self, threads: &Decompression) -> Result<Option<FoundOffset>, PartitionError> {
+        if matches!(self, Self::Known(..)) {
+            return self.find();
+        }
+        let job = DecompressionJob::Read { memory_bytes: SEARCH_MEMORY_BYTES };
+        let found = threads.run(job, move || self.find()).await;
+        found.map_or(Err(PartitionError::OffsetNotAvailable), |(found, _memory)| found)
+    }
 
     /// Returns the offset, or `None` if no record matches. Blocks if the log has to be searched.
     ///

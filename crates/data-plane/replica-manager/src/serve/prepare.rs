@@ -6,15 +6,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use commit_log::RejectedBatch;
+use metadata_cache::wall_clock::WallTime;
 use record_batch::{
-    Batch, BatchError, BatchHeader, BatchRules, Compression, InvalidBatch, RecordCheck, TargetCodec,
-    recompress, validate,
+    Batch, BatchError, BatchHeader, BatchRules, Compression, InvalidBatch, ProducerStamp, RecordCheck,
+    correct_max_timestamp, recompress, validate,
 };
 
-use crate::partition::{
-    Partition, PartitionError, decompression::DecompressionJob, required_work::codec_of,
-    state::PartitionState,
-};
+use crate::partition::{Partition, PartitionError, decompression::DecompressionJob, required_work::codec_of};
 
 /// Limits for a batch whose records are checked on the caller's thread: its size, its decompressed
 /// size and its number of records.
@@ -33,28 +31,39 @@ pub struct PreparedBatch {
     pub(crate) validated: Option<RecordCheck>,
 }
 
-impl Partition {
-    /// Prepares a batch if that is cheap. If this returns `None`, call
+/// A batch as a client sent it to a partition.
+#[derive(Debug, Clone, Copy)]
+pub struct ClientBatch<'a> {
+    partition: &'a Arc<Partition>,
+    sent: &'a Bytes,
+}
+
+impl<'a> ClientBatch<'a> {
+    pub fn new(partition: &'a Arc<Partition>, sent: &'a Bytes) -> Self {
+        Self { partition, sent }
+    }
+
+    /// Prepares the batch if that is cheap. If this returns `None`, call
     /// [`prepare_on_thread`](Self::prepare_on_thread).
     ///
     /// # Errors
     /// Returns an error if the batch is invalid.
-    pub fn prepare_if_quick(&self, batch: &Bytes) -> Result<Option<PreparedBatch>, PartitionError> {
-        if self.work.converts(batch) {
+    pub fn prepare_if_quick(self) -> Result<Option<PreparedBatch>, PartitionError> {
+        if self.partition.work.converts(self.sent) {
             return Ok(None);
         }
-        if !self.work.checks_records() {
-            return (!self.needs_timestamp_scan(batch)).then(|| self.unvalidated(batch.clone())).transpose();
+        if !self.partition.work.checks_records() {
+            return (!self.needs_timestamp_scan()).then(|| self.unvalidated()).transpose();
         }
-        let rules = self.batch_rules()?;
-        let header = BatchHeader::parse(batch).map_err(invalid)?;
+        let rules = self.rules()?;
+        let header = BatchHeader::parse(self.sent).map_err(invalid)?;
         let is_compressed = header.attributes.compression().is_ok_and(|codec| codec != Compression::None);
-        if header.record_count > SMALL_RECORDS || (is_compressed && batch.len() > SMALL_BYTES) {
+        if header.record_count > SMALL_RECORDS || (is_compressed && self.sent.len() > SMALL_BYTES) {
             return Ok(None);
         }
         let max_decompressed_bytes = rules.max_decompressed_bytes.min(SMALL_DECOMPRESSED_BYTES);
         let small = BatchRules { max_decompressed_bytes, ..rules };
-        match self.validated(batch, &small) {
+        match self.validated(&small) {
             Err(InvalidBatch::DecompressedTooLarge { max }) if max < rules.max_decompressed_bytes => Ok(None),
             Err(error) => Err(invalid(error)),
             Ok(batch) => Ok(Some(PreparedBatch { batch, validated: Some(rules.records) })),
@@ -66,25 +75,19 @@ impl Partition {
     ///
     /// # Errors
     /// Returns an error if the batch is invalid, or too many are being prepared.
-    pub async fn prepare_on_thread(
-        self: &Arc<Self>,
-        batch: Bytes,
-        request_bytes: usize,
-    ) -> Result<PreparedBatch, PartitionError> {
-        let memory_bytes = self.decompression_memory_bytes(&batch);
-        let job = DecompressionJob::Append {
-            memory_bytes,
-            request_bytes,
-            partition: self.work.thread_permits(&self.services.decompression),
-        };
-        let producer = BatchHeader::parse(&batch).ok().and_then(|header| header.producer());
-        let own = Arc::clone(self);
-        let prepared = self.services.decompression.run(job, move || own.prepare(batch)).await;
-        match prepared {
+    pub async fn prepare_on_thread(self, request_bytes: usize) -> Result<PreparedBatch, PartitionError> {
+        let threads = &self.partition.services.decompression;
+        let permits = self.partition.work.thread_permits(threads);
+        let job =
+            DecompressionJob::Append { memory_bytes: self.memory_bytes(), request_bytes, partition: permits };
+        let (partition, sent) = (Arc::clone(self.partition), self.sent.clone());
+        match threads.run(job, move || ClientBatch::new(&partition, &sent).prepare()).await {
             Ok((prepared, _memory)) => prepared,
             Err(busy) => {
                 // The producer's next batch must not overtake the retry of this one.
-                if let (Some(producer), Ok(running)) = (producer, self.lock().running()) {
+                if let (Some(producer), Ok(running)) =
+                    (producer_of(self.sent), self.partition.lock().running())
+                {
                     running.log.note_refused_producer(producer);
                 }
                 Err(PartitionError::NothingAppended(busy.to_string()))
@@ -93,52 +96,67 @@ impl Partition {
     }
 
     /// Prepares a batch of any size. Blocks for up to hundreds of milliseconds.
-    ///
-    /// # Errors
-    /// Returns an error if the batch is invalid.
-    pub fn prepare(&self, batch: Bytes) -> Result<PreparedBatch, PartitionError> {
-        let converts = self.work.converts(&batch);
-        if !converts && !self.work.checks_records() {
-            return self.unvalidated(batch);
+    pub(crate) fn prepare(self) -> Result<PreparedBatch, PartitionError> {
+        let converts = self.partition.work.converts(self.sent);
+        if !converts && !self.partition.work.checks_records() {
+            return self.unvalidated();
         }
-        let rules = self.batch_rules()?;
-        let target = target_codec(&self.lock()).filter(|_| converts);
+        let rules = self.rules()?;
+        let target = codec_of(self.partition.lock().desired.config.compression).filter(|_| converts);
         let batch = match target {
             Some(target) => {
-                let sent = single(&batch).map_err(invalid)?;
-                let made = recompress(&sent, target, &rules, self.services.now().wall);
-                made.map_err(invalid)?.into()
+                let sent = single(self.sent).map_err(invalid)?;
+                recompress(&sent, target, &rules, self.now()).map_err(invalid)?.into()
             }
-            None => self.validated(&batch, &rules).map_err(invalid)?,
+            None => self.validated(&rules).map_err(invalid)?,
         };
         Ok(PreparedBatch { batch, validated: Some(rules.records) })
     }
 
-    /// Returns the maximum memory that [`prepare`](Self::prepare) takes for this batch.
-    fn decompression_memory_bytes(&self, batch: &Bytes) -> usize {
-        let reading = single(batch).map_or(0, |batch| batch.decompression_memory_bytes());
+    /// Returns the maximum memory that [`prepare`](Self::prepare) takes.
+    fn memory_bytes(self) -> usize {
+        let reading = single(self.sent).map_or(0, |batch| batch.decompression_memory_bytes());
         // The converted batch needs memory both while it is built and when it is assembled.
-        reading + if self.work.converts(batch) { 4 * batch.len().max(CONVERTED_BYTES) } else { 0 }
+        let converted = 4 * self.sent.len().max(CONVERTED_BYTES);
+        reading + if self.partition.work.converts(self.sent) { converted } else { 0 }
     }
 
-    pub(super) fn batch_rules(&self) -> Result<BatchRules, PartitionError> {
-        Ok(self.lock().running().map_err(PartitionError::before_append)?.log.options().rules)
+    /// Whether the records must be decompressed to find their largest timestamp.
+    fn needs_timestamp_scan(self) -> bool {
+        BatchHeader::parse(self.sent).is_ok_and(|header| {
+            header.attributes.compression() != Ok(Compression::None)
+                && header.needs_timestamp_check(self.now())
+        })
     }
 
-    /// Leaves the checks of the header and the CRC to the log.
-    fn unvalidated(&self, batch: Bytes) -> Result<PreparedBatch, PartitionError> {
-        Ok(PreparedBatch { batch: self.correct_max_timestamp(batch)?, validated: None })
+    /// Only corrects the maximum timestamp. The log checks the header and the CRC.
+    fn unvalidated(self) -> Result<PreparedBatch, PartitionError> {
+        let corrected = match single(self.sent) {
+            Ok(sent) if sent.header().needs_timestamp_check(self.now()) => {
+                correct_max_timestamp(&sent, self.rules()?.max_decompressed_bytes).map_err(invalid)?
+            }
+            _ => None,
+        };
+        Ok(PreparedBatch { batch: corrected.map_or_else(|| self.sent.clone(), Bytes::from), validated: None })
     }
 
-    /// Checks a batch. As in Kafka, a wrong maximum timestamp is corrected.
-    fn validated(&self, batch: &Bytes, rules: &BatchRules) -> Result<Bytes, InvalidBatch> {
-        let sent = single(batch)?;
-        match validate(&sent, rules, self.services.now().wall) {
+    /// Checks the batch. As in Kafka, a wrong maximum timestamp is corrected.
+    fn validated(self, rules: &BatchRules) -> Result<Bytes, InvalidBatch> {
+        let sent = single(self.sent)?;
+        match validate(&sent, rules, self.now()) {
             Err(InvalidBatch::WrongMaxTimestamp { actual_ms }) => {
                 Ok(sent.with_max_timestamp(actual_ms).into())
             }
-            result => result.map(|()| batch.clone()),
+            result => result.map(|()| self.sent.clone()),
         }
+    }
+
+    fn rules(self) -> Result<BatchRules, PartitionError> {
+        Ok(self.partition.lock().running().map_err(PartitionError::before_append)?.log.options().rules)
+    }
+
+    fn now(self) -> WallTime {
+        self.partition.services.wall_clock().now()
     }
 }
 
@@ -155,8 +173,9 @@ pub(super) fn single(bytes: &Bytes) -> Result<Batch<'_>, InvalidBatch> {
     }
 }
 
-fn target_codec(state: &PartitionState) -> Option<TargetCodec> {
-    codec_of(state.desired.config.compression)
+/// Returns the producer of a batch that has a sequence number, and may therefore be sent again.
+pub(super) fn producer_of(batch: &Bytes) -> Option<ProducerStamp> {
+    BatchHeader::parse(batch).ok()?.producer()
 }
 
 #[cfg(test)]
@@ -164,7 +183,7 @@ mod tests {
     use commit_log::disk::sim::SimDisk;
     use common::Offset;
     use kafka_wire::ErrorCode;
-    use record_batch::{BatchBuilder, HEADER_BYTES, ProducerId, ProducerStamp};
+    use record_batch::{BatchBuilder, HEADER_BYTES, ProducerId};
     use replica::Acks;
 
     use super::*;
@@ -192,8 +211,14 @@ mod tests {
         ];
         for codec in [Compression::None, Compression::Snappy, Compression::Lz4, Compression::Zstd] {
             for batch in changes.map(|change| two_records(codec, change)) {
-                assert_eq!(partition.prepare_if_quick(&batch).unwrap_err().code(), ErrorCode::INVALID_RECORD);
-                assert_eq!(partition.prepare(batch).unwrap_err().code(), ErrorCode::INVALID_RECORD);
+                assert_eq!(
+                    ClientBatch::new(&partition, &batch).prepare_if_quick().unwrap_err().code(),
+                    ErrorCode::INVALID_RECORD
+                );
+                assert_eq!(
+                    ClientBatch::new(&partition, &batch).prepare().unwrap_err().code(),
+                    ErrorCode::INVALID_RECORD
+                );
             }
         }
     }
@@ -209,8 +234,11 @@ mod tests {
         for codec in [Compression::None, Compression::Zstd] {
             let correct = two_records(codec, |_| ());
             for batch in changes.map(|change| two_records(codec, change)) {
-                assert_eq!(partition.prepare_if_quick(&batch).unwrap().unwrap().batch, correct);
-                assert_eq!(partition.prepare(batch).unwrap().batch, correct);
+                assert_eq!(
+                    ClientBatch::new(&partition, &batch).prepare_if_quick().unwrap().unwrap().batch,
+                    correct
+                );
+                assert_eq!(ClientBatch::new(&partition, &batch).prepare().unwrap().batch, correct);
             }
         }
     }
@@ -223,7 +251,7 @@ mod tests {
             BatchBuilder::default().producer(stamp).record(1_000, None, None).build(Offset(0)).unwrap().into()
         };
         partition.work.thread_permits(&partition.services.decompression).forget_permits(usize::MAX);
-        let busy = partition.prepare_on_thread(batch(0), 0).await.unwrap_err();
+        let busy = ClientBatch::new(&partition, &batch(0)).prepare_on_thread(0).await.unwrap_err();
         assert!(matches!(busy, PartitionError::NothingAppended(_)), "{busy}");
         assert!(partition.produce(batch(1), Acks::All).is_err());
         for sequence in 0..2 {

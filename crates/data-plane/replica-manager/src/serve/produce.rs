@@ -5,11 +5,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use commit_log::{AppendedBatch, Log, Origin, TransactionGuard};
 use common::{LeaderEpoch, Offset};
-use record_batch::{BatchHeader, ProducerStamp};
 use replica::{AckStatus, Acks, Leader, Replica};
 use runtime::connections::current_client;
 
-use super::prepare::PreparedBatch;
+use super::prepare::{ClientBatch, PreparedBatch, producer_of};
 use crate::{
     disk_space::admission::admit_produced,
     partition::{
@@ -35,13 +34,13 @@ pub struct ProducedBatch {
 
 impl Partition {
     /// Prepares and appends one client batch. Blocks if the batch is large, see
-    /// [`prepare_if_quick`](Self::prepare_if_quick).
+    /// [`ClientBatch::prepare_if_quick`].
     ///
     /// # Errors
     /// Returns [`PartitionError`]. Nothing was appended, unless the error is
     /// [`PartitionError::Storage`], in which case the outcome is unknown.
     pub fn produce(self: &Arc<Self>, batch: Bytes, acks: Acks) -> Result<ProducedBatch, PartitionError> {
-        self.produce_prepared(self.prepare(batch)?, acks, None)
+        self.produce_prepared(ClientBatch::new(self, &batch).prepare()?, acks, None)
     }
 
     /// Appends one client batch to the page cache. [`ProducedBatch::ack`] completes when the batch
@@ -148,17 +147,12 @@ pub(crate) fn ack_condition(log: &Log, leader: &Leader, acks: Acks, end: Offset)
     }
 }
 
-/// Returns the producer of a batch that has a sequence number, and may therefore be sent again.
-fn producer_of(batch: &Bytes) -> Option<ProducerStamp> {
-    BatchHeader::parse(batch).ok()?.producer()
-}
-
 #[cfg(test)]
 mod tests {
     use std::path::Path;
 
     use commit_log::{ProducerError, disk::sim::SimDisk};
-    use record_batch::{BatchBuilder, ProducerId};
+    use record_batch::{BatchBuilder, ProducerId, ProducerStamp};
 
     use super::*;
     use crate::testing::leader_with;

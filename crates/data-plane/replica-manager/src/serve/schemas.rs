@@ -14,11 +14,13 @@ use std::{
 use bytes::Bytes;
 use common::TopicName;
 use futures_util::future::BoxFuture;
-use record_batch::{Batch, BatchError, BatchHeader, InvalidBatch, RecordStream};
+use record_batch::{Batch, BatchError, InvalidBatch, RecordStream};
 use settings::topic_config::{SchemaValidation, ValidationMode};
 use tokio::{sync::Semaphore, time::Instant};
 
-use super::prepare::{PreparedBatch, SMALL_BYTES, SMALL_DECOMPRESSED_BYTES, SMALL_RECORDS, invalid, single};
+use super::prepare::{
+    PreparedBatch, SMALL_BYTES, SMALL_DECOMPRESSED_BYTES, SMALL_RECORDS, invalid, producer_of, single,
+};
 use crate::partition::{
     Partition, PartitionError,
     decompression::{Decompression, DecompressionJob},
@@ -145,6 +147,48 @@ pub struct SchemaCheck<'a> {
 }
 
 impl SchemaCheck<'_> {
+    /// Returns the schema settings if the topic validates records. Other topics need no lock.
+    pub fn required_by(partition: &Partition) -> Option<SchemaValidation> {
+        partition.work.validates_schemas().then(|| partition.lock().desired.config.schema_validation)
+    }
+
+    /// Validates a batch as it was `sent`, before it is appended in its `prepared` form. A batch
+    /// that the log already has always passes.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`SchemaCheck::run`].
+    pub async fn run_before_append(
+        self,
+        partition: &Partition,
+        settings: SchemaValidation,
+        sent: &Bytes,
+        prepared: &PreparedBatch,
+    ) -> Result<Vec<InvalidRecord>, PartitionError> {
+        let decompression = &partition.services.decompression;
+        let threads = (decompression, partition.work.thread_permits(decompression));
+        let error = match self.run(&partition.name().topic, settings, sent, threads).await {
+            Ok(reported) => return Ok(reported),
+            Err(error) => error,
+        };
+        let (now, mut state) = (partition.services.now(), partition.lock());
+        if state.desired.config.read_only {
+            return Err(PartitionError::ReadOnly);
+        }
+        // Only the leader can know that the batch is not a retry.
+        let running = state.running().map_err(PartitionError::before_append)?;
+        let (log, _) = running.serving_leader(&partition.services, now)?;
+        if log.has_batch(&prepared.batch) {
+            return Ok(Vec::new());
+        }
+        // The producer's next batch must not overtake the retry of this one.
+        if matches!(error, PartitionError::NothingAppended(_))
+            && let Some(producer) = producer_of(sent)
+        {
+            log.note_refused_producer(producer);
+        }
+        Err(error)
+    }
+
     /// Validates one batch. Returns the invalid records that are accepted and must be reported.
     /// `permits` limits the threads.
     ///
@@ -254,49 +298,6 @@ fn check(
         }
         error => InvalidBatch::Corrupt(error),
     })
-}
-
-impl Partition {
-    /// Returns the schema settings if the topic validates records. Other topics need no lock.
-    pub fn schema_validation(&self) -> Option<SchemaValidation> {
-        self.work.validates_schemas().then(|| self.lock().desired.config.schema_validation)
-    }
-
-    /// Validates a batch as it was `sent`, before it is appended in its `prepared` form. A batch
-    /// that the log already has always passes.
-    ///
-    /// # Errors
-    /// Returns the same errors as [`SchemaCheck::run`].
-    pub async fn validate_schemas(
-        &self,
-        check: SchemaCheck<'_>,
-        settings: SchemaValidation,
-        sent: &Bytes,
-        prepared: &PreparedBatch,
-    ) -> Result<Vec<InvalidRecord>, PartitionError> {
-        let threads = (&self.services.decompression, self.work.thread_permits(&self.services.decompression));
-        let error = match check.run(&self.name().topic, settings, sent, threads).await {
-            Ok(reported) => return Ok(reported),
-            Err(error) => error,
-        };
-        let (now, mut state) = (self.services.now(), self.lock());
-        if state.desired.config.read_only {
-            return Err(PartitionError::ReadOnly);
-        }
-        // Only the leader can know that the batch is not a retry.
-        let running = state.running().map_err(PartitionError::before_append)?;
-        let (log, _) = running.serving_leader(&self.services, now)?;
-        if log.has_batch(&prepared.batch) {
-            return Ok(Vec::new());
-        }
-        // The producer's next batch must not overtake the retry of this one.
-        if matches!(error, PartitionError::NothingAppended(_))
-            && let Some(producer) = BatchHeader::parse(sent).ok().and_then(|header| header.producer())
-        {
-            log.note_refused_producer(producer);
-        }
-        Err(error)
-    }
 }
 
 #[cfg(test)]

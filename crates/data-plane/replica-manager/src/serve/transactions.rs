@@ -162,6 +162,7 @@ mod tests {
         serve::{
             fetch::Reader,
             offsets::{OffsetLookup, OffsetSpec},
+            prepare::ClientBatch,
         },
         testing::{ME, leader, partition},
     };
@@ -180,7 +181,7 @@ mod tests {
         producer: ProducerStamp,
         guard: Option<&TransactionGuard>,
     ) -> Result<Offset, PartitionError> {
-        let prepared = partition.prepare(batch(producer))?;
+        let prepared = ClientBatch::new(partition, &batch(producer)).prepare()?;
         let produced = partition.produce_prepared(prepared, Acks::All, guard)?;
         while partition.flush() {}
         Ok(produced.appended.base_offset)

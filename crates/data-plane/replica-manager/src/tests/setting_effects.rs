@@ -19,7 +19,7 @@ use uuid::Uuid;
 use crate::{
     Cleaner,
     partition::{Partition, PartitionError, state::DesiredState},
-    serve::fetch::Reader,
+    serve::{fetch::Reader, prepare::ClientBatch, schemas::SchemaCheck},
     testing::{ME, leader, partition},
     tier::{Tiers, tiers::TierProgress},
 };
@@ -168,7 +168,7 @@ fn leader_with_configs(settings: &Configs) -> Arc<Partition> {
 
 /// Returns what the validator is asked to check. The tests of `schema-service` cover its verdicts.
 fn schema_checks(settings: &Configs) -> String {
-    format!("{:?}", leader_with_configs(settings).schema_validation())
+    format!("{:?}", SchemaCheck::required_by(&leader_with_configs(settings)))
 }
 
 /// A batch with one record.
@@ -473,7 +473,10 @@ fn converted_batches_are_validated() {
     let mut sent = BatchBuilder::new(Compression::Zstd);
     sent.record(1_000, Some(b"key"), Some(&noise));
     let sent: Bytes = sent.build(Offset(0)).unwrap().into();
-    assert!(partition.prepare_if_quick(&sent).unwrap().is_none(), "the batch is converted on another thread");
+    assert!(
+        ClientBatch::new(&partition, &sent).prepare_if_quick().unwrap().is_none(),
+        "the batch is converted on another thread"
+    );
     assert!(partition.produce(sent, Acks::All).is_err());
     let mut altered = record(1_000, b"key", Some(b"value")).to_vec();
     *altered.last_mut().unwrap() ^= 1;

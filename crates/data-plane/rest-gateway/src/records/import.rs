@@ -14,7 +14,7 @@ use http_api::{
 };
 use http_server::{AuditNote, BodyReader, PathParams, ProblemResponse, QueryParams};
 use record_service::problems;
-use replica_manager::{Partition, PartitionError, PartitionEvent};
+use replica_manager::{Import, Partition, PartitionError, PartitionEvent};
 use runtime::blocking;
 use tokio::{
     sync::Notify,
@@ -79,11 +79,12 @@ pub(crate) async fn import(
     let replica = context.partitions.get(&topic, partition);
     let replica = replica.filter(|it| query.topic_id.is_none_or(|id| id == it.name().topic_id));
     let replica = replica.ok_or_else(|| problem(PartitionError::Unknown))?;
+    let import = Import::new(&replica);
     // A mirror must continue if protection keeps more than its source. The final start must be
     // exact.
     if query.finish_at.is_some() {
-        let own = Arc::clone(&replica);
-        if blocking::run(move || own.allowed_import_start(start)).await.map_err(problem)? < start {
+        let own = import.clone();
+        if blocking::run(move || own.allowed_start(start)).await.map_err(problem)? < start {
             return Err(problem(PartitionError::DeletionDisabled));
         }
     }
@@ -94,9 +95,9 @@ pub(crate) async fn import(
         return Err(ProblemResponse::because(ErrorCode::InvalidRequest, detail));
     };
     let (records, memory) = read?;
-    let (own, end, bytes) = (Arc::clone(&replica), query.end, records.len());
-    let import = move || own.import(end, &own.trim_first_import(end, start, records));
-    let mut log_end = blocking::run(import).await.map_err(problem)?;
+    let (own, end, bytes) = (import.clone(), query.end, records.len());
+    let append = move || own.append(end, &own.trim_first(end, start, records));
+    let mut log_end = blocking::run(append).await.map_err(problem)?;
     drop(memory);
     if let Some(earlier) = required_commit(end, log_end, bytes) {
         await_commit(&replica, earlier).await.map_err(problem)?;
@@ -104,18 +105,18 @@ pub(crate) async fn import(
     if let Some(finish_at) = query.finish_at
         && log_end >= end
     {
-        let own = Arc::clone(&replica);
-        log_end = blocking::run(move || own.finish_import(finish_at)).await.map_err(problem)?;
+        let own = import.clone();
+        log_end = blocking::run(move || own.finish(finish_at)).await.map_err(problem)?;
         await_commit(&replica, log_end).await.map_err(problem)?;
         move_start(&context, &replica, start).await.map_err(problem)?;
-        await_start(&replica).await.map_err(problem)?;
+        await_start(&import).await.map_err(problem)?;
     } else if query.finish_at.is_none()
         && let Some(start) = query.start
     {
         let start = start.min(replica.high_watermark().unwrap_or_default());
         move_start(&context, &replica, start).await.map_err(problem)?;
     }
-    let leader_epoch = replica.latest_epoch().map_err(problem)?;
+    let leader_epoch = import.latest_epoch().map_err(problem)?;
     Ok(Json(ImportResponse { topic_id: replica.name().topic_id, log_end, leader_epoch }))
 }
 
@@ -135,8 +136,8 @@ async fn move_start(
             return Err(PartitionError::Unknown);
         }
     }
-    let own = Arc::clone(replica);
-    blocking::run(move || own.set_import_start(start)).await
+    let import = Import::new(replica);
+    blocking::run(move || import.set_start(start)).await
 }
 
 /// Returns the offset below which all records must be committed before the next request. `end` is
@@ -158,9 +159,9 @@ async fn await_commit(replica: &Arc<Partition>, end: Offset) -> Result<(), Parti
 }
 
 /// Waits until all in-sync replicas have the start of the log.
-async fn await_start(replica: &Partition) -> Result<(), PartitionError> {
+async fn await_start(import: &Import) -> Result<(), PartitionError> {
     let deadline = Instant::now() + COMMIT_TIMEOUT;
-    while !replica.is_start_replicated()? {
+    while !import.is_start_replicated()? {
         if Instant::now() >= deadline {
             return Err(PartitionError::TimedOut);
         }

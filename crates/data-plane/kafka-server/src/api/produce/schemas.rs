@@ -30,7 +30,7 @@ pub(super) async fn validate(
             reason = InvalidRecord::summary(records).as_str(), "{message}",
         );
     };
-    match partition.validate_schemas(check, settings, sent, prepared).await {
+    match check.run_before_append(partition, settings, sent, prepared).await {
         Ok(reported) if reported.is_empty() => Ok(()),
         Ok(reported) => {
             server.metrics.reported_records.add(topic, reported.len() as u64);

@@ -9,7 +9,7 @@ use record_batch::{BatchBuilder, Compression, ProducerId, ProducerStamp};
 use replica::Acks;
 
 use super::*;
-use crate::testing::leader;
+use crate::{serve::prepare::ClientBatch, testing::leader};
 
 #[derive(Debug, Clone, Default)]
 struct FakeValidator(Arc<Mutex<FakeState>>);
@@ -91,8 +91,8 @@ impl Fixture {
         let allowance = &ValidationAllowance::default();
         let check = SchemaCheck { validator, arrived: Instant::now(), request_bytes: 0, allowance };
         let (settings, prepared) =
-            (partition.schema_validation().unwrap(), partition.prepare(batch.clone())?);
-        let reported = partition.validate_schemas(check, settings, &batch, &prepared).await?;
+            (SchemaCheck::required_by(partition).unwrap(), ClientBatch::new(partition, &batch).prepare()?);
+        let reported = check.run_before_append(partition, settings, &batch, &prepared).await?;
         Ok((partition.produce_prepared(prepared, Acks::None, None)?.appended.duplicate, reported.len()))
     }
 }
