@@ -131,7 +131,8 @@ impl DataPlane {
         self.server.register_metrics(registry);
         registry.register_collector(Box::new(ShareGroupCollector(Arc::clone(&self.services.shares))));
         registry.register_collector(Box::new(PartitionCollector(self.services.partitions.clone())));
-        registry.register_collector(Box::new(JournalCollector(self.services.partitions.clone())));
+        registry
+            .register_collector(Box::new(JournalCollector(Arc::clone(self.services.partitions.services()))));
         registry.register_collector(Box::new(GroupCollector(self.services.groups.clone())));
         registry.register_collector(Box::new(TransactionCollector(self.services.transactions.clone())));
         self.services.partitions.services().integrity().register(registry);

@@ -23,7 +23,7 @@ use settings::topic_config::TopicConfig;
 use crate::{
     Partitions,
     directories::FEW_LOGS,
-    durability::{flush::CHECKPOINT_THREADS, high_watermarks::HighWatermarks, journals::Journals},
+    durability::{high_watermarks::HighWatermarks, workers::Durability},
     maintenance::{paced_io, task::MaintenanceTask},
     partition::{Partition, Services, state::DesiredState, table::LogsToOpen},
     recovery::{scrub, task::RecoveryTask},
@@ -40,6 +40,7 @@ const OPENED_TOGETHER_MAX: usize = 32;
 pub struct PartitionReconciler {
     partitions: Partitions,
     services: Arc<Services>,
+    durability: Durability,
     image: SharedImage,
     feed: ChangeFeed,
     /// Logs that are waiting to be opened.
@@ -58,9 +59,7 @@ impl PartitionReconciler {
         let stored = HighWatermarks::read(data_dir, partitions.services().log_dirs());
         let maintenance = MaintenanceTask::start(tasks, partitions, stored.clone());
         let services = Arc::clone(partitions.services());
-        services.flush.start(tasks, "partition.flush", services.settings.flush_threads, Partition::flush);
-        services.checkpoints.start(tasks, "partition.checkpoint", CHECKPOINT_THREADS, Partition::checkpoint);
-        Journals::start(tasks, &services);
+        let durability = Durability::start(tasks, &services);
         partitions.cleaner().start(tasks, partitions);
         paced_io::start(tasks, &services);
         scrub::start(tasks, partitions);
@@ -73,6 +72,7 @@ impl PartitionReconciler {
             maintenance,
             recovery: RecoveryTask::start(tasks, partitions),
             services,
+            durability,
         };
         tasks.spawn(TaskKind::LogFlush, "partition.reconciler", move |stop| reconciler.run(stop));
     }
@@ -102,8 +102,8 @@ impl PartitionReconciler {
         let high_watermarks: Vec<_> =
             high_watermarks.filter_map(|it| Some((it.name().id(), it.high_watermark()?))).collect();
         self.close_all().await;
-        let Self { services, stored, .. } = self;
-        blocking::run(move || services.journals.close(&services.files)).await;
+        let Self { durability, stored, .. } = self;
+        blocking::run(move || durability.close()).await;
         blocking::run(move || stored.write_last(high_watermarks)).await;
     }
 

@@ -39,6 +39,18 @@ pub(crate) fn leader_with(disk: &SimDisk, settings: &[(&str, &str)], isr: &[i32]
     partition(disk, &settings, &[], &isr, &isr)
 }
 
+/// Does the work of the sync threads. Each call returns whether more is due.
+#[cfg(test)]
+impl Partition {
+    pub(crate) fn flush(self: &Arc<Self>) -> bool {
+        crate::durability::flush::Flush::run_next(self)
+    }
+
+    pub(crate) fn checkpoint(self: &Arc<Self>) -> bool {
+        crate::durability::checkpoint::Checkpoint::run_next(self)
+    }
+}
+
 /// Makes all records of the partition durable.
 #[cfg(test)]
 pub(crate) fn flush(partition: &Arc<Partition>) {

@@ -40,8 +40,8 @@ use kafka_wire::{
 use record_batch::{BatchHeader, Compression, InvalidBatch, ProducerId};
 use replica::Acks;
 use replica_manager::{
-    ClientBatch, LeadershipCheck, Partition, PartitionError, PendingAck, ProducedBatch, SchemaCheck,
-    TopicRef, ValidationAllowance,
+    ClientBatch, LeadershipCheck, MarkedLog, Partition, PartitionError, PendingAck, ProducedBatch,
+    SchemaCheck, TopicRef, ValidationAllowance,
 };
 use runtime::{
     blocking, cpu,
@@ -308,9 +308,8 @@ async fn produce(
     guard: Option<&TransactionGuard>,
     allowance: &ValidationAllowance,
 ) -> Result<ProducedBatch, PartitionError> {
-    if partition.has_clean_mark() {
-        let marked = Arc::clone(partition);
-        blocking::run(move || marked.remove_clean_mark()).await;
+    if let Some(marked) = MarkedLog::of(partition) {
+        blocking::run(move || marked.remove_mark()).await;
     }
     // One request can contain thousands of batches that each expand a thousand times.
     if BatchHeader::parse(&batch).is_ok_and(|header| header.attributes.compression() != Ok(Compression::None))

@@ -6,9 +6,12 @@ use std::{cmp::Reverse, sync::Arc};
 use commit_log::{Log, RequestProducer};
 use common::{Offset, TopicId};
 
-use crate::partition::{
-    Partition, PartitionTable,
-    producer_memory::{PRODUCER_BYTES, ProducerPools, RETRIES_MS},
+use crate::{
+    durability::checkpoint::Checkpoint,
+    partition::{
+        Partition, PartitionTable,
+        producer_memory::{PRODUCER_BYTES, ProducerPools, RETRIES_MS},
+    },
 };
 
 /// The fraction of the pool (1/n) that idle single-request producers keep longer than other idle
@@ -159,13 +162,11 @@ impl EvictionScope {
 
 fn evict_with(partition: &Arc<Partition>, remove: impl FnOnce(&mut Log)) {
     let mut state = partition.lock();
-    let checkpoint_queued = state.checkpoint_queued;
     let Ok(running) = state.running() else { return };
     remove(&mut running.log);
     running.producers.update(&partition.services.producers, &running.log);
-    if !checkpoint_queued && running.log.fence().is_none() && running.log.checkpoint_due() {
-        state.checkpoint_queued = true;
-        partition.services.checkpoints.push(Arc::clone(partition));
+    if running.log.fence().is_none() {
+        Checkpoint::queue_if_due(partition, &mut state);
     }
 }
 

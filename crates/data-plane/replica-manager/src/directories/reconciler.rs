@@ -467,7 +467,7 @@ impl DirectoryReconciler {
             used.map(|(.., dir)| dir).collect_tree()
         });
         let services = self.partitions.services();
-        for journal in services.journals.all() {
+        for journal in services.syncs.journals() {
             if self.dirs.roots().any(|root| **root == *journal.data_dir())
                 && let Err(error) = replay_unused(journal, &services.files, |dir| used.contains(dir))
             {

@@ -60,7 +60,7 @@ fn inspect(
     topic_id: TopicId,
     high_watermark: Offset,
 ) -> Result<StoredLog, String> {
-    let journal = partitions.services().journals.link(dir).map_err(|error| error.to_string())?;
+    let journal = partitions.services().syncs.journal_link(dir).map_err(|error| error.to_string())?;
     let inspection =
         Inspector::new(dir).with_journal(journal).inspect().map_err(|error| error.to_string())?;
     Ok(StoredLog {

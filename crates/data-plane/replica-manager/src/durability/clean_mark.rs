@@ -3,44 +3,32 @@
 //! The removal must be durable before the log changes. A caller that must not wait for the disk
 //! lets another thread remove the mark first. This happens once for each partition after a restart.
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicBool, Ordering},
-};
-
-use commit_log::Log;
+use std::sync::Arc;
 
 use crate::partition::Partition;
 
-/// Whether the log has a clean-shutdown mark. Readable without the partition lock.
-#[derive(Debug, Default)]
-pub(crate) struct CleanMark(AtomicBool);
+/// A log with a clean-shutdown mark. Its next append would have to wait for the disk.
+#[derive(Debug)]
+pub struct MarkedLog(Arc<Partition>);
 
-impl CleanMark {
-    pub(crate) fn update(&self, log: &Log) {
-        self.0.store(log.is_clean(), Ordering::Relaxed);
-    }
-}
-
-impl Partition {
-    /// Whether the next append would have to wait for the disk. If so, call
-    /// [`remove_clean_mark`](Self::remove_clean_mark) first.
-    pub fn has_clean_mark(&self) -> bool {
-        self.clean_mark.0.load(Ordering::Relaxed)
+impl MarkedLog {
+    /// Returns `None` if the log has no mark. Needs no lock.
+    pub fn of(partition: &Arc<Partition>) -> Option<Self> {
+        partition.clean_mark.is_set().then(|| Self(Arc::clone(partition)))
     }
 
     /// Removes the clean-shutdown mark. Blocks, without holding the lock. If it fails, the next
     /// append tries again and returns the error.
-    pub fn remove_clean_mark(self: &Arc<Self>) {
-        let job = self.lock().running().ok().and_then(|running| running.log.plan_clean_mark_removal());
+    pub fn remove_mark(self) {
+        let job = self.0.lock().running().ok().and_then(|running| running.log.plan_clean_mark_removal());
         let Some(job) = job else { return };
         let done = job.run();
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         let Ok(running) = state.running() else { return };
         if let Ok(Some(done)) = done {
             running.log.complete_clean_mark_removal(done);
         }
-        self.clean_mark.update(&running.log);
+        self.0.clean_mark.update(&running.log);
     }
 }
 
@@ -48,7 +36,7 @@ impl Partition {
 mod tests {
     use std::path::Path;
 
-    use commit_log::disk::sim::SimDisk;
+    use commit_log::{Log, disk::sim::SimDisk};
     use common::Offset;
     use record_batch::BatchBuilder;
     use replica::Acks;
@@ -74,11 +62,11 @@ mod tests {
     fn an_append_does_not_sync_once_the_mark_is_removed() {
         let disk = SimDisk::new();
         let partition = restarted(&disk);
-        assert!(partition.has_clean_mark());
+        assert!(partition.clean_mark.is_set());
         let other = Arc::clone(&partition);
         disk.interrupt_after(2, move || assert!(other.state_is_free(), "the lock is free during the sync"));
-        partition.remove_clean_mark();
-        assert!(!disk.cancel_interruption() && !partition.has_clean_mark());
+        MarkedLog::of(&partition).unwrap().remove_mark();
+        assert!(!disk.cancel_interruption() && !partition.clean_mark.is_set());
         let calls = disk.calls();
         produce(&partition);
         let first = disk.calls() - calls;
@@ -99,8 +87,9 @@ mod tests {
     fn an_append_removes_the_mark_itself_if_necessary() {
         let disk = SimDisk::new();
         let partition = restarted(&disk);
+        let marked = MarkedLog::of(&partition).unwrap();
         produce(&partition);
-        assert!(!partition.has_clean_mark());
-        partition.remove_clean_mark();
+        assert!(!partition.clean_mark.is_set());
+        marked.remove_mark();
     }
 }

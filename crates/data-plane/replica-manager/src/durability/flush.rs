@@ -1,140 +1,79 @@
-//! Syncs appended records, and moves the recovery point of the log afterwards. Both are planned
-//! under the lock of the partition and run without it.
+//! Syncs appended records. A flush is planned under the lock of the partition and runs without it.
 //!
 //! Records that are appended during a sync share the next one. A busy partition therefore runs its
 //! syncs back to back, one at a time, regardless of the number of producers.
-//!
-//! A checkpoint moves the recovery point. It is due after a few MiB of durable records or a full
-//! segment. A partition runs one checkpoint at a time, and a broker runs at most
-//! [`CHECKPOINT_THREADS`]. If checkpoints fall behind, only the next recovery takes longer.
-//! Shutdown needs no checkpoint, because closing a log moves its recovery point to the end.
 
 use std::sync::Arc;
 
-use commit_log::FlushResult;
-use replica::Replica;
-use settings::broker_config;
+use commit_log::{FlushJob, FlushResult};
 
-use super::sync_threads::SyncThreads;
-use crate::partition::{Partition, options::SEGMENTS_PER_PASS, state::PartitionState};
+use super::checkpoint::Checkpoint;
+use crate::partition::{Partition, state::PartitionState};
 
-/// The number of checkpoints that are written in parallel.
-pub(crate) const CHECKPOINT_THREADS: usize = 2;
+/// A planned sync of the files of one log.
+pub(crate) struct Flush<'a> {
+    partition: &'a Arc<Partition>,
+    job: FlushJob,
+}
 
-impl Partition {
-    /// Queues a flush: for the journal if it is small, otherwise for the flush threads. The
-    /// partition must not be in either queue.
-    pub(crate) fn queue_flush(self: &Arc<Self>, state: &mut PartitionState) {
-        state.flush_queued = true;
-        self.journal_queue(state).unwrap_or(&self.services.flush).push(Arc::clone(self));
-    }
-
-    fn journal_queue(&self, state: &mut PartitionState) -> Option<&SyncThreads> {
-        self.services.journals.queue_of(state.running().ok()?.log.journal_for_flush()?)
-    }
-
+impl<'a> Flush<'a> {
     /// Syncs everything that was appended before the sync begins. Returns whether another sync is
     /// due immediately. Blocks.
-    pub(crate) fn flush(self: &Arc<Self>) -> bool {
-        let mut state = self.lock();
-        let job = match state.running().map(|running| running.log.start_flush()) {
-            Ok(Ok(Some(job))) => job,
-            Ok(Ok(None)) | Err(_) => {
-                state.flush_queued = false;
-                // The log syncs itself when it confirms or repairs damage. Producers and the
-                // fetcher still wait for this call.
-                self.handle_log_change(&mut state);
-                return false;
-            }
-            Ok(Err(error)) => {
-                state.flush_queued = false;
-                self.storage_failed(&mut state, &error);
-                return false;
-            }
-        };
-        drop(state);
+    pub(crate) fn run_next(partition: &Arc<Partition>) -> bool {
+        Flush::plan(partition).is_some_and(Flush::run)
+    }
+
+    fn plan(partition: &'a Arc<Partition>) -> Option<Self> {
+        let mut state = partition.lock();
+        let planned = state.running().map_or(Ok(None), |running| running.log.start_flush());
+        if let Ok(Some(job)) = planned {
+            return Some(Self { partition, job });
+        }
+        state.flush_queued = false;
+        match planned {
+            // The log syncs itself when it confirms or repairs damage. Producers and the fetcher
+            // still wait for this call.
+            Ok(_) => partition.handle_log_change(&mut state),
+            Err(error) => partition.storage_failed(&mut state, &error),
+        }
+        None
+    }
+
+    fn run(self) -> bool {
+        let Self { partition, job } = self;
         let done = job.run();
-        let mut state = self.lock();
-        let again = self.complete_flush(&mut state, done);
-        if again && let Some(journal) = self.journal_queue(&mut state) {
-            journal.push(Arc::clone(self));
+        let mut state = partition.lock();
+        let again = Self::complete(partition, &mut state, done);
+        if again
+            && let Ok(running) = state.running()
+            && let Some(journal) = partition.services.syncs.of_journal(&running.log)
+        {
+            journal.push(Arc::clone(partition));
             return false;
         }
         again
     }
 
     /// Advances the durable offset. Returns whether the caller must queue another flush.
-    pub(super) fn complete_flush(self: &Arc<Self>, state: &mut PartitionState, done: FlushResult) -> bool {
-        let checkpoint_queued = state.checkpoint_queued;
+    pub(super) fn complete(
+        partition: &Arc<Partition>,
+        state: &mut PartitionState,
+        done: FlushResult,
+    ) -> bool {
         let Ok(running) = state.running() else {
             state.flush_queued = false;
             return false;
         };
         if let Err(error) = running.log.complete_flush(done) {
             state.flush_queued = false;
-            self.storage_failed(state, &error);
+            partition.storage_failed(state, &error);
             return false;
         }
-        let again = running.is_sync_due(self.services.monotonic_ms());
-        if !checkpoint_queued && running.log.checkpoint_due() {
-            state.checkpoint_queued = true;
-            self.services.checkpoints.push(Arc::clone(self));
-        }
+        let again = state.is_sync_due(partition.services.monotonic_ms());
+        Checkpoint::queue_if_due(partition, state);
         state.flush_queued = again;
-        self.handle_log_change(state);
+        partition.handle_log_change(state);
         again
-    }
-
-    /// Returns how many bytes the log should leave in the page cache, or `None` if it has readers.
-    /// Compaction reads all replicas, and a new coordinator reads its whole log.
-    pub(crate) fn take_cache_limit(&self, state: &mut PartitionState) -> Option<u64> {
-        let is_read_by_broker =
-            state.desired.config.cleanup_policy.compact || self.name().topic.is_internal();
-        let running = state.running().ok()?;
-        let has_consumers = std::mem::take(&mut running.has_served_consumers)
-            || matches!(running.replica, Replica::Leader(_));
-        (!has_consumers && !is_read_by_broker)
-            .then(|| self.services.config.get(broker_config::FOLLOWER_PAGE_CACHE_BYTES) as u64)
-    }
-
-    /// Moves the recovery point if a checkpoint is due. Appends and syncs continue meanwhile.
-    /// Returns whether another checkpoint is due immediately. Blocks.
-    pub(crate) fn checkpoint(self: &Arc<Self>) -> bool {
-        let mut state = self.lock();
-        state.checkpoint_queued = false;
-        let job = match state.running().map(|running| running.log.start_checkpoint()) {
-            Ok(Ok(Some(job))) => job,
-            Ok(Ok(None)) | Err(_) => return false,
-            Ok(Err(error)) => {
-                self.storage_failed(&mut state, &error);
-                return false;
-            }
-        };
-        state.checkpoint_queued = true;
-        let release = self
-            .take_cache_limit(&mut state)
-            .and_then(|kept_bytes| Some(state.running().ok()?.log.plan_cache_release(&job, kept_bytes)));
-        drop(state);
-        let done = job.run();
-        if let Some(release) = release {
-            release.run();
-        }
-        let mut state = self.lock();
-        state.checkpoint_queued = false;
-        let Ok(running) = state.running() else { return false };
-        let completed = running.log.complete_checkpoint(done);
-        // Segments below the start of the log are kept until recovery no longer needs them.
-        match completed.and_then(|()| running.log.delete_obsolete_segments(SEGMENTS_PER_PASS)) {
-            Ok(_) => {
-                let again = running.log.checkpoint_due();
-                state.checkpoint_queued = again;
-                again
-            }
-            Err(error) => {
-                self.storage_failed(&mut state, &error);
-                false
-            }
-        }
     }
 }
 

@@ -10,34 +10,38 @@ use tokio::time::Instant;
 
 use crate::directories::ReplicaId;
 
-/// Groups are paced if this many partitions were written within [`WINDOW`].
-const PARTITIONS_MIN: usize = 48;
 const WINDOW: Duration = Duration::from_millis(25);
 
 /// The time between the starts of paced groups. A group takes up to three disk operations.
 const INTERVAL: Duration = Duration::from_millis(6);
 
 /// See the [module](self).
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct GroupPace {
+    /// Groups are paced if this many partitions were written within [`WINDOW`].
+    partitions_min: usize,
     /// The partitions that were written last, each once, with the latest at the end.
     recent: Vec<(ReplicaId, Instant)>,
 }
 
 impl GroupPace {
+    pub(super) fn new(partitions_min: usize) -> Self {
+        Self { partitions_min, recent: Vec::new() }
+    }
+
     /// Notes the partitions of a group. Returns the minimum time until the next group starts.
     pub(super) fn interval_after(
         &mut self,
         group: impl Iterator<Item = ReplicaId>,
         now: Instant,
     ) -> Duration {
-        for partition in group.take(PARTITIONS_MIN) {
+        for partition in group.take(self.partitions_min) {
             self.recent.retain(|(known, _)| *known != partition);
             self.recent.push((partition, now));
         }
-        self.recent.drain(..self.recent.len().saturating_sub(PARTITIONS_MIN));
+        self.recent.drain(..self.recent.len().saturating_sub(self.partitions_min));
         let is_fresh = self.recent.first().is_some_and(|(_, written)| now < *written + WINDOW);
-        if is_fresh && self.recent.len() == PARTITIONS_MIN { INTERVAL } else { Duration::ZERO }
+        if is_fresh && self.recent.len() == self.partitions_min { INTERVAL } else { Duration::ZERO }
     }
 }
 
@@ -49,7 +53,7 @@ mod tests {
 
     #[test]
     fn only_many_recent_partitions_are_paced() {
-        let (mut pace, now) = (GroupPace::default(), Instant::now());
+        let (mut pace, now) = (GroupPace::new(48), Instant::now());
         let mut after = |ids: std::ops::Range<i32>, now| {
             pace.interval_after(ids.map(|id| (TopicId(uuid::Uuid::nil()), PartitionId(id))), now)
         };

@@ -1,7 +1,8 @@
 //! The metrics of the journals, as sums over all data directories.
 
-use std::fmt;
+use std::{fmt, sync::Arc};
 
+use commit_log::journal::JournalStats;
 use prometheus_client::{
     collector::Collector,
     encoding::{DescriptorEncoder, EncodeMetric},
@@ -9,36 +10,30 @@ use prometheus_client::{
 };
 use runtime::metrics::encode_gauge;
 
-use crate::Partitions;
+use crate::partition::Services;
 
 /// Exposes the metrics of the journals of a broker.
 #[derive(Debug)]
-pub struct JournalCollector(pub Partitions);
+pub struct JournalCollector(pub Arc<Services>);
 
 impl Collector for JournalCollector {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        let journals = &self.0.services().journals;
+        let total = |figure: fn(JournalStats) -> u64| -> u64 {
+            self.0.syncs.journals().map(|journal| figure(journal.stats())).sum()
+        };
         let counters = [
-            (
-                "dmq_journal_checkpoints",
-                "Checkpoints that freed journal files",
-                journals.total(|it| it.checkpoints),
-            ),
-            ("dmq_journal_flushes", "Flushes of logs that used the journal", journals.total(|it| it.flushes)),
+            ("dmq_journal_checkpoints", "Checkpoints that freed journal files", total(|it| it.checkpoints)),
+            ("dmq_journal_flushes", "Flushes of logs that used the journal", total(|it| it.flushes)),
             (
                 "dmq_journal_refused_flushes",
                 "Small flushes that synced their own log, because the journal had no room or failed",
-                journals.total(|it| it.refused_flushes),
+                total(|it| it.refused_flushes),
             ),
-            (
-                "dmq_journal_syncs",
-                "Groups of flushes that the journal synced",
-                journals.total(|it| it.groups),
-            ),
+            ("dmq_journal_syncs", "Groups of flushes that the journal synced", total(|it| it.groups)),
             (
                 "dmq_journal_written_bytes",
                 "Bytes written to the journal, with padding",
-                journals.total(|it| it.written_bytes),
+                total(|it| it.written_bytes),
             ),
         ];
         for (name, help, value) in counters {
@@ -49,7 +44,7 @@ impl Collector for JournalCollector {
                 MetricType::Counter,
             )?)?;
         }
-        let used = journals.total(|it| it.used_bytes);
+        let used = total(|it| it.used_bytes);
         encode_gauge(&mut encoder, "dmq_journal_used_bytes", "Size of the journal files in use", used)
     }
 }

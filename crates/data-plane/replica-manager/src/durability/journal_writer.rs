@@ -14,11 +14,13 @@ use commit_log::{
     DiskError, FlushResult,
     journal::{Group, WrittenGroup},
 };
-use runtime::{StopSignal, TaskKind, Tasks, blocking};
 use tokio::time::Instant;
 
-use super::{group_pace::GroupPace, journals::DirectoryJournal, sync_threads::SIMULATED_SYNC};
-use crate::partition::{Partition, state::PartitionState};
+use super::{flush::Flush, group_pace::GroupPace, journals::DirectoryJournal, waits::Waits};
+use crate::partition::{Partition, state::PartitionState, sync_queues::SyncQueue};
+
+/// The attempts to lock a partition that take about as long as an append.
+const APPEND_SPINS: usize = 200;
 
 /// See the [module](self).
 pub(super) struct JournalWriter {
@@ -27,16 +29,22 @@ pub(super) struct JournalWriter {
     /// The partitions with a flush in the group.
     members: Vec<Arc<Partition>>,
     pace: GroupPace,
+    busy: Arc<SyncQueue<BusyPartition>>,
+    waits: Waits,
 }
 
 /// A partition that was locked when its flush had to be started, or completed with this result.
-pub(crate) struct BusyPartition(Arc<Partition>, Cell<Option<FlushResult>>);
+pub(super) struct BusyPartition(Arc<Partition>, Cell<Option<FlushResult>>);
 
 impl BusyPartition {
+    fn new(partition: &Arc<Partition>, result: Option<FlushResult>) -> Self {
+        Self(Arc::clone(partition), Cell::new(result))
+    }
+
     /// Waits for the lock. Never has more work.
     pub(super) fn resume(&self) -> bool {
         let mut state = self.0.lock();
-        if self.1.take().is_none_or(|result| self.0.complete_flush(&mut state, result)) {
+        if self.1.take().is_none_or(|result| Flush::complete(&self.0, &mut state, result)) {
             self.0.queue_flush(&mut state);
         }
         false
@@ -44,47 +52,32 @@ impl BusyPartition {
 }
 
 impl JournalWriter {
-    pub(super) fn new(directory: Arc<DirectoryJournal>) -> Self {
+    pub(super) fn new(
+        directory: Arc<DirectoryJournal>,
+        busy: Arc<SyncQueue<BusyPartition>>,
+        waits: Waits,
+    ) -> Self {
         let group = Group::new(Arc::clone(&directory.journal));
-        Self { directory, group, members: Vec::new(), pace: GroupPace::default() }
+        let pace = GroupPace::new(directory.paced_partitions);
+        Self { directory, group, members: Vec::new(), pace, busy, waits }
     }
 
-    pub(super) fn start(self, tasks: &Tasks) {
-        const NAME: &str = "journal.write";
-        if blocking::has_threads() {
-            self.directory.queue.start_waking(tasks, NAME);
-            tasks.spawn_blocking(TaskKind::LogFlush, NAME, move |_stop| self.run());
-        } else {
-            tasks.spawn(TaskKind::LogFlush, NAME, move |stop| self.run_in_task(stop));
-        }
-    }
-
-    fn run(mut self) {
-        while let Some(first) = self.directory.queue.next() {
+    pub(super) async fn run(mut self) {
+        while let Some(first) = self.waits.next(&self.directory.queue).await {
             let started = Instant::now();
-            let interval = self.write_group(first);
-            self.directory.queue.pause((started + interval).saturating_duration_since(Instant::now()));
-        }
-    }
-
-    /// Replaces the thread in a simulation. Other tasks run between the write and the sync.
-    async fn run_in_task(mut self, stop: StopSignal) {
-        while let Some(first) = self.directory.queue.next_in_task(&stop).await {
-            self.collect(first);
-            let written = self.group.write();
-            tokio::time::sleep(SIMULATED_SYNC).await;
-            let results = sync(written);
-            self.complete(results);
+            let interval = self.write_group(first).await;
+            self.waits.pause_until(&self.directory.queue, started + interval).await;
         }
     }
 
     /// Returns the minimum time between the starts of this group and the next one.
-    fn write_group(&mut self, first: Arc<Partition>) -> Duration {
+    async fn write_group(&mut self, first: Arc<Partition>) -> Duration {
         self.collect(first);
-        let ids = self.members.iter().map(|it| (it.name().topic_id, it.name().partition));
-        let interval = self.pace.interval_after(ids, Instant::now());
+        let interval = self.pace.interval_after(self.members.iter().map(|it| it.name().id()), Instant::now());
         let interval = if self.group.is_full() { Duration::ZERO } else { interval };
-        let results = sync(self.group.write());
+        let written = self.group.write();
+        self.waits.before_sync().await;
+        let results = sync(written);
         self.complete(results);
         interval
     }
@@ -93,16 +86,17 @@ impl JournalWriter {
     fn collect(&mut self, first: Arc<Partition>) {
         let (mut next, mut locked) = (Some(first), Vec::new());
         while let Some(partition) = next {
-            if partition.try_lock().map(|state| self.add(&partition, state)).is_none() {
+            if self.waits.try_lock(&partition, 0).map(|state| self.add(&partition, state)).is_none() {
                 locked.push(partition);
             }
             next = if self.group.is_full() { None } else { self.directory.queue.pop() };
         }
         for partition in locked {
-            let state = if self.group.is_full() { None } else { lock_soon(&partition) };
+            let state =
+                if self.group.is_full() { None } else { self.waits.try_lock(&partition, APPEND_SPINS) };
             match state {
                 Some(state) => self.add(&partition, state),
-                None => hand_over(&partition, None),
+                None => self.busy.push(BusyPartition::new(&partition, None)),
             }
         }
     }
@@ -117,7 +111,7 @@ impl JournalWriter {
         match flush.map(|flush| self.group.add(flush)) {
             Some(Ok(())) => self.members.push(Arc::clone(partition)),
             // The flush threads also handle logs that are closed, fenced or already durable.
-            _ => partition.services.flush.push(Arc::clone(partition)),
+            _ => partition.services.syncs.flushes.push(Arc::clone(partition)),
         }
     }
 
@@ -126,14 +120,14 @@ impl JournalWriter {
         let mut results = results.into_iter();
         for partition in self.members.drain(..) {
             let Some(result) = results.next() else {
-                partition.services.flush.push(Arc::clone(&partition));
+                partition.services.syncs.flushes.push(Arc::clone(&partition));
                 continue;
             };
-            let Some(mut state) = lock_soon(&partition) else {
-                hand_over(&partition, Some(result));
+            let Some(mut state) = self.waits.try_lock(&partition, APPEND_SPINS) else {
+                self.busy.push(BusyPartition::new(&partition, Some(result)));
                 continue;
             };
-            if partition.complete_flush(&mut state, result) {
+            if Flush::complete(&partition, &mut state, result) {
                 partition.queue_flush(&mut state);
             }
         }
@@ -150,18 +144,6 @@ fn sync(written: Result<Option<WrittenGroup<'_>>, DiskError>) -> Vec<FlushResult
     })
 }
 
-/// Locks a partition if it becomes free within about the time of an append.
-fn lock_soon(partition: &Partition) -> Option<MutexGuard<'_, PartitionState>> {
-    (0..200).find_map(|_| {
-        std::hint::spin_loop();
-        partition.try_lock()
-    })
-}
-
-fn hand_over(partition: &Arc<Partition>, result: Option<FlushResult>) {
-    partition.services.journals.busy.push(BusyPartition(Arc::clone(partition), Cell::new(result)));
-}
-
 #[cfg(test)]
 mod tests {
     use std::fs;
@@ -174,8 +156,11 @@ mod tests {
         journal::LogId,
     };
     use common::Offset;
+    use futures_util::{FutureExt as _, future::join};
     use record_batch::BatchBuilder;
     use replica::Acks;
+    use runtime::StopSignal;
+    use tokio::time::timeout;
 
     use super::*;
     use crate::{partition::PendingAck, testing::leader};
@@ -185,7 +170,10 @@ mod tests {
         let (root, model) = (tempfile::tempdir().unwrap(), leader(disk, &[]));
         disk.create_dir(root.path()).unwrap();
         let directory = DirectoryJournal::new(root.path(), Arc::new(disk.clone()));
-        model.services.journals.set(&directory);
+        model
+            .services
+            .syncs
+            .set_journals(vec![(Arc::clone(&directory.journal), Arc::clone(&directory.queue))]);
         directory.journal.grow().unwrap();
         let open = |id| {
             let dir = root.path().join(format!("orders-{id}"));
@@ -196,7 +184,7 @@ mod tests {
             partition.open(&dir, Offset(0));
             partition
         };
-        ((0..count).map(open).collect(), JournalWriter::new(directory))
+        ((0..count).map(open).collect(), JournalWriter::new(directory, Arc::default(), Waits::Blocking))
     }
 
     fn produce(partition: &Arc<Partition>, bytes: usize) -> PendingAck {
@@ -205,7 +193,7 @@ mod tests {
     }
 
     fn write_group(writer: &mut JournalWriter) {
-        writer.write_group(writer.directory.queue.pop().unwrap());
+        writer.write_group(writer.directory.queue.pop().unwrap()).now_or_never().unwrap();
     }
 
     #[test]
@@ -222,7 +210,7 @@ mod tests {
         assert_eq!(disk.calls(), calls + 2);
         assert!(acks[1..].iter_mut().all(|ack| ack.try_recv() == Ok(Ok(()))));
         assert!(large.try_recv().is_err());
-        partitions[0].services.flush.pop().unwrap().flush();
+        partitions[0].services.syncs.flushes.pop().unwrap().flush();
         assert_eq!(large.try_recv(), Ok(Ok(())));
     }
 
@@ -230,7 +218,7 @@ mod tests {
     fn a_locked_partition_does_not_delay_the_others() {
         let (partitions, mut writer) = leaders(&SimDisk::new(), 2);
         let [mut first, mut second] = [0, 1].map(|index| produce(&partitions[index], 100));
-        let busy = &partitions[0].services.journals.busy;
+        let busy = Arc::clone(&writer.busy);
         let locked = partitions[0].lock();
         write_group(&mut writer);
         drop(locked);
@@ -247,6 +235,31 @@ mod tests {
         assert_eq!(during_sync.try_recv(), Ok(Ok(())));
     }
 
+    #[tokio::test(start_paused = true)]
+    async fn a_simulated_writer_paces_its_groups_and_meets_locked_partitions() {
+        let (partitions, mut writer) = leaders(&SimDisk::new(), 1);
+        writer.waits = Waits::Simulated { stop: StopSignal::never(), lock_attempts: 0 };
+        writer.pace = GroupPace::new(1);
+        let (busy, started, mut had_result) = (Arc::clone(&writer.busy), Instant::now(), Vec::new());
+        let resume = async {
+            while let Some(mut partition) = busy.next_in_task(&StopSignal::never()).await {
+                had_result.push(partition.1.get_mut().is_some());
+                partition.resume();
+            }
+        };
+        let produce_all = async {
+            for _ in 0..70 {
+                assert_eq!(produce(&partitions[0], 100).await, Ok(Ok(())));
+            }
+        };
+        tokio::select! {
+            _ = join(writer.run(), resume) => panic!("the workers have stopped"),
+            done = timeout(Duration::from_secs(1), produce_all) => done.unwrap(),
+        }
+        assert!(started.elapsed() > Duration::from_millis(400));
+        assert!(had_result.contains(&true) && had_result.contains(&false), "{had_result:?}");
+    }
+
     #[test]
     fn a_failed_group_is_acknowledged_only_after_a_sync_of_the_segment() {
         let disk = SimDisk::new();
@@ -259,7 +272,7 @@ mod tests {
             let mut ack = produce(&partitions[0], 100);
             write_group(&mut writer);
             assert!(ack.try_recv().is_err());
-            partitions[0].services.flush.pop().unwrap().flush();
+            partitions[0].services.syncs.flushes.pop().unwrap().flush();
             assert_eq!(ack.try_recv(), Ok(Ok(())));
         }
     }

@@ -3,16 +3,11 @@
 //! One task creates files and another one runs checkpoints, so that a slow checkpoint does not
 //! keep a journal from growing. A journal without room makes logs sync their own files.
 
-use std::{
-    path::Path,
-    sync::{Arc, OnceLock},
-    time::Duration,
-};
+use std::{path::Path, sync::Arc, time::Duration};
 
 use commit_log::{
-    DiskError, OpenFiles,
     disk::Disk,
-    journal::{Journal, JournalLink, JournalOptions, JournalStats},
+    journal::{Journal, JournalOptions},
 };
 use runtime::{StopSignal, TaskKind, Tasks, blocking};
 use tokio::{
@@ -21,22 +16,19 @@ use tokio::{
 };
 use uuid::Uuid;
 
-use super::{
-    boot_file,
-    journal_writer::{BusyPartition, JournalWriter},
-    sync_threads::SyncThreads,
-};
 use crate::{
-    directories::read_log_id,
     disk_space::{DiskSpace, disks::Disks},
-    partition::Services,
+    partition::{Partition, sync_queues::SyncQueue},
 };
 
 /// The maximum size of a journal. It also takes at most 1/64 of its disk.
 const BYTES_MAX: u64 = 128 << 20;
 
-/// The size in a simulation, which must reuse files often.
+const PACED_PARTITIONS: usize = 48;
+
+/// A simulation has little load, but must also reuse files and pace groups.
 const SIMULATED_BYTES: usize = 256 << 10;
+const SIMULATED_PACED_PARTITIONS: usize = 4;
 
 /// A checkpoint starts when this much of the journal is used.
 const CHECKPOINT_PERCENT: usize = 40;
@@ -54,103 +46,41 @@ const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(30);
 /// The pause after background work has failed, or could free nothing.
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
 
-/// The number of threads that wait for locked partitions.
-const BUSY_THREADS: usize = 2;
-
-/// All journals.
-#[derive(Debug, Default)]
-pub(crate) struct Journals {
-    all: OnceLock<Vec<Arc<DirectoryJournal>>>,
-    pub(super) busy: SyncThreads<BusyPartition>,
-}
-
 /// The journal of one data directory.
 #[derive(Debug)]
 pub(super) struct DirectoryJournal {
     pub(super) journal: Arc<Journal>,
     /// The partitions that wait for the next group.
-    pub(super) queue: SyncThreads,
+    pub(super) queue: Arc<SyncQueue<Arc<Partition>>>,
+    /// The number of recently written partitions at which groups are paced.
+    pub(super) paced_partitions: usize,
     file_needed: Notify,
     checkpoint_needed: Notify,
 }
 
-impl Journals {
-    /// Starts the threads and tasks. This must precede the opening of logs.
-    pub(crate) fn start(tasks: &Tasks, services: &Services) {
-        let dirs = services.log_dirs().available();
-        let new = dirs.iter().map(|dir| DirectoryJournal::new(dir, services.files.shared_disk()));
-        for journal in services.journals.all.get_or_init(|| new.collect()) {
-            JournalWriter::new(Arc::clone(journal)).start(tasks);
-            tasks.spawn(TaskKind::Background, "journal.files", |stop| {
-                Arc::clone(journal).grow(Arc::clone(&services.disks), stop)
-            });
-            tasks.spawn(TaskKind::Background, "journal.checkpoint", |stop| Arc::clone(journal).free(stop));
-        }
-        services.journals.busy.start(tasks, "journal.busy", BUSY_THREADS, BusyPartition::resume);
-    }
-
-    /// Adds the only journal, without threads.
-    #[cfg(test)]
-    pub(super) fn set(&self, journal: &Arc<DirectoryJournal>) {
-        self.all.set(vec![Arc::clone(journal)]).unwrap();
-    }
-
-    pub(crate) fn all(&self) -> impl Iterator<Item = &Arc<Journal>> {
-        self.all.get().into_iter().flatten().map(|it| &it.journal)
-    }
-
-    /// Returns the link for the log in `dir`. `None` if the log has no id. Blocks.
-    pub(crate) fn link(&self, dir: &Path) -> Result<Option<JournalLink>, DiskError> {
-        let Some(journal) = self.all().find(|journal| dir.parent() == Some(journal.data_dir())) else {
-            return Ok(None);
-        };
-        let failed = |error| DiskError { action: "identify", path: dir.to_owned(), source: Arc::new(error) };
-        let log = read_log_id(dir).map_err(failed)?;
-        Ok(log.map(|log| JournalLink { journal: Arc::clone(journal), log }))
-    }
-
-    /// Whether the journal of `data_dir` has an unreadable group, or cannot be read. Blocks.
-    pub(crate) fn lacks_group(&self, data_dir: &Path) -> bool {
-        let journal = self.all().find(|journal| journal.data_dir() == data_dir);
-        journal.is_some_and(|journal| journal.load().map_or(true, |found| found.lacks_group))
-    }
-
-    pub(super) fn queue_of(&self, journal: &Arc<Journal>) -> Option<&SyncThreads> {
-        self.all.get()?.iter().find(|it| Arc::ptr_eq(&it.journal, journal)).map(|it| &it.queue)
-    }
-
-    /// Returns the sum of a figure over all journals.
-    pub(crate) fn total(&self, figure: fn(JournalStats) -> u64) -> u64 {
-        self.all().map(|journal| figure(journal.stats())).sum()
-    }
-
-    /// Empties the journals, after the logs were closed. Blocks.
-    pub(crate) fn close(&self, files: &OpenFiles) {
-        for journal in self.all() {
-            match journal.close() {
-                Ok(()) if journal.awaits_logs() => {}
-                Ok(()) => boot_file::record_stop(files, journal.data_dir()),
-                Err(error) => tracing::warn!(event = "journal.not_closed", "{error}"),
-            }
-        }
-    }
-}
-
 impl DirectoryJournal {
     pub(super) fn new(data_dir: &Path, disk: Arc<dyn Disk>) -> Arc<Self> {
-        let bytes_max = if blocking::has_threads() {
+        let (bytes_max, paced_partitions) = if blocking::has_threads() {
             let share = DiskSpace::read(data_dir).map_or(BYTES_MAX, |disk| disk.total_bytes / 64);
-            usize::try_from(share.min(BYTES_MAX)).unwrap_or_default()
+            (usize::try_from(share.min(BYTES_MAX)).unwrap_or_default(), PACED_PARTITIONS)
         } else {
-            SIMULATED_BYTES
+            (SIMULATED_BYTES, SIMULATED_PACED_PARTITIONS)
         };
         let (high, low) = Uuid::new_v4().as_u64_pair();
         Arc::new(Self {
             journal: Arc::new(Journal::new(data_dir, disk, JournalOptions::within(bytes_max), high ^ low)),
-            queue: SyncThreads::default(),
+            queue: Arc::default(),
+            paced_partitions,
             file_needed: Notify::new(),
             checkpoint_needed: Notify::new(),
         })
+    }
+
+    pub(super) fn start_maintenance(self: &Arc<Self>, tasks: &Tasks, disks: &Arc<Disks>) {
+        tasks.spawn(TaskKind::Background, "journal.files", |stop| {
+            Arc::clone(self).grow(Arc::clone(disks), stop)
+        });
+        tasks.spawn(TaskKind::Background, "journal.checkpoint", |stop| Arc::clone(self).free(stop));
     }
 
     /// Wakes the tasks that have work after a group.

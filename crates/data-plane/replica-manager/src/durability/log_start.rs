@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use commit_log::{LogError, LogStartJob};
 
+use super::checkpoint::Checkpoint;
 use crate::partition::{Partition, PartitionError, options::SEGMENTS_PER_PASS, state::Running};
 
 /// The maximum number of passes. Each one deletes a few segments, and appends run between them.
@@ -28,7 +29,7 @@ impl Partition {
         }
         if moved.is_ok() {
             // Segments that recovery would read are not deleted.
-            while self.checkpoint() {}
+            while Checkpoint::run_next(self) {}
         }
         let mut deleted = 0;
         for _ in 0..PASSES_MAX {

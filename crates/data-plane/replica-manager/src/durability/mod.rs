@@ -1,7 +1,8 @@
 //! Everything that makes records survive a crash.
 //!
-//! - [`flush`] syncs appended records and moves the recovery point of the log.
-//! - [`sync_threads`] are the threads that do both.
+//! - [`workers`] starts the threads that drain the [queues](crate::partition::sync_queues).
+//!   A simulation runs the same loops with other [`waits`].
+//! - [`flush`] syncs appended records, and [`checkpoint`] moves the recovery point of the log.
 //! - [`journal_writer`] syncs the small appends of a disk together, at the [`group_pace`].
 //! - [`journals`] creates and frees the files of the journals.
 //! - [`boot_file`] detects a power failure at the next start.
@@ -9,12 +10,14 @@
 //! - [`high_watermarks`] stores the high watermarks of all partitions.
 
 pub(crate) mod boot_file;
+pub(crate) mod checkpoint;
 pub(crate) mod clean_mark;
 pub(crate) mod flush;
 mod group_pace;
 pub(crate) mod high_watermarks;
 pub(crate) mod journal_metrics;
 mod journal_writer;
-pub(crate) mod journals;
+mod journals;
 mod log_start;
-pub(crate) mod sync_threads;
+mod waits;
+pub(crate) mod workers;

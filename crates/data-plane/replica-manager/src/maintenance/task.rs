@@ -257,7 +257,7 @@ impl Partition {
         if let Err(error) = running.log.remove_deleted_files(now.monotonic_ms, DELETED_FILES_PER_ROUND) {
             tracing::warn!(event = "partition.not_removed", partition = %self.name(), "{error}");
         }
-        let flush = !queued && running.log.fence().is_none() && running.is_sync_due(now.monotonic_ms);
+        let can_flush = !queued && running.log.fence().is_none();
         running.apply_heartbeats();
         let Running { log, replica, .. } = running;
         if let Replica::Leader(leader) = replica {
@@ -271,7 +271,7 @@ impl Partition {
                 self.wake_readers();
             }
         }
-        if flush {
+        if can_flush && state.is_sync_due(now.monotonic_ms) {
             self.queue_flush(&mut state);
         }
     }

@@ -34,6 +34,7 @@ pub(crate) mod required_work;
 pub(crate) mod services;
 pub(crate) mod session;
 pub(crate) mod state;
+pub(crate) mod sync_queues;
 pub(crate) mod table;
 pub(crate) mod throttle;
 pub(crate) mod tier_access;

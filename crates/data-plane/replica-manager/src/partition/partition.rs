@@ -13,13 +13,13 @@ use tokio::{sync::Notify, time::Instant};
 use super::{
     PartitionError, PartitionName, Services,
     acks::{AckCondition, AckQueue},
-    options::{log_options, unsynced_records_max},
+    options::log_options,
     producer_memory::ProducerMemory,
     required_work::RequiredWork,
-    state::{DesiredState, LogView, OpenFailure, PartitionState, Running, Stage},
+    state::{CleanMark, DesiredState, LogView, OpenFailure, PartitionState, Running, Stage},
     watchers::{ChangedPartitions, EventMark, Watch, Watchers},
 };
-use crate::{durability::clean_mark::CleanMark, recovery::unsure::role_metadata};
+use crate::recovery::unsure::role_metadata;
 
 /// Memory for the latest batches of a log that was just opened, in bytes. The maintenance task
 /// later adjusts it to the partition's share of the configured memory.
@@ -128,18 +128,17 @@ impl Partition {
             LogOptions { can_refetch_start, ..log_options(&desired.config, TAIL_BYTES) }
         };
         let (files, known) = (Arc::clone(&self.services.files), std::mem::take(&mut self.lock().files));
-        let opened =
-            self.services.journals.link(dir).map_err(LogError::from).and_then(
-                |journal| match Log::open_known(dir, files, options.clone(), journal.clone(), known) {
-                    Ok((log, recovered)) => Ok((log, recovered, None)),
-                    Err(LogError::Disk(error)) => {
-                        Log::open_read_only(dir, &self.services.files, options, journal, error.clone())
-                            .map(|(log, recovered)| (log, recovered, Some(error.to_string())))
-                            .map_err(|_| error.into())
-                    }
-                    Err(error) => Err(error),
-                },
-            );
+        let opened = self.services.syncs.journal_link(dir).map_err(LogError::from).and_then(|journal| {
+            match Log::open_known(dir, files, options.clone(), journal.clone(), known) {
+                Ok((log, recovered)) => Ok((log, recovered, None)),
+                Err(LogError::Disk(error)) => {
+                    Log::open_read_only(dir, &self.services.files, options, journal, error.clone())
+                        .map(|(log, recovered)| (log, recovered, Some(error.to_string())))
+                        .map_err(|_| error.into())
+                }
+                Err(error) => Err(error),
+            }
+        });
         let mut state = self.lock();
         match opened {
             Ok((log, recovered, read_only_reason)) => {
@@ -187,7 +186,6 @@ impl Partition {
         let high_watermark = high_watermark.max(log.highest_compacted());
         let (replica, effects) =
             Replica::new(me, settings, metadata, &LogView(&log), high_watermark, now.monotonic_ms);
-        let unsynced_records_max = unsynced_records_max(&config);
         let is_damaged = !log.missing().is_empty();
         self.clean_mark.update(&log);
         let running = Running {
@@ -195,7 +193,6 @@ impl Partition {
             log,
             replica,
             producers: ProducerMemory::new(&self.services.producers),
-            unsynced_records_max,
             disk_error: None,
             in_role_since_ms: now.monotonic_ms,
             rebuild_check: None,
@@ -236,7 +233,6 @@ impl Partition {
             running.log.set_options(options);
         }
         running.log.set_restored_in(desired.metadata.partition.restored_in);
-        running.unsynced_records_max = unsynced_records_max(&desired.config);
         let me = self.services.settings.broker_id;
         running.is_older_copy &= desired.metadata.relies_on(me);
         desired.metadata = role_metadata(&mut running.unsure, &settings, desired.metadata, now.monotonic_ms);
@@ -390,15 +386,23 @@ impl Partition {
     /// followers.
     pub(crate) fn handle_append(self: &Arc<Self>, state: &mut PartitionState) {
         let now_ms = self.services.monotonic_ms();
-        let queued = state.flush_queued;
         let Ok(running) = state.running() else { return };
         self.clean_mark.update(&running.log);
         running.producers.update(&self.services.producers, &running.log);
-        if !queued && running.is_sync_due(now_ms) {
+        if !state.flush_queued && state.is_sync_due(now_ms) {
             self.queue_flush(state);
         }
         self.handle_log_change(state);
         self.appended.wake();
+    }
+
+    /// Queues a flush: for the journal if it is small, otherwise for the flush threads. The
+    /// partition must not be in either queue.
+    pub(crate) fn queue_flush(self: &Arc<Self>, state: &mut PartitionState) {
+        state.flush_queued = true;
+        let syncs = &self.services.syncs;
+        let journal = state.running().ok().and_then(|running| syncs.of_journal(&running.log));
+        journal.unwrap_or(&syncs.flushes).push(Arc::clone(self));
     }
 
     /// Handles a change to the log's durable end or start offset.

@@ -25,12 +25,12 @@ use tokio::sync::Notify;
 
 use super::{
     IntegrityMetrics, Partition, Peers, ProducerPools, activity::Activity, confirmations::Confirmations,
-    decompression::Decompression, pause_gate::PauseGate, session::Session, tier_access::TierAccess,
+    decompression::Decompression, pause_gate::PauseGate, session::Session, sync_queues::SyncQueues,
+    tier_access::TierAccess,
 };
 use crate::{
     directories::LogDirs,
     disk_space::{MIN_FREE_BYTES_DEFAULT, disks::Disks},
-    durability::{journals::Journals, sync_threads::SyncThreads},
     recovery::unsure::UnsureReplicas,
 };
 
@@ -80,9 +80,7 @@ pub struct Services {
     pub(crate) decompression: Decompression,
     pub(crate) producers: ProducerPools,
     pub(crate) files: Arc<OpenFiles>,
-    pub(crate) journals: Journals,
-    pub(crate) flush: SyncThreads,
-    pub(crate) checkpoints: SyncThreads,
+    pub(crate) syncs: SyncQueues<Arc<Partition>>,
     pub(crate) isr_proposals: PartitionQueue,
     pub(crate) role_changes: RoleChanges,
     pub(crate) repairs: PartitionQueue,
@@ -133,9 +131,7 @@ impl Services {
             producers: ProducerPools::new(config.startup()),
             config,
             files: Arc::new(files),
-            journals: Journals::default(),
-            flush: SyncThreads::default(),
-            checkpoints: SyncThreads::default(),
+            syncs: SyncQueues::new(),
             isr_proposals: PartitionQueue::default(),
             role_changes: RoleChanges::default(),
             repairs: PartitionQueue::default(),

@@ -1,7 +1,13 @@
 //! The state of a partition, behind one lock. The lock is held only for writes to the page cache,
 //! lookups and counting. Syncs, reads and recovery are planned under the lock and run without it.
 
-use std::{path::PathBuf, sync::Arc};
+use std::{
+    path::PathBuf,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+};
 
 use commit_log::{Log, LogFiles};
 use common::{BrokerId, LeaderEpoch, Offset};
@@ -10,7 +16,7 @@ use settings::topic_config::TopicConfig;
 
 use super::{
     PartitionError, Services, acks::AckQueue, follower_session::FollowerSession, idle_replicas::IdleReplica,
-    producer_memory::ProducerMemory, services::Now,
+    options::unsynced_records_max, producer_memory::ProducerMemory, services::Now,
 };
 use crate::recovery::rebuild_check::RebuildCheck;
 
@@ -70,8 +76,6 @@ pub(crate) struct Running {
     pub(crate) log: Log,
     pub(crate) replica: Replica,
     pub(crate) producers: ProducerMemory,
-    /// The maximum number of unsynced records (`flush.messages`).
-    pub(crate) unsynced_records_max: Option<i64>,
     /// The error that persists after reopening the log.
     pub(crate) disk_error: Option<String>,
     /// The time at which the replica got its role, on the monotonic clock.
@@ -99,12 +103,6 @@ impl Running {
         self.follower_sessions.iter().for_each(|(session, _)| session.report_to(leader));
     }
 
-    /// Whether a sync is due. `now_ms` is a time on the monotonic clock.
-    pub(crate) fn is_sync_due(&mut self, now_ms: i64) -> bool {
-        let unsynced = self.log.log_end() - self.log.durable().offset();
-        self.log.flush_due(now_ms) || self.unsynced_records_max.is_some_and(|max| unsynced >= max)
-    }
-
     /// Returns the log and its leader role, to serve clients. Returns [`PartitionError::NotLeader`]
     /// if another leader may have been elected.
     pub(crate) fn serving_leader(
@@ -130,6 +128,14 @@ impl Running {
 }
 
 impl PartitionState {
+    /// Whether a sync is due. `now_ms` is a time on the monotonic clock.
+    pub(crate) fn is_sync_due(&mut self, now_ms: i64) -> bool {
+        let Stage::Running(running) = &mut self.stage else { return false };
+        let unsynced = running.log.log_end() - running.log.durable().offset();
+        running.log.flush_due(now_ms)
+            || unsynced_records_max(&self.desired.config).is_some_and(|max| unsynced >= max)
+    }
+
     /// Whether the topic is compacted, or the log may have records from a time at which it was.
     pub(crate) fn is_compacted(&self) -> bool {
         self.desired.config.cleanup_policy.compact
@@ -144,6 +150,20 @@ impl PartitionState {
             Stage::Failed(failure) => Err(PartitionError::Storage(failure.reason.clone())),
             Stage::Removed => Err(PartitionError::Unknown),
         }
+    }
+}
+
+/// Whether the log has a clean-shutdown mark. Readable without the partition lock.
+#[derive(Debug, Default)]
+pub(crate) struct CleanMark(AtomicBool);
+
+impl CleanMark {
+    pub(crate) fn update(&self, log: &Log) {
+        self.0.store(log.is_clean(), Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_set(&self) -> bool {
+        self.0.load(Ordering::Relaxed)
     }
 }
 

@@ -118,7 +118,6 @@ mod tests {
     fn replicate(follower: &Arc<Partition>, start: i64, offset: i64) -> i64 {
         let NextFetch::Fetch { position, .. } = follower.next_fetch() else { panic!("the replica follows") };
         let response = LeaderResponse::Records { high_watermark: Offset(9), log_start: Offset(start) };
-        follower.remove_clean_mark();
         follower.apply_fetch(&position, &response, &batch(offset)).unwrap();
         flush(follower);
         follower.lock().running().unwrap().log.log_end().0

@@ -49,7 +49,7 @@ impl Services {
             let available = self.log_dirs().all().into_iter().filter(|dir| dir.error.is_none());
             let is_marked = |dir: &PathBuf| {
                 boot_file::record_start(&self.files, dir)
-                    || self.journals.lacks_group(dir)
+                    || self.syncs.lacks_group(dir)
                     || unsure::is_marked(&self.files, dir)
             };
             Mutex::new(available.map(|dir| dir.path).filter(is_marked).collect())

@@ -224,7 +224,6 @@ mod tests {
             };
             let batch = BatchBuilder::default().record(0, None, None).build(Offset(offset)).unwrap().into();
             let response = LeaderResponse::Records { high_watermark: Offset(9), log_start: Offset(0) };
-            follower.remove_clean_mark();
             follower.apply_fetch(&position, &response, &batch).unwrap();
             while follower.flush() {}
             follower.lock().running().unwrap().log.log_end().0

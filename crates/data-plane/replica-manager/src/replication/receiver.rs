@@ -31,6 +31,7 @@ use super::{
 use crate::{
     cleanup::cleaner::Cleaner,
     disk_space::admission::has_just_handed_over,
+    durability::clean_mark::MarkedLog,
     partition::{ChangedPartitions, Partition, PartitionError, Watch},
 };
 
@@ -449,8 +450,10 @@ fn apply(
     {
         return Err(Interruption::NotAppended(FetchOutcome::NoProgress));
     }
-    if !records.is_empty() && partition.has_clean_mark() {
-        partition.remove_clean_mark();
+    if !records.is_empty()
+        && let Some(marked) = MarkedLog::of(partition)
+    {
+        marked.remove_mark();
     }
     match partition.apply_fetch(&received, &response, records).map_err(Interruption::Failed)? {
         FetchOutcome::Appended(position) => Ok(position),
@@ -471,7 +474,7 @@ fn is_behind(message: &LeaderMessage) -> bool {
 
 fn needs_sync(partition: &Partition, message: &LeaderMessage, records: &Bytes) -> bool {
     matches!(message, LeaderMessage::Update(_, _, LeaderResponse::Diverged(_)))
-        || !records.is_empty() && partition.has_clean_mark()
+        || !records.is_empty() && partition.clean_mark.is_set()
 }
 
 fn memory_of(messages: &[(LeaderMessage, Bytes)]) -> usize {

@@ -7,6 +7,7 @@ use common::{BrokerId, Offset};
 use replica::Isolation;
 
 use crate::{
+    durability::checkpoint::Checkpoint,
     partition::Partition,
     serve::fetch::Reader,
     testing::{ME, leader, partition},
@@ -20,7 +21,7 @@ fn follower(cleanup_policy: &str) -> Arc<Partition> {
 
 #[test]
 fn only_followers_without_readers_release_their_cache() {
-    let limit = |partition: &Partition| partition.take_cache_limit(&mut partition.lock());
+    let limit = |partition: &Partition| Checkpoint::take_cache_limit(partition, &mut partition.lock());
     assert_eq!(limit(&leader(&SimDisk::new(), &[])), None);
     assert_eq!(limit(&follower("compact")), None);
     let follower = follower("delete");
