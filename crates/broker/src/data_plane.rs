@@ -15,7 +15,7 @@ use prometheus_client::registry::Registry;
 use queue_service::QueueService;
 use record_service::RecordService;
 use replica_manager::{
-    JournalCollector, PartitionCollector, PartitionReconciler, Partitions, TieredStorage, UnsureReplicaTask,
+    JournalCollector, PartitionCollector, PartitionReconciler, Partitions, TieredStorage,
     directories::{
         DirectoryMonitor, DirectoryReconciler, DiskCheck, LogDir, LogDirs, ReplicaDirs, ReplicaMover,
     },
@@ -92,7 +92,6 @@ impl DataPlane {
         tasks.spawn(TaskKind::LogFlush, "replica-directories", move |stop| manager.run(stop));
         ReplicaMover::start(tasks, &partitions);
         DiskCheck::start(tasks, &partitions);
-        UnsureReplicaTask::start(tasks, &partitions, &directories);
         let replication = Replication {
             options: settings.replication(),
             partitions: partitions.clone(),

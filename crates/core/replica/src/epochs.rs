@@ -3,6 +3,8 @@
 
 use common::{LeaderEpoch, Offset};
 
+use crate::ReplicaLog;
+
 /// The end of a leader epoch in a log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct EpochEnd {
@@ -11,6 +13,12 @@ pub struct EpochEnd {
     pub epoch: LeaderEpoch,
     /// The offset after the last record of `epoch`.
     pub end: Offset,
+}
+
+/// Returns the epoch of the last record below `offset`. `None` if the log has no such record.
+pub(crate) fn epoch_before(log: &impl ReplicaLog, offset: Offset) -> Option<LeaderEpoch> {
+    let (epoch, _) = log.epochs().iter().rfind(|(_, first)| *first < offset)?;
+    (log.log_start() < offset).then_some(*epoch)
 }
 
 /// Returns the end of the epoch `requested` in a log that ends at `log_end`. `epochs` contains the

@@ -265,13 +265,11 @@ impl Follower {
 
     fn position_at(&self, fetch_offset: Offset, log: &impl ReplicaLog) -> Option<FetchPosition> {
         let log_start = log.log_start();
-        let last_epoch =
-            log.epochs().iter().rfind(|(_, first)| *first < fetch_offset).map(|(epoch, _)| *epoch);
         Some(FetchPosition {
             leader: self.leader?,
             leader_epoch: self.leader_epoch,
             fetch_offset,
-            last_fetched_epoch: last_epoch.filter(|_| log_start < fetch_offset),
+            last_fetched_epoch: epochs::epoch_before(log, fetch_offset),
             log_start: self.stored_start.map_or(log_start, |stored| stored.min(log_start)),
             high_watermark: self.high_watermark,
         })

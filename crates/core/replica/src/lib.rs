@@ -9,12 +9,13 @@
 //! - [`Replica`]: the role, and how new metadata changes it.
 //! - [`Leader`]: follower fetches, high watermark, ISR changes, fencing, acknowledgements.
 //! - [`Follower`]: what to fetch next, and how a response changes the log.
-//! - [`UnsureReplica`]: when a replica can lead after it has discarded the end of its log.
+//! - [`Completeness`]: whether a replica may lead, and when it copies its log again.
 //! - [`deletion_limit`]: which records may be deleted, and why the others stay.
 //! - [`Positions`]: `log start <= last stable offset <= high watermark <= log end`, checked.
 //!
 //! `OVERVIEW.md` lists the rules and explains why no acknowledged record is lost.
 
+mod completeness;
 mod deletion;
 mod epochs;
 mod follower;
@@ -24,8 +25,10 @@ mod partition_metadata;
 mod positions;
 mod replica;
 mod tier_range;
-mod unsure;
 
+pub use completeness::{
+    Completeness, LogComparison, LogExtent, RecoveryStep, StoredReplica, StoredWatermark,
+};
 pub use deletion::{
     CleanupSettings, Deletion, DeletionFacts, Expiry, HOLD_DELAY_MAX, Hold, Holds, KeptBecause,
     deletion_limit,
@@ -41,4 +44,3 @@ pub use partition_metadata::{PartitionMetadata, ReplicaSettings};
 pub use positions::{Isolation, Positions};
 pub use replica::{Replica, RoleChange};
 pub use tier_range::{TierRange, TierSearch, TierStart};
-pub use unsure::{LogComparison, UnsureReplica};

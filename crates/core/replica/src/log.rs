@@ -25,4 +25,10 @@ pub trait ReplicaLog {
     /// The first offset of each leader epoch that wrote records. Both epochs and offsets are
     /// increasing.
     fn epochs(&self) -> &[(LeaderEpoch, Offset)];
+
+    /// Whether the files contradicted each other when the log was opened.
+    fn is_inconsistent(&self) -> bool;
+
+    /// Whether batches are damaged whose epochs and producers are not known from a checkpoint.
+    fn has_unapplied_loss(&self) -> bool;
 }

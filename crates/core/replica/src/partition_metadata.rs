@@ -47,6 +47,14 @@ impl PartitionMetadata {
         self.relies_on(me).then(|| IsrProposal { leader_epoch, partition_epoch, new_isr: Vec::new() })
     }
 
+    /// Returns the request after which `me` [may reset](Self::may_reset) its log. `None` if it
+    /// already may, or if no leader has the committed records.
+    pub fn reset_request(&self, me: BrokerId, last_fetch_epoch: Option<LeaderEpoch>) -> Option<IsrProposal> {
+        let Partition { leader, leader_epoch, partition_epoch, .. } = self.partition;
+        let is_needed = leader.is_some() && !self.may_reset(me, last_fetch_epoch);
+        is_needed.then(|| IsrProposal { leader_epoch, partition_epoch, new_isr: Vec::new() })
+    }
+
     /// Whether the controller relies on the records of `replica`: it can elect `replica` as leader.
     pub fn relies_on(&self, replica: BrokerId) -> bool {
         let Partition { isr, eligible_leader_replicas, .. } = &self.partition;

@@ -41,7 +41,6 @@ pub use partition::{
 };
 pub use reconciler::PartitionReconciler;
 pub use recovery::status::RecoveryStatus;
-pub use recovery::unsure::UnsureReplicaTask;
 pub use replica::Hold;
 pub use serve::{
     fetch::{PartitionOffsets, PlannedRead, ReadRecords, Reader},

@@ -2,7 +2,7 @@
 //! roles and closes them.
 
 use std::{
-    collections::VecDeque,
+    collections::{BTreeMap, VecDeque},
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -13,7 +13,7 @@ use metadata_cache::{
     changes::{ChangeFeed, Changes},
     image::SharedImage,
 };
-use replica::PartitionMetadata;
+use replica::{LogExtent, PartitionMetadata, StoredReplica};
 use runtime::{
     StopSignal, TaskHandle, TaskKind, Tasks,
     blocking::{self, BlockingWork},
@@ -22,11 +22,15 @@ use settings::topic_config::TopicConfig;
 
 use crate::{
     Partitions,
-    directories::FEW_LOGS,
+    directories::{FEW_LOGS, ReplicaId},
     durability::{high_watermarks::HighWatermarks, workers::Durability},
     maintenance::{paced_io, task::MaintenanceTask},
-    partition::{Partition, Services, state::DesiredState, table::LogsToOpen},
-    recovery::{scrub, task::RecoveryTask},
+    partition::{
+        Partition, Services,
+        state::{DesiredState, Running},
+        table::LogsToOpen,
+    },
+    recovery::{clean_stop, scrub, task::RecoveryTask},
 };
 
 /// Up to this many partitions are handled one by one, and get their roles in the task itself.
@@ -47,6 +51,8 @@ pub struct PartitionReconciler {
     to_open: VecDeque<(Arc<Partition>, PathBuf)>,
     /// The high watermarks that the previous process stored.
     stored: HighWatermarks,
+    /// The logs that the previous process has closed, and that this one has not tried to open.
+    closed: BTreeMap<ReplicaId, LogExtent>,
     /// The maintenance task. It stores high watermarks, too.
     maintenance: TaskHandle,
     recovery: TaskHandle,
@@ -70,7 +76,8 @@ impl PartitionReconciler {
             to_open: VecDeque::new(),
             stored,
             maintenance,
-            recovery: RecoveryTask::start(tasks, partitions),
+            closed: clean_stop::read(services.log_dirs()),
+            recovery: RecoveryTask::start(tasks, partitions, Arc::clone(partitions.recovery())),
             services,
             durability,
         };
@@ -98,13 +105,15 @@ impl PartitionReconciler {
         // The maintenance task writes the same file, so it must stop first.
         self.maintenance.ended().await;
         self.recovery.ended().await;
-        let high_watermarks = self.partitions.all().into_iter();
-        let high_watermarks: Vec<_> =
-            high_watermarks.filter_map(|it| Some((it.name().id(), it.high_watermark()?))).collect();
-        self.close_all().await;
-        let Self { durability, stored, .. } = self;
-        blocking::run(move || durability.close()).await;
-        blocking::run(move || stored.write_last(high_watermarks)).await;
+        let closed = self.close_all().await;
+        let Self { durability, services, stored, .. } = self;
+        blocking::run(move || {
+            durability.close();
+            stored.write_last(closed.iter().map(|(id, it)| (*id, it.high_watermark)).collect());
+            let proofs = closed.iter().filter_map(|(id, it)| Some((*id, it.closed_with?)));
+            clean_stop::write(services.log_dirs(), proofs);
+        })
+        .await;
     }
 
     /// Opens the next log, or several if many wait. Most of them then take less time than the
@@ -113,12 +122,13 @@ impl PartitionReconciler {
         let count = self.to_open.len().div_ceil(FEW_PARTITIONS).min(OPENED_TOGETHER_MAX);
         let logs = self.to_open.drain(..count).map(|(partition, dir)| {
             let name = partition.name();
-            (self.stored.get(name.topic_id, name.partition), partition, dir)
+            let high_watermark = self.stored.get(name.topic_id, name.partition);
+            (StoredReplica { high_watermark, closed_with: self.closed.remove(&name.id()) }, partition, dir)
         });
         let logs: Vec<_> = logs.collect();
         blocking::run(move || {
-            for (high_watermark, partition, dir) in logs {
-                partition.open(&dir, high_watermark);
+            for (stored, partition, dir) in logs {
+                partition.open(&dir, stored);
             }
         })
     }
@@ -172,22 +182,33 @@ impl PartitionReconciler {
     }
 
     /// Closes all logs, so that the next start need not scan them. If there are too many, those
-    /// with only [protected](Partition::protected_end) records share one sync instead.
-    async fn close_all(&self) {
+    /// that another replica can repair share one sync instead.
+    async fn close_all(&self) -> Vec<(ReplicaId, StoredReplica)> {
         let partitions = self.partitions.all();
         let has_many = partitions.len() > FEW_LOGS;
         let parts = partitions.chunks(partitions.len().div_ceil(CLOSING_MAX).max(1)).map(<[_]>::to_vec);
         let close = move |partition: Arc<Partition>| {
-            let protected_end = partition.protected_end().filter(|_| has_many);
-            let Some(mut log) = partition.take_log() else { return };
-            if protected_end == Some(log.log_end()) && log.can_skip_close() {
-                log.cancel_jobs();
-            } else if let Err(error) = log.close() {
+            let mut running = partition.take_log()?;
+            let stored = running.to_stored();
+            if has_many && has_second_copy(&partition, &running) && running.log.can_skip_close() {
+                running.log.cancel_jobs();
+            } else if let Err(error) = running.log.close() {
                 tracing::warn!(event = "partition.not_closed", partition = %partition.name(), "{error}");
             }
+            Some((partition.name().id(), stored?))
         };
-        join_all(parts.map(|part| blocking::run(move || part.into_iter().for_each(close)))).await;
+        let close_part =
+            |part: Vec<_>| blocking::run(move || part.into_iter().filter_map(close).collect::<Vec<_>>());
+        join_all(parts.map(close_part)).await.concat()
     }
+}
+
+/// Whether a replica that can be elected has all records of this log.
+fn has_second_copy(partition: &Partition, running: &Running) -> bool {
+    let DesiredState { config, metadata } = &partition.peek().desired;
+    !partition.services.replica_settings(config, metadata).committed_may_be_lost
+        && running.completeness.witnesses(metadata).next().is_some()
+        && running.replica.high_watermark() == running.log.log_end()
 }
 
 /// The number of logs that are closed in parallel. Closing a log takes a few syncs, and a disk can
@@ -212,4 +233,26 @@ pub(crate) fn desired_state(
     });
     let metadata = PartitionMetadata { partition: partition.clone(), online };
     Some(DesiredState { metadata, config: Arc::clone(config) })
+}
+
+#[cfg(test)]
+mod tests {
+    use commit_log::disk::sim::SimDisk;
+    use common::BrokerId;
+    use settings::Configs;
+
+    use crate::testing::{ME, partition};
+
+    #[test]
+    fn only_a_second_copy_protects_a_log_that_is_not_closed() {
+        let both = [ME, BrokerId(2)];
+        let is_protected = |topic: &Configs, isr: &[BrokerId]| {
+            let partition = partition(&SimDisk::new(), topic, &[], &both, isr);
+            super::has_second_copy(&partition, &partition.take_log().unwrap())
+        };
+        let unclean = Configs::from([("unclean.leader.election.enable".into(), "true".into())]);
+        assert!(is_protected(&Configs::new(), &both));
+        assert!(!is_protected(&Configs::new(), &[ME]));
+        assert!(!is_protected(&unclean, &both));
+    }
 }

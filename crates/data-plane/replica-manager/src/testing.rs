@@ -6,7 +6,7 @@ use commit_log::{
     OpenFiles,
     disk::{Disk, sim::SimDisk},
 };
-use common::{BrokerEpoch, BrokerId, ClusterId, MetadataVersion, Offset, PartitionId, TopicId, TopicName};
+use common::{BrokerEpoch, BrokerId, ClusterId, MetadataVersion, PartitionId, TopicId, TopicName};
 use http_api::{ClusterMetadata, Delta, DeltaSet};
 use metadata_cache::{
     broker_config::{BrokerConfig, LiveConfig},
@@ -93,6 +93,11 @@ pub fn partition(
     let dir = Path::new("orders-0");
     // If the test has broken the disk, the partition reports the error.
     let _ = disk.create_dir(dir);
-    partition.open(dir, Offset(0));
+    partition.open(dir, Default::default());
     partition
+}
+
+#[cfg(test)]
+pub(crate) fn missing_range(partition: &Partition) -> Option<std::ops::Range<common::Offset>> {
+    partition.lock().running().ok()?.log.missing().first().cloned()
 }

@@ -356,7 +356,7 @@ fn tiered_storage(partitions: &Partitions) -> Option<Check> {
 
 /// The broker stays ready, because the replicas that it waits for must be able to reach it.
 fn unsure_leaders(partitions: &Partitions) -> Option<Check> {
-    Some(Check { degraded: true, ..check("unsure", true, partitions.services().unsure_leaders()?) })
+    Some(Check { degraded: true, ..check("unsure", true, partitions.recovery().unsure_leaders()?) })
 }
 
 fn shutdown(link: &LinkStatus) -> Check {

@@ -7,6 +7,7 @@
     reason = "a panic here is a failed test"
 )]
 
+mod completeness;
 mod model;
 mod rules;
 mod support;

@@ -14,6 +14,7 @@ pub(crate) struct MemoryLog {
     confirmed: i64,
     /// Whether the disk has failed. The log then accepts and confirms no records.
     pub(crate) disk_failed: bool,
+    pub(crate) is_inconsistent: bool,
     /// The first offset of an open transaction.
     pub(crate) open_transaction: Option<Offset>,
     epochs: Vec<(LeaderEpoch, Offset)>,
@@ -42,6 +43,14 @@ impl ReplicaLog for MemoryLog {
 
     fn epochs(&self) -> &[(LeaderEpoch, Offset)] {
         &self.epochs
+    }
+
+    fn is_inconsistent(&self) -> bool {
+        self.is_inconsistent
+    }
+
+    fn has_unapplied_loss(&self) -> bool {
+        false
     }
 }
 

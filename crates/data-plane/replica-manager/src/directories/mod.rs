@@ -63,7 +63,6 @@ pub use disk_check::DiskCheck;
 pub(crate) use history::has_event;
 pub use log_dirs::{LogDir, LogDirs, ReplicaId, ReplicaMove};
 pub use mover::ReplicaMover;
-pub(crate) use names::PARTITION_METADATA;
 pub use reconciler::{DirectoryMonitor, DirectoryOptions, DirectoryReconciler, DirectoryStatus};
 pub(crate) use replica_dirs::FEW_LOGS;
 pub use replica_dirs::ReplicaDirs;

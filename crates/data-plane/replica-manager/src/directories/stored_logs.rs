@@ -38,7 +38,8 @@ pub fn stored_logs(roots: &[PathBuf], partitions: &Partitions) -> io::Result<Sto
         let log = match partitions.get_by_id(topic_id, partition) {
             Some(replica) => replica.stored_log().ok_or_else(|| "the log is not open".to_owned()),
             None => {
-                let high_watermark = high_watermarks.get(&(topic_id, partition)).copied().unwrap_or_default();
+                let high_watermark =
+                    high_watermarks.get(&(topic_id, partition)).copied().unwrap_or_default().offset;
                 inspect(partitions, &dir, &topic, partition, topic_id, high_watermark)
             }
         };

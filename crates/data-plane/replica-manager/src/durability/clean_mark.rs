@@ -54,7 +54,7 @@ mod tests {
         let partition = leader(disk, &[]);
         produce(&partition);
         partition.close().unwrap();
-        partition.open(Path::new("orders-0"), Offset(0));
+        partition.open(Path::new("orders-0"), Default::default());
         partition
     }
 

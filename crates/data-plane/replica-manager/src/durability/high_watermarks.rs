@@ -17,7 +17,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use common::{CollectTree, Offset, PartitionId, TopicId};
+use common::{CollectTree, LeaderEpoch, Offset, PartitionId, TopicId};
+use replica::StoredWatermark;
 use runtime::atomic_file;
 use uuid::Uuid;
 
@@ -37,7 +38,7 @@ const GENERATION_PREFIX: &str = "generation ";
 
 const FORMAT_VERSION: u32 = 1;
 
-pub(crate) type HighWatermarkMap = BTreeMap<(TopicId, PartitionId), Offset>;
+pub(crate) type HighWatermarkMap = BTreeMap<(TopicId, PartitionId), StoredWatermark>;
 
 /// The file and its content.
 #[derive(Debug, Clone)]
@@ -76,7 +77,7 @@ impl HighWatermarks {
     }
 
     /// Returns the stored high watermark of a partition, or 0.
-    pub(crate) fn get(&self, topic: TopicId, partition: PartitionId) -> Offset {
+    pub(crate) fn get(&self, topic: TopicId, partition: PartitionId) -> StoredWatermark {
         self.values.get(&(topic, partition)).copied().unwrap_or_default()
     }
 
@@ -86,10 +87,10 @@ impl HighWatermarks {
     }
 
     /// Sets a value for the next write. 0 removes it.
-    pub(crate) fn set(&mut self, id: ReplicaId, offset: Offset) {
+    pub(crate) fn set(&mut self, id: ReplicaId, value: StoredWatermark) {
         let before =
-            if offset == Offset(0) { self.values.remove(&id) } else { self.values.insert(id, offset) };
-        if before.unwrap_or_default() != offset {
+            if value.offset == Offset(0) { self.values.remove(&id) } else { self.values.insert(id, value) };
+        if before.unwrap_or_default() != value {
             self.changed.insert(id);
             self.is_dirty = true;
         }
@@ -102,7 +103,7 @@ impl HighWatermarks {
 
     /// Writes the values of the open logs at the shutdown, after another instance has written the
     /// files. Blocks.
-    pub(crate) fn write_last(self, open: Vec<(ReplicaId, Offset)>) {
+    pub(crate) fn write_last(self, open: Vec<(ReplicaId, StoredWatermark)>) {
         let mut last = Self { is_dirty: !open.is_empty(), ..self };
         if let Some(dir) = last.target().filter(|dir| dir.join(FILE_NAME).exists()) {
             last.values = read_high_watermarks(&dir);
@@ -173,9 +174,12 @@ pub(crate) fn read_high_watermarks(dir: &Path) -> HighWatermarkMap {
     })
 }
 
-/// One line for each partition: topic id, partition and offset.
-fn render(generation: Option<Uuid>, values: impl Iterator<Item = (ReplicaId, Offset)>) -> String {
-    let lines = values.map(|((topic, partition), offset)| format!("{topic} {partition} {offset}\n"));
+/// One line for each partition: topic id, partition, offset, and leader epoch if it is known.
+fn render(generation: Option<Uuid>, values: impl Iterator<Item = (ReplicaId, StoredWatermark)>) -> String {
+    let lines = values.map(|((topic, partition), StoredWatermark { offset, epoch })| {
+        let epoch = epoch.map(|epoch| format!(" {epoch}")).unwrap_or_default();
+        format!("{topic} {partition} {offset}{epoch}\n")
+    });
     generation.map(|it| format!("{GENERATION_PREFIX}{it}\n")).into_iter().chain(lines).collect()
 }
 
@@ -185,7 +189,8 @@ fn parse(text: &str) -> HighWatermarkMap {
         let topic = fields.next()?.parse().ok()?;
         let partition = fields.next()?.parse().ok()?;
         let offset = fields.next()?.parse().ok().filter(|offset| *offset >= 0)?;
-        Some(((topic, partition), Offset(offset)))
+        let epoch = fields.next().and_then(|epoch| epoch.parse().ok()).map(LeaderEpoch);
+        Some(((topic, partition), StoredWatermark { offset: Offset(offset), epoch }))
     };
     text.lines().filter_map(line).collect_tree()
 }
@@ -194,6 +199,10 @@ fn parse(text: &str) -> HighWatermarkMap {
 mod tests {
     use super::*;
     use crate::directories::LogDir;
+
+    fn at(offset: i64) -> StoredWatermark {
+        StoredWatermark { offset: Offset(offset), epoch: (offset > 7).then_some(LeaderEpoch(3)) }
+    }
 
     fn write(stored: &mut HighWatermarks, values: HighWatermarkMap) {
         for (id, offset) in values {
@@ -208,16 +217,16 @@ mod tests {
         let log_dirs = LogDirs::default();
         set(&log_dirs, &[(dir.path(), true)]);
         let id = |partition| (TopicId(Uuid::from_u128(5)), PartitionId(partition));
-        let all = || (0..2_000).map(|partition| (id(partition), Offset(7))).collect();
+        let all = || (0..2_000).map(|partition| (id(partition), at(7))).collect();
         let file = |name| std::fs::read(dir.path().join(name)).unwrap();
         let mut stored = HighWatermarks::read(dir.path(), &log_dirs);
         write(&mut stored, all());
         let before = file(FILE_NAME);
-        write(&mut stored, [(id(1), Offset(9))].into());
-        write(&mut stored, [(id(2), Offset(0))].into());
+        write(&mut stored, [(id(1), at(9))].into());
+        write(&mut stored, [(id(2), at(0))].into());
         assert!(file(FILE_NAME) == before && file(CHANGES_FILE_NAME).len() < 300);
         let found = read_high_watermarks(dir.path());
-        assert_eq!([0, 1, 2].map(|partition| found[&id(partition)].0), [7, 9, 0]);
+        assert_eq!([0, 1, 2].map(|partition| found[&id(partition)].offset.0), [7, 9, 0]);
         write(&mut HighWatermarks::read(dir.path(), &log_dirs), all());
         assert_eq!(read_high_watermarks(dir.path()), all(), "earlier changes do not apply");
     }
@@ -240,20 +249,20 @@ mod tests {
         let log_dirs = LogDirs::default();
         set(&log_dirs, &[(&a, true), (&b, true)]);
         let mut stored = HighWatermarks::read(&a, &log_dirs);
-        write(&mut stored, [(partition, Offset(7))].into());
+        write(&mut stored, [(partition, at(7))].into());
         assert!(!b.join(FILE_NAME).exists());
         set(&log_dirs, &[(&a, false), (&b, true)]);
-        write(&mut stored, [(partition, Offset(7))].into());
+        write(&mut stored, [(partition, at(7))].into());
         assert!(b.join(FILE_NAME).exists());
-        write(&mut stored, [(partition, Offset(8))].into());
+        write(&mut stored, [(partition, at(8))].into());
 
         // The next start orders the directories by their state.
         set(&log_dirs, &[(&b, true), (&a, true)]);
         let mut found = HighWatermarks::read(&a, &log_dirs);
-        assert_eq!(found.get(partition.0, partition.1), Offset(8));
-        write(&mut found, [(partition, Offset(8))].into());
+        assert_eq!(found.get(partition.0, partition.1), at(8));
+        write(&mut found, [(partition, at(8))].into());
         set(&log_dirs, &[(&a, true), (&b, true)]);
-        assert_eq!(HighWatermarks::read(&a, &log_dirs).get(partition.0, partition.1), Offset(8));
+        assert_eq!(HighWatermarks::read(&a, &log_dirs).get(partition.0, partition.1), at(8));
     }
 
     #[test]
@@ -264,17 +273,11 @@ mod tests {
         set(&log_dirs, &[(dir.path(), true)]);
         let read = || HighWatermarks::read(dir.path(), &log_dirs);
         let mut stored = read();
-        assert_eq!(stored.get(topic, PartitionId(1)), Offset(0));
-        write(
-            &mut stored,
-            [((topic, PartitionId(1)), Offset(7)), ((topic, PartitionId(2)), Offset(9))].into(),
-        );
+        assert_eq!(stored.get(topic, PartitionId(1)), at(0));
+        write(&mut stored, [((topic, PartitionId(1)), at(7)), ((topic, PartitionId(2)), at(9))].into());
         let found = read();
-        assert_eq!(
-            (found.get(topic, PartitionId(1)), found.get(topic, PartitionId(2))),
-            (Offset(7), Offset(9))
-        );
+        assert_eq!((found.get(topic, PartitionId(1)), found.get(topic, PartitionId(2))), (at(7), at(9)));
         std::fs::write(dir.path().join(FILE_NAME), "rot").unwrap();
-        assert_eq!(read().get(topic, PartitionId(1)), Offset(0));
+        assert_eq!(read().get(topic, PartitionId(1)), at(0));
     }
 }

@@ -181,7 +181,7 @@ mod tests {
             fs::write(dir.join("partition.metadata"), LogId(id).to_line()).unwrap();
             let (name, desired) = (model.name().clone(), model.lock().desired.clone());
             let partition = Arc::new(Partition::new(name, desired, Arc::clone(&model.services)));
-            partition.open(&dir, Offset(0));
+            partition.open(&dir, Default::default());
             partition
         };
         ((0..count).map(open).collect(), JournalWriter::new(directory, Arc::default(), Waits::Blocking))

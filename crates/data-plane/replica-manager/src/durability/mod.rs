@@ -5,11 +5,9 @@
 //! - [`flush`] syncs appended records, and [`checkpoint`] moves the recovery point of the log.
 //! - [`journal_writer`] syncs the small appends of a disk together, at the [`group_pace`].
 //! - [`journals`] creates and frees the files of the journals.
-//! - [`boot_file`] detects a power failure at the next start.
 //! - [`clean_mark`] removes the mark of a clean shutdown before the first append.
 //! - [`high_watermarks`] stores the high watermarks of all partitions.
 
-pub(crate) mod boot_file;
 pub(crate) mod checkpoint;
 pub(crate) mod clean_mark;
 pub(crate) mod flush;

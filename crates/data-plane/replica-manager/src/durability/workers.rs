@@ -6,7 +6,6 @@ use std::sync::Arc;
 use runtime::Tasks;
 
 use super::{
-    boot_file,
     checkpoint::Checkpoint,
     flush::Flush,
     journal_writer::{BusyPartition, JournalWriter},
@@ -51,10 +50,8 @@ impl Durability {
     /// Empties the journals, after the logs were closed. Blocks.
     pub(crate) fn close(&self) {
         for journal in self.services.syncs.journals() {
-            match journal.close() {
-                Ok(()) if journal.awaits_logs() => {}
-                Ok(()) => boot_file::record_stop(&self.services.files, journal.data_dir()),
-                Err(error) => tracing::warn!(event = "journal.not_closed", "{error}"),
+            if let Err(error) = journal.close() {
+                tracing::warn!(event = "journal.not_closed", "{error}");
             }
         }
     }

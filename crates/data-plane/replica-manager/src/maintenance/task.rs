@@ -8,8 +8,7 @@ use std::{
 };
 
 use commit_log::LogOptions;
-use common::Offset;
-use replica::Replica;
+use replica::{Replica, StoredWatermark};
 use runtime::{StopSignal, TaskHandle, TaskKind, Tasks, blocking};
 use tokio::time::{Instant, MissedTickBehavior};
 
@@ -157,7 +156,7 @@ impl MaintenanceTask {
             active.remove(&id);
             self.segments.remove(id);
             self.partitions.open_transactions().0.remove(id);
-            self.high_watermarks.set(id, Offset(0));
+            self.high_watermarks.set(id, StoredWatermark::default());
         }
         found
     }
@@ -176,12 +175,14 @@ impl MaintenanceTask {
     /// Records the state of a partition. Each later change activates it again.
     fn end_visit(&mut self, partition: &Arc<Partition>) {
         let (id, mut state) = (partition.name().id(), partition.peek());
-        if let Ok(Running { log, replica, .. }) = state.running() {
-            if replica.high_watermark() > self.high_watermarks.get(id.0, id.1) {
+        if let Ok(running) = state.running() {
+            let before = self.high_watermarks.get(id.0, id.1);
+            let current = running.stored_watermark().unwrap_or(before);
+            if current.offset > before.offset {
                 self.writing.insert(id, self.rounds);
             }
-            self.high_watermarks.set(id, replica.high_watermark());
-            self.segments.visit(id, log);
+            self.high_watermarks.set(id, current);
+            self.segments.visit(id, &mut running.log);
         }
         if let Ok(running) = state.running() {
             self.partitions.open_transactions().watch(partition, running, self.services.monotonic_ms());

@@ -10,12 +10,12 @@ use std::{
 };
 
 use commit_log::{Damage, LogError};
-use common::{BrokerId, Offset, Partition as Metadata};
+use common::Offset;
 use replica::IsrProposal;
 
 use super::{
-    Partition, PartitionError,
-    state::{OpenFailure, PartitionState, Stage},
+    Partition, PartitionError, Services,
+    state::{DesiredState, OpenFailure, PartitionState, Stage},
 };
 
 const REASON: &str =
@@ -136,7 +136,10 @@ impl PartitionState {
     pub(crate) fn needs_recovery(&self) -> bool {
         match &self.stage {
             Stage::Running(running) => {
-                self.storage_error().is_some() || running.log.fence().is_some() || running.is_older_copy
+                self.storage_error().is_some()
+                    || running.log.fence().is_some()
+                    || running.log.has_old_copy()
+                    || !running.completeness.is_settled()
             }
             Stage::Opening => self.data_dir_failure.is_some(),
             Stage::Failed(_) => true,
@@ -159,27 +162,24 @@ impl PartitionState {
         self.running().is_ok_and(|running| tier.restarts_at(running.log.log_end()))
     }
 
-    /// Returns the ISR without `me` if this replica has to leave and others are in sync according
-    /// to the local metadata.
-    pub(crate) fn isr_without(&self, me: BrokerId) -> Option<IsrProposal> {
-        if matches!(&self.stage, Stage::Running(running) if running.is_older_copy) {
-            return self.desired.metadata.withdrawal(me);
+    /// Returns the ISR change with which this replica gives up its place or its leadership.
+    pub(crate) fn request_to_leave(&self, services: &Services) -> Option<IsrProposal> {
+        let me = services.settings.broker_id;
+        let DesiredState { metadata, config } = &self.desired;
+        if let Stage::Running(running) = &self.stage
+            && let Some(proposal) = running.completeness.proposal(
+                &services.replica_settings(config, metadata),
+                metadata,
+                self.fetched_in,
+            )
+        {
+            return Some(proposal);
         }
-        if self.data_dir_failure.is_some() && !self.desired.metadata.partition.isr.contains(&me) {
-            return self.restart_request(me);
+        if self.data_dir_failure.is_some() && !metadata.partition.isr.contains(&me) {
+            return metadata.reset_request(me, self.fetched_in);
         }
         self.storage_error()?;
-        self.desired.metadata.isr_without(me)
-    }
-
-    /// Returns the request that allows a replica outside the ISR to be recreated. `None` if it can
-    /// already be recreated, or if no leader has the committed records.
-    fn restart_request(&self, me: BrokerId) -> Option<IsrProposal> {
-        let metadata = &self.desired.metadata;
-        let Metadata { leader, leader_epoch, partition_epoch, .. } = metadata.partition;
-        leader?;
-        let is_needed = !metadata.may_reset(me, self.fetched_in);
-        is_needed.then(|| IsrProposal { leader_epoch, partition_epoch, new_isr: Vec::new() })
+        metadata.isr_without(me)
     }
 }
 

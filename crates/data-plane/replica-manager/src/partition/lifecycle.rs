@@ -47,10 +47,8 @@ impl Partition {
     ) -> io::Result<()> {
         let opening = self.opening();
         let mut state = self.lock();
-        let high_watermark = match state.running() {
-            Ok(running) if running.log.fence().is_none() => running.replica.high_watermark(),
-            _ => return Err(io::Error::other("its log is not open, or accepts no records")),
-        };
+        let stored = state.running().ok().filter(|it| it.log.fence().is_none()).and_then(|it| it.to_stored());
+        let stored = stored.ok_or_else(|| io::Error::other("its log is not open, or accepts no records"))?;
         let Stage::Running(running) = std::mem::replace(&mut state.stage, Stage::Opening) else {
             return Err(io::Error::other("its log is not open"));
         };
@@ -64,7 +62,7 @@ impl Partition {
             Err(error) => (dir, Err(io::Error::other(error.to_string()))),
         };
         drop(opening);
-        self.open(&dir, high_watermark);
+        self.open(&dir, stored);
         result
     }
 }

@@ -5,9 +5,12 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError, TryLockError},
 };
 
-use commit_log::{Log, LogError, LogFiles, LogOptions};
+use commit_log::{Log, LogError, LogFiles};
 use common::{BrokerId, LeaderEpoch, Offset};
-use replica::{Effects, IsrProposal, IsrResult, Replica, RoleChange};
+use replica::{
+    Completeness, Effects, FollowerFetch, IsrProposal, IsrResult, LogComparison, Replica, RoleChange,
+    StoredReplica,
+};
 use tokio::{sync::Notify, time::Instant};
 
 use super::{
@@ -19,7 +22,6 @@ use super::{
     state::{CleanMark, DesiredState, LogView, OpenFailure, PartitionState, Running, Stage},
     watchers::{ChangedPartitions, EventMark, Watch, Watchers},
 };
-use crate::recovery::unsure::role_metadata;
 
 /// Memory for the latest batches of a log that was just opened, in bytes. The maintenance task
 /// later adjusts it to the partition's share of the configured memory.
@@ -111,22 +113,15 @@ impl Partition {
     }
 
     /// Opens the log in `dir` and assumes the role that the desired state specifies.
-    /// `high_watermark` is the last one that was stored. If the disk does not accept writes, the
-    /// log is opened for reads. The directory must exist.
+    /// If the disk does not accept writes, the log is opened for reads. The directory must exist.
     ///
     /// Blocks. After a crash, the log is scanned from its recovery point.
-    pub(crate) fn open(self: &Arc<Self>, dir: &Path, high_watermark: Offset) {
+    pub(crate) fn open(self: &Arc<Self>, dir: &Path, stored: StoredReplica) {
         let opening = self.opening();
         if matches!(self.lock().stage, Stage::Running(_) | Stage::Removed) {
             return;
         }
-        let options = {
-            let desired = &self.lock().desired;
-            // With tiers, each replica has its own start.
-            let can_refetch_start =
-                desired.metadata.partition.replicas.len() > 1 && !desired.tier().is_used();
-            LogOptions { can_refetch_start, ..log_options(&desired.config, TAIL_BYTES) }
-        };
+        let options = log_options(&self.lock().desired.config, TAIL_BYTES);
         let (files, known) = (Arc::clone(&self.services.files), std::mem::take(&mut self.lock().files));
         let opened = self.services.syncs.journal_link(dir).map_err(LogError::from).and_then(|journal| {
             match Log::open_known(dir, files, options.clone(), journal.clone(), known) {
@@ -143,7 +138,7 @@ impl Partition {
         match opened {
             Ok((log, recovered, read_only_reason)) => {
                 self.log_recovery(&log, &recovered);
-                self.start(&mut state, log, high_watermark);
+                self.start(&mut state, log, stored);
                 if let (Some(reason), Ok(running)) = (read_only_reason, state.running()) {
                     tracing::error!(
                         event = "partition.read_only", partition = %self.name,
@@ -170,34 +165,38 @@ impl Partition {
     }
 
     /// Creates the role for an open log and starts serving requests.
-    fn start(self: &Arc<Self>, state: &mut PartitionState, mut log: Log, high_watermark: Offset) {
+    fn start(self: &Arc<Self>, state: &mut PartitionState, mut log: Log, stored: StoredReplica) {
         let DesiredState { metadata, config } = state.desired.clone();
         let settings = self.services.replica_settings(&config, &metadata);
         let now = self.services.now();
         let me = self.services.settings.broker_id;
         log.set_restored_in(metadata.partition.restored_in);
-        let is_older_copy = self.is_older_copy(&state.desired, &settings, &log, high_watermark);
-        let mut unsure = self.unsure_at_start(&log);
-        let metadata = role_metadata(&mut unsure, &settings, metadata, now.monotonic_ms);
-        if metadata.partition.leader == Some(me) && !is_older_copy {
+        let mut completeness = Completeness::at_open(me, &settings, &metadata, stored, &LogView(&log));
+        let metadata = completeness.on_metadata(&settings, metadata, &LogView(&log), now.monotonic_ms);
+        if completeness.proposal(&settings, &state.desired.metadata, state.fetched_in).is_some() {
+            tracing::error!(
+                event = "partition.older_copy", partition = %self.name, log_end = %log.log_end(),
+                high_watermark = %stored.high_watermark.offset, "{}: this replica leaves the ISR",
+                log.inconsistency().unwrap_or("the log ends below its own high watermark"),
+            );
+            self.services.isr_proposals.add(self);
+        }
+        if metadata.partition.leader == Some(me) {
             self.continue_after_copied(&state.desired, &mut log);
         }
         // Only committed records are compacted, and the stored high watermark can be older.
-        let high_watermark = high_watermark.max(log.highest_compacted());
+        let high_watermark = stored.high_watermark.offset_in(&LogView(&log)).max(log.highest_compacted());
         let (replica, effects) =
             Replica::new(me, settings, metadata, &LogView(&log), high_watermark, now.monotonic_ms);
         let is_damaged = !log.missing().is_empty();
         self.clean_mark.update(&log);
         let running = Running {
-            may_be_restored: log.log_start() < log.log_end(),
             log,
             replica,
             producers: ProducerMemory::new(&self.services.producers),
             disk_error: None,
             in_role_since_ms: now.monotonic_ms,
-            rebuild_check: None,
-            is_older_copy,
-            unsure,
+            completeness,
             has_served_consumers: false,
             follower_sessions: Vec::new(),
         };
@@ -215,12 +214,36 @@ impl Partition {
         self.announce_role(change);
     }
 
-    /// Like [`assign`](Self::assign), but the caller [announces](Self::announce_role) the result.
-    pub(crate) fn update_role(
-        self: &Arc<Self>,
-        state: &mut PartitionState,
-        mut desired: DesiredState,
-    ) -> RoleChange {
+    /// Applies a change of the replica's [`Completeness`].
+    pub(crate) fn refresh_role(self: &Arc<Self>, state: &mut PartitionState) {
+        let change = self.update_role(state, state.desired.clone());
+        self.announce_role(change);
+        self.services.isr_proposals.add(self);
+    }
+
+    /// Leads, hands over or withdraws if the position of a follower calls for that.
+    pub(crate) fn compare_with(self: &Arc<Self>, state: &mut PartitionState, fetch: &FollowerFetch) {
+        let PartitionState { stage: Stage::Running(running), desired, .. } = state else { return };
+        let Running { log, replica, completeness, .. } = &mut **running;
+        match completeness.on_fetch(replica, &desired.metadata, fetch, &LogView(log)) {
+            None => return,
+            Some(LogComparison::Complete) => {}
+            Some(LogComparison::Older) => tracing::info!(
+                event = "partition.handed_over", partition = %self.name, follower = %fetch.broker_id,
+                log_end = %log.log_end(), follower_end = %fetch.fetch_offset,
+                "another replica has a newer log, so this one does not lead",
+            ),
+            Some(LogComparison::LacksCommitted) => tracing::error!(
+                event = "partition.older_copy", partition = %self.name, follower = %fetch.broker_id,
+                log_end = %log.log_end(), high_watermark = %fetch.high_watermark,
+                "a follower has committed records that this log lacks: this replica leaves the ISR",
+            ),
+        }
+        self.refresh_role(state);
+    }
+
+    /// The caller [announces](Self::announce_role) the result.
+    fn update_role(self: &Arc<Self>, state: &mut PartitionState, mut desired: DesiredState) -> RoleChange {
         let now = self.services.now();
         let settings = self.services.replica_settings(&desired.config, &desired.metadata);
         self.work.set(&desired.config);
@@ -234,9 +257,13 @@ impl Partition {
         }
         running.log.set_restored_in(desired.metadata.partition.restored_in);
         let me = self.services.settings.broker_id;
-        running.is_older_copy &= desired.metadata.relies_on(me);
-        desired.metadata = role_metadata(&mut running.unsure, &settings, desired.metadata, now.monotonic_ms);
-        if !running.is_older_copy && running.replica.is_elected_by(me, &desired.metadata) {
+        desired.metadata = running.completeness.on_metadata(
+            &settings,
+            desired.metadata,
+            &LogView(&running.log),
+            now.monotonic_ms,
+        );
+        if running.replica.is_elected_by(me, &desired.metadata) {
             self.continue_after_copied(&desired, &mut running.log);
         }
         let view = LogView(&running.log);
@@ -260,7 +287,7 @@ impl Partition {
     }
 
     /// Wakes the tasks that depend on the role or the ISR.
-    pub(crate) fn announce_role(self: &Arc<Self>, change: RoleChange) {
+    fn announce_role(self: &Arc<Self>, change: RoleChange) {
         if change != RoleChange::None {
             self.services.role_changes.add(self);
             self.services.role_changes.notify(self);
@@ -293,11 +320,11 @@ impl Partition {
     /// Blocks.
     #[cfg(test)]
     pub(crate) fn close(self: &Arc<Self>) -> Result<(), LogError> {
-        self.take_log().map_or(Ok(()), Log::close)
+        self.take_log().map_or(Ok(()), |running| running.log.close())
     }
 
     /// Stops serving requests, and returns the log if it is open.
-    pub(crate) fn take_log(self: &Arc<Self>) -> Option<Log> {
+    pub(crate) fn take_log(self: &Arc<Self>) -> Option<Box<Running>> {
         let mut state = self.lock();
         let stage = std::mem::replace(&mut state.stage, Stage::Opening);
         state.acks.fail(&PartitionError::NotLeader);
@@ -305,7 +332,7 @@ impl Partition {
         self.services.role_changes.add(self);
         self.wake_readers();
         match stage {
-            Stage::Running(running) => Some(running.log),
+            Stage::Running(running) => Some(running),
             _ => None,
         }
     }
@@ -331,15 +358,12 @@ impl Partition {
         let me = self.services.settings.broker_id;
         let if_full =
             || self.services.disks.withdrawals.proposal(self.name.id(), me, &state.desired.metadata);
-        if let Some(leaving) = state.isr_without(me).or_else(if_full) {
+        if let Some(leaving) = state.request_to_leave(&self.services).or_else(if_full) {
             return Some(leaving);
         }
         let Stage::Running(running) = &state.stage else { return None };
-        match &**running {
-            Running { replica: Replica::Leader(leader), .. } => leader.proposal().cloned(),
-            Running { unsure: Some(unsure), .. } => unsure.handover(&state.desired.metadata),
-            _ => None,
-        }
+        let Replica::Leader(leader) = &running.replica else { return None };
+        leader.proposal().cloned()
     }
 
     /// Returns the latest leader epoch that this broker knows, and whether this broker leads in it.

@@ -31,7 +31,6 @@ use super::{
 use crate::{
     directories::LogDirs,
     disk_space::{MIN_FREE_BYTES_DEFAULT, disks::Disks},
-    recovery::unsure::UnsureReplicas,
 };
 
 /// Settings that apply to all partitions on a broker.
@@ -84,14 +83,11 @@ pub struct Services {
     pub(crate) isr_proposals: PartitionQueue,
     pub(crate) role_changes: RoleChanges,
     pub(crate) repairs: PartitionQueue,
-    /// Followers that need a read from their leader before they can empty their log.
-    pub(crate) rebuild_checks: PartitionQueue,
     /// Partitions whose log start can move before the next retention check.
     pub(crate) deletions: PartitionQueue,
     /// Whether the replicas that were on disk at the start have been added to the table.
     pub(crate) has_all_partitions: AtomicBool,
     pub(crate) activity: Activity,
-    pub(crate) unsure: UnsureReplicas,
     pub(crate) tier: TierAccess,
     pub(crate) integrity: IntegrityMetrics,
     pub(crate) confirmations: Confirmations,
@@ -135,11 +131,9 @@ impl Services {
             isr_proposals: PartitionQueue::default(),
             role_changes: RoleChanges::default(),
             repairs: PartitionQueue::default(),
-            rebuild_checks: PartitionQueue::default(),
             deletions: PartitionQueue::default(),
             has_all_partitions: AtomicBool::new(false),
             activity: Activity::default(),
-            unsure: UnsureReplicas::default(),
             tier: TierAccess::default(),
             integrity: IntegrityMetrics::default(),
             confirmations: Confirmations::default(),

@@ -11,14 +11,13 @@ use std::{
 
 use commit_log::{Log, LogFiles};
 use common::{BrokerId, LeaderEpoch, Offset};
-use replica::{Leader, PartitionMetadata, Replica, ReplicaLog, UnsureReplica};
+use replica::{Completeness, Leader, PartitionMetadata, Replica, ReplicaLog, StoredReplica, StoredWatermark};
 use settings::topic_config::TopicConfig;
 
 use super::{
     PartitionError, Services, acks::AckQueue, follower_session::FollowerSession, idle_replicas::IdleReplica,
     options::unsynced_records_max, producer_memory::ProducerMemory, services::Now,
 };
-use crate::recovery::rebuild_check::RebuildCheck;
 
 /// The state that the cluster metadata specifies for a replica.
 #[derive(Debug, Clone)]
@@ -75,21 +74,12 @@ pub(crate) enum Stage {
 pub(crate) struct Running {
     pub(crate) log: Log,
     pub(crate) replica: Replica,
+    pub(crate) completeness: Completeness,
     pub(crate) producers: ProducerMemory,
     /// The error that persists after reopening the log.
     pub(crate) disk_error: Option<String>,
     /// The time at which the replica got its role, on the monotonic clock.
     pub(crate) in_role_since_ms: i64,
-    /// Whether the log lacks committed records although the controllers rely on it, see
-    /// [`older_copy`](crate::recovery::older_copy).
-    pub(crate) is_older_copy: bool,
-    /// Set while the log may lack committed records, see [`unsure`](crate::recovery::unsure).
-    pub(crate) unsure: Option<Box<UnsureReplica>>,
-    /// Whether the log had records when it was opened, and has not caught up with a leader since.
-    /// Its files may then come from a snapshot of any age.
-    pub(crate) may_be_restored: bool,
-    /// The latest check that the leader can replace such a log.
-    pub(crate) rebuild_check: Option<Box<RebuildCheck>>,
     /// Whether a consumer has read from this follower since its last checkpoint (KIP-392).
     pub(crate) has_served_consumers: bool,
     /// The session of each follower, and the id of its subscription to this partition.
@@ -97,6 +87,22 @@ pub(crate) struct Running {
 }
 
 impl Running {
+    /// Returns the high watermark to store. `None` while the stored one may be the only evidence of
+    /// a loss.
+    pub(crate) fn stored_watermark(&self) -> Option<StoredWatermark> {
+        self.completeness
+            .is_settled()
+            .then(|| StoredWatermark::new(self.replica.high_watermark(), &LogView(&self.log)))
+    }
+
+    /// Returns the facts with which the log is opened again, if it is closed now.
+    pub(crate) fn to_stored(&self) -> Option<StoredReplica> {
+        Some(StoredReplica {
+            high_watermark: self.stored_watermark()?,
+            closed_with: self.completeness.proof(&LogView(&self.log)),
+        })
+    }
+
     /// Passes the latest heartbeats to the leader, see [`Leader::on_heartbeat`].
     pub(crate) fn apply_heartbeats(&mut self) {
         let Replica::Leader(leader) = &mut self.replica else { return };
@@ -116,7 +122,7 @@ impl Running {
             self.apply_heartbeats();
         }
         let Replica::Leader(leader) = &mut self.replica else { return Err(PartitionError::NotLeader) };
-        if self.is_older_copy {
+        if !self.completeness.may_lead() {
             return Err(PartitionError::NotLeader);
         }
         leader.set_in_session(has_session);
@@ -194,6 +200,14 @@ impl ReplicaLog for LogView<'_> {
 
     fn epochs(&self) -> &[(LeaderEpoch, Offset)] {
         self.0.epochs()
+    }
+
+    fn is_inconsistent(&self) -> bool {
+        self.0.inconsistency().is_some()
+    }
+
+    fn has_unapplied_loss(&self) -> bool {
+        self.0.has_unapplied_loss()
     }
 }
 

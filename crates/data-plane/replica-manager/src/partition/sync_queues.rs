@@ -60,12 +60,6 @@ impl<T> SyncQueues<T> {
         Ok(log.map(|log| JournalLink { journal: Arc::clone(journal), log }))
     }
 
-    /// Whether the journal of `data_dir` has an unreadable group, or cannot be read. Blocks.
-    pub(crate) fn lacks_group(&self, data_dir: &Path) -> bool {
-        let journal = self.journals().find(|journal| journal.data_dir() == data_dir);
-        journal.is_some_and(|journal| journal.load().map_or(true, |found| found.lacks_group))
-    }
-
     /// Returns the queue of the log's journal, if the next flush is small enough for it.
     pub(crate) fn of_journal(&self, log: &Log) -> Option<&SyncQueue<T>> {
         let journal = log.journal_for_flush()?;

@@ -123,8 +123,8 @@ impl Reopener {
             event = "partition.reopened", partition = %partition.name(), log_end = %log.log_end(),
             "the disk has recovered; the log accepts records again",
         );
-        if log.is_unsure() {
-            partition.services.unsure.queue.add(partition);
+        if log.inconsistency().is_some() {
+            running.completeness.distrust();
         }
         running.log = log;
         running.disk_error = None;
@@ -136,6 +136,7 @@ impl Reopener {
             follower.on_truncate(&LogView(log));
         }
         partition.handle_append(&mut state);
+        partition.refresh_role(&mut state);
         Ok(())
     }
 }

@@ -1,93 +1,80 @@
-//! Handles damaged records. They count as missing until another replica has provided them.
+//! Replaces damaged records with those that `replication/repair.rs` fetches from another replica.
 
 use std::{ops::Range, sync::Arc};
 
 use bytes::Bytes;
-use commit_log::{FillError, Log, LogError};
+use commit_log::{FillError, LogError};
 use common::Offset;
-use replica::Replica;
 
 use crate::partition::{Partition, PartitionError, state::Running};
 
-impl Partition {
-    /// Returns the first range of missing records.
-    pub fn missing_range(&self) -> Option<Range<Offset>> {
-        self.lock().running().ok()?.log.missing().first().cloned()
-    }
+/// Offsets that a log cannot read.
+#[derive(Debug, Clone)]
+pub(crate) struct DamagedRange {
+    pub(crate) range: Range<Offset>,
+    /// The first offset that is needed. A deletion can end within the range.
+    pub(crate) from: Offset,
+    /// For a compacted log: the offset up to which it was ever compacted, and its last stable
+    /// offset, which compaction never passes.
+    pub(crate) compaction_bounds: Option<(Offset, Offset)>,
+}
 
-    /// Returns the offset up to which the log was ever compacted, and its last stable offset, which
-    /// compaction never passes. `None` if the log is not compacted.
-    pub(crate) fn compaction_bounds(&self) -> Result<Option<(Offset, Offset)>, PartitionError> {
-        let mut state = self.lock();
+impl DamagedRange {
+    /// Returns `None` if the log is intact, or if all of it will be copied again.
+    pub(crate) fn first_of(partition: &Partition) -> Option<Self> {
+        let mut state = partition.lock();
         let is_compacted = state.is_compacted();
-        let log = &state.running()?.log;
-        Ok(is_compacted.then(|| (log.highest_compacted(), log.last_stable(log.log_end()))))
+        let log = &state.running().ok().filter(|it| it.completeness.may_follow())?.log;
+        let range = log.missing().first()?.clone();
+        let compaction_bounds =
+            is_compacted.then(|| (log.highest_compacted(), log.last_stable(log.log_end())));
+        Some(Self { from: range.start.max(log.log_start()), range, compaction_bounds })
     }
+}
 
-    /// Returns the first offset of the local log.
-    pub(crate) fn local_start(&self) -> Option<Offset> {
-        Some(self.lock().running().ok()?.log.log_start())
-    }
+/// All records that another replica has in a range.
+#[derive(Debug)]
+pub(crate) struct Replacement {
+    pub(crate) range: Range<Offset>,
+    pub(crate) records: Bytes,
+    /// Whether that replica lacks some of the offsets.
+    pub(crate) is_compacted: bool,
+}
 
-    /// Whether the first offsets of the log are missing. After the loss of a checkpoint, only other
-    /// replicas know whether their records were deleted.
-    pub(crate) fn lacks_start(&self) -> bool {
-        self.lock().running().is_ok_and(|running| lacks_start(&running.log))
-    }
-
-    /// Moves the start of a leader that [lacks it](Self::lacks_start) to that of a follower, which
-    /// deletes only what a leader has deleted. Blocks.
-    pub(crate) fn adopt_log_start(self: &Arc<Self>, start: Offset) -> Result<(), PartitionError> {
-        let mut state = self.lock();
-        let is_tiered = state.desired.tier().is_used();
-        let Running { log, replica: Replica::Leader(leader), .. } = state.running()? else { return Ok(()) };
-        if is_tiered || !lacks_start(log) || start <= log.log_start() || start > leader.high_watermark() {
-            return Ok(());
-        }
-        let job = log.plan_log_start(start);
-        drop(state);
-        self.advance_log_start(job).map(drop)
-    }
-
-    /// Restores missing records. `records` are all records that another replica has in `range`.
-    /// Returns whether they were added to the log. Blocks.
+impl Replacement {
+    /// Adds the records to the log, unless it has changed in the meantime. Blocks.
     ///
     /// # Errors
     /// Returns [`PartitionError::Storage`] if these are not the missing records, or if the disk
     /// failed.
-    pub fn fill(self: &Arc<Self>, range: Range<Offset>, records: Bytes) -> Result<bool, PartitionError> {
-        let mut state = self.lock();
-        let job = state.running()?.log.plan_fill(range, records).map_err(refused)?;
+    pub(crate) fn install(self, partition: &Arc<Partition>) -> Result<(), PartitionError> {
+        let Self { range, records, is_compacted } = self;
+        let mut state = partition.lock();
+        let Running { log, completeness, .. } = state.running()?;
+        if !completeness.may_repair(&range, log.highest_compacted(), is_compacted) {
+            partition.refresh_role(&mut state);
+            return Ok(());
+        }
+        let job = log.plan_fill(range, records).map_err(|error| match error {
+            FillError::Log(error) => error.into(),
+            error => PartitionError::Storage(error.to_string()),
+        })?;
         drop(state);
         let filled = job.run();
         if let Err(LogError::Damaged(_)) = filled {
             // A read stops at the first damaged batch, but the job copies the whole segment.
-            job.find_damage()?.iter().for_each(|damage| self.report_damage(damage));
+            job.find_damage()?.iter().for_each(|damage| partition.report_damage(damage));
         }
         let filled = filled?;
-        let mut state = self.lock();
-        let is_restored = state.running()?.log.install_filled(filled)?;
-        drop(state);
-        if is_restored {
-            self.services.integrity.repaired();
+        if partition.lock().running()?.log.install_filled(filled)? {
+            partition.services.integrity.repaired();
             let Range { start, end } = job.range();
             tracing::info!(
-                event = "partition.repaired", partition = %self.name(), %start, %end,
+                event = "partition.repaired", partition = %partition.name(), %start, %end,
                 "restored damaged records",
             );
-            self.wake_readers();
+            partition.wake_readers();
         }
-        Ok(is_restored)
-    }
-}
-
-fn lacks_start(log: &Log) -> bool {
-    log.missing().first().is_some_and(|first| first.start <= log.log_start())
-}
-
-fn refused(error: FillError) -> PartitionError {
-    match error {
-        FillError::Log(error) => error.into(),
-        error => PartitionError::Storage(error.to_string()),
+        Ok(())
     }
 }

@@ -197,11 +197,11 @@ mod tests {
         while partition.flush() {}
         let stored = partition.lock().running().unwrap().log.size_bytes();
         assert_eq!(scrub(&partition, 500) as u64, stored);
-        assert_eq!(partition.missing_range(), None);
+        assert_eq!(crate::testing::missing_range(&partition), None);
         let first = Path::new("orders-0").join("00000000000000000000.log");
         disk.damage(&first, |bytes| bytes[100] ^= 1).unwrap();
         assert_eq!(scrub(&partition, 500) as u64, stored, "the scrub continues after the damage");
-        assert_eq!(partition.missing_range(), Some(Offset(0)..Offset(1)));
+        assert_eq!(crate::testing::missing_range(&partition), Some(Offset(0)..Offset(1)));
         assert_eq!(partition.services.integrity.damages(), 1);
         assert!(scrub(&partition, 500) < stored as usize, "missing records are skipped");
         assert_eq!(partition.services.integrity.damages(), 1);
@@ -225,6 +225,6 @@ mod tests {
         assert!(damaged_index().is_some());
         scrub(&partition, 500);
         assert_eq!(damaged_index(), None);
-        assert_eq!(partition.missing_range(), None);
+        assert_eq!(crate::testing::missing_range(&partition), None);
     }
 }

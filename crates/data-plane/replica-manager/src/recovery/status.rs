@@ -10,13 +10,42 @@ use crate::{directories::ReplicaId, partition::Partition};
 #[derive(Debug, Default)]
 pub struct RecoveryStatus {
     repair_errors: Mutex<BTreeMap<ReplicaId, String>>,
+    unsure_leaders: Mutex<Option<String>>,
 }
 
 impl RecoveryStatus {
+    /// Describes the partitions that are unavailable because their leader on this broker is unsure.
+    pub fn unsure_leaders(&self) -> Option<String> {
+        abort_if_poisoned(self.unsure_leaders.lock()).clone()
+    }
+
+    pub(super) fn set_unsure_leaders(&self, waiting: &[String]) {
+        let problem = waiting.first().map(|example| {
+            format!(
+                "{} partitions are unavailable until their logs are compared with another replica, because \
+                 no clean shutdown proves that they are complete; for example, {example}",
+                waiting.len()
+            )
+        });
+        let mut reported = abort_if_poisoned(self.unsure_leaders.lock());
+        if let (None, Some(problem)) = (&*reported, &problem) {
+            tracing::warn!(event = "partition.unsure", "{problem}");
+        }
+        *reported = problem;
+    }
+
     /// Describes the damage to a log, or returns `None` if it is intact.
     pub fn describe_damage(&self, partition: &Partition) -> Option<String> {
         let mut state = partition.peek();
         let log = &state.running().ok()?.log;
+        if let Some(reason) = log.inconsistency() {
+            return Some(format!(
+                "{reason}: the log will be copied from another replica; if none is left, restore the files \
+                 or accept them with `dmq topic elect --unclean {}:{}`",
+                partition.name().topic,
+                partition.name().partition,
+            ));
+        }
         let first = log.missing().first()?;
         let (start, end) = (first.start, first.end.0 - 1);
         let error = abort_if_poisoned(self.repair_errors.lock()).get(&partition.name().id()).cloned();

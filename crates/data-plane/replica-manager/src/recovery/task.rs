@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use runtime::{StopSignal, TaskHandle, TaskKind, Tasks, blocking};
 
-use super::reopen::Reopener;
+use super::{reopen::Reopener, status::RecoveryStatus, steps};
 use crate::{
     directories::ReplicaId,
     partition::{Partition, PartitionTable},
@@ -16,12 +16,17 @@ const INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(crate) struct RecoveryTask {
     partitions: PartitionTable,
+    status: Arc<RecoveryStatus>,
     reopeners: BTreeMap<ReplicaId, Reopener>,
 }
 
 impl RecoveryTask {
-    pub(crate) fn start(tasks: &Tasks, partitions: &PartitionTable) -> TaskHandle {
-        let task = Self { partitions: partitions.clone(), reopeners: BTreeMap::new() };
+    pub(crate) fn start(
+        tasks: &Tasks,
+        partitions: &PartitionTable,
+        status: Arc<RecoveryStatus>,
+    ) -> TaskHandle {
+        let task = Self { partitions: partitions.clone(), status, reopeners: BTreeMap::new() };
         tasks.spawn(TaskKind::LogFlush, "partition.recovery", move |stop| task.run(stop))
     }
 
@@ -34,10 +39,21 @@ impl RecoveryTask {
     fn run_round(mut self) -> Self {
         let mut failed = self.partitions.active();
         failed.retain(|partition| partition.peek().needs_recovery());
+        let mut waiting = Vec::new();
         for partition in &failed {
             self.reopen(partition);
-            request_isr_change(partition);
+            let mut state = partition.lock();
+            waiting.extend(steps::run_next(partition, &mut state));
+            steps::delete_old_copy(partition, &mut state);
+            if std::mem::take(&mut state.closed_by_panic) {
+                partition.services.role_changes.add(partition);
+            }
+            // The controllers can refuse the change, so each round repeats it.
+            if state.request_to_leave(&partition.services).is_some() {
+                partition.services.isr_proposals.add(partition);
+            }
         }
+        self.status.set_unsure_leaders(&waiting);
         self.reopeners.retain(|_, it| it.is_pausing() || it.partition.peek().needs_recovery());
         self
     }
@@ -51,17 +67,5 @@ impl RecoveryTask {
         }
         reopener.reopen_if_fenced();
         self.reopeners.insert(id, reopener);
-    }
-}
-
-/// The controllers can refuse the change, so each round repeats it.
-fn request_isr_change(partition: &Arc<Partition>) {
-    let services = partition.services();
-    let mut state = partition.lock();
-    if std::mem::take(&mut state.closed_by_panic) {
-        services.role_changes.add(partition);
-    }
-    if state.isr_without(services.settings.broker_id).is_some() {
-        services.isr_proposals.add(partition);
     }
 }

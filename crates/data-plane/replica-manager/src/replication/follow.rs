@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use commit_log::ProducerSnapshot;
 use common::Offset;
+use record_batch::Batch;
 use replica::{FetchPosition, LeaderResponse, LogAction, Replica};
 use settings::broker_config;
 
@@ -14,6 +15,7 @@ use crate::{
         Partition, PartitionError,
         state::{LogView, Running},
     },
+    recovery::steps,
 };
 
 /// The replica's next request to its leader.
@@ -71,10 +73,11 @@ impl Partition {
             is_listed || (is_moving_here && self.services.config.get(broker_config::AUTO_BALANCE_ENABLE));
         // A replica that is about to be recreated must not rejoin the ISR.
         let is_leaving = state.data_dir_failure.is_some() && !in_isr;
-        let Ok(Running { log, replica: Replica::Follower(follower), .. }) = state.running() else {
+        let Ok(Running { log, replica: Replica::Follower(follower), completeness, .. }) = state.running()
+        else {
             return NextFetch::Idle;
         };
-        if is_leaving {
+        if is_leaving || !completeness.may_follow() {
             return NextFetch::Idle;
         }
         let next = match received {
@@ -94,6 +97,17 @@ impl Partition {
         }
     }
 
+    /// Returns the position of a follower that can be elected but cannot fetch, for example because
+    /// its disk is full. An unsure leader may be waiting for it.
+    pub(super) fn witness_position(&self) -> Option<FetchPosition> {
+        let mut state = self.peek();
+        let counts = state.data_dir_failure.is_none()
+            && state.desired.metadata.relies_on(self.services.settings.broker_id);
+        let Running { log, replica, completeness, .. } = state.running().ok()?;
+        let position = replica.as_follower()?.position(&LogView(log));
+        position.filter(|_| counts && completeness.is_settled() && log.fence().is_some())
+    }
+
     /// Applies the response to a fetch from `position`. Blocks if the log has to be truncated.
     /// With [`LeaderResponse::OutOfRange`], `records` is the leader's producer snapshot, and the
     /// caller first asks `Cleaner::permits_skip`.
@@ -105,18 +119,27 @@ impl Partition {
     ) -> Result<FetchOutcome, PartitionError> {
         let producers = leader_producers(response, records)?;
         let mut state = self.lock();
-        if let Some(outcome) = self.rebuild_if_overtaken(&mut state, position, response, records)? {
-            return Ok(outcome);
-        }
+
         let has_space = admit_replicated(self, &mut state, response, records);
-        let Running { log, replica: Replica::Follower(follower), .. } = state.running()? else {
+        let Running { log, replica: Replica::Follower(follower), completeness, .. } = state.running()? else {
             return Ok(FetchOutcome::NoProgress);
         };
+        if !completeness.may_follow() {
+            return Ok(FetchOutcome::NoProgress);
+        }
+        let is_complete = completeness.may_lead();
         let (result, outcome) = match follower.on_response(position, response, &LogView(log)) {
             LogAction::Append => {
                 let LeaderResponse::Records { high_watermark, log_start } = *response else {
                     return Ok(FetchOutcome::NoProgress);
                 };
+                let are_compacted = || Batch::has_gaps(position.fetch_offset, records);
+                if !completeness.may_append(log_start..high_watermark, &LogView(log), are_compacted) {
+                    // All earlier fetches ended below the high watermark, so none of them counts.
+                    state.fetched_in = None;
+                    steps::run_next(self, &mut state);
+                    return Ok(FetchOutcome::Truncated);
+                }
                 if has_space && !records.is_empty() {
                     log.append_replicated(records)
                         .map_err(|error| PartitionError::not_copied(self.name(), error))?;
@@ -149,6 +172,10 @@ impl Partition {
         };
         follower.on_truncate(&LogView(log));
         self.finish_change(&mut state, result)?;
+        if !is_complete {
+            // In a restored topic, only new records show that this replica has caught up.
+            self.refresh_role(&mut state);
+        }
         Ok(outcome)
     }
 }
@@ -232,9 +259,8 @@ mod tests {
         assert_eq!([0, 2].map(|offset| end_after(&follower, offset)), [1, 3]);
         follower.close().unwrap();
         let follower = open();
-        assert_eq!([3, 5].map(|offset| end_after(&follower, offset)), [4, 4]);
-        let batch = BatchBuilder::default().record(0, None, None).build(Offset(5)).unwrap();
-        follower.advance_rebuild_check(&follower.pending_rebuild_check().unwrap(), Ok(&batch[..]));
-        assert_eq!([5, 2, 5].map(|offset| end_after(&follower, offset)), [0, 3, 6]);
+        assert_eq!([3, 5].map(|offset| end_after(&follower, offset)), [4, 0]);
+        assert!(follower.lock().running().unwrap().log.has_old_copy());
+        assert_eq!([2, 5].map(|offset| end_after(&follower, offset)), [3, 6]);
     }
 }

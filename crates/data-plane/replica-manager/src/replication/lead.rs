@@ -37,7 +37,7 @@ impl Partition {
     pub fn accept_fetch(self: &Arc<Self>, fetch: &FollowerFetch) -> Result<Option<EpochEnd>, PartitionError> {
         let now_ms = self.services.monotonic_ms();
         let mut state = self.lock();
-        self.step_down_if_behind(&mut state, fetch);
+        self.compare_with(&mut state, fetch);
         let (log, leader) = leading(&mut state)?;
         match leader.on_fetch(fetch, &LogView(log), now_ms)? {
             FetchDecision::Diverged(end) => Ok(Some(end)),
@@ -125,7 +125,9 @@ impl FollowerFeed {
 
 fn leading(state: &mut PartitionState) -> Result<(&Log, &mut Leader), PartitionError> {
     match state.running()? {
-        Running { log, replica: Replica::Leader(leader), is_older_copy: false, .. } => Ok((log, leader)),
+        Running { log, replica: Replica::Leader(leader), completeness, .. } if completeness.may_lead() => {
+            Ok((log, leader))
+        }
         _ => Err(PartitionError::NotLeader),
     }
 }

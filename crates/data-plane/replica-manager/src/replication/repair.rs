@@ -4,7 +4,7 @@
 //! Only the damaged offsets are replaced, so replicas with damage at different offsets repair each
 //! other. `log/repair.rs` of `commit-log` explains why this is safe for compacted logs.
 
-use std::{collections::BTreeSet, ops::Range, sync::Arc, time::Duration};
+use std::{ops::Range, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use common::{BrokerId, Offset};
@@ -25,7 +25,10 @@ use runtime::{StopSignal, blocking};
 use super::fetcher::FetcherContext;
 use crate::{
     partition::{Partition, PartitionError, Services},
-    recovery::status::RecoveryStatus,
+    recovery::{
+        repair::{DamagedRange, Replacement},
+        status::RecoveryStatus,
+    },
 };
 
 /// The number of bytes to fetch per request.
@@ -109,43 +112,11 @@ impl Repairer {
         }
     }
 
-    /// Reads from the leaders of followers that are about to empty their log. Partitions take
-    /// turns, so only one response is in memory.
-    pub(super) async fn check_rebuilds(self, stop: StopSignal) {
-        while let Some(partitions) = stop.or(self.services.rebuild_checks.take()).await {
-            // A leader that hangs costs one timeout. The next fetch queues its partitions again.
-            let mut unreachable = BTreeSet::new();
-            for partition in partitions {
-                let Some(check) = partition.pending_rebuild_check() else { continue };
-                if unreachable.contains(&check.leader) {
-                    continue;
-                }
-                let mut fetch = request(&partition, check.unread.start, Isolation::ReadUncommitted);
-                for requested in fetch.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
-                    requested.current_leader_epoch = check.leader_epoch.0;
-                }
-                let Some(response) = stop.or(self.send(check.leader, &fetch)).await else { return };
-                if matches!(response, Err(RepairError::Call(_))) {
-                    unreachable.insert(check.leader);
-                }
-                let records = response.map(|data| data.records.bytes().cloned().unwrap_or_default());
-                partition.advance_rebuild_check(&check, records.as_deref().map_err(ToString::to_string));
-            }
-        }
-    }
-
     async fn repair(&self, partition: &Arc<Partition>) -> Result<(), RepairError> {
-        // A follower gets the start with its next fetch.
-        if partition.lacks_start() && partition.followed_leader().is_none() {
-            for source in self.sources(partition) {
-                // If the records are still missing, the attempt to fetch them reports the error.
-                let _ = self.adopt_log_start(source, partition).await;
-            }
-        }
-        'ranges: while let Some(range) = partition.missing_range() {
+        'ranges: while let Some(damage) = DamagedRange::first_of(partition) {
             let mut errors = Vec::new();
             for source in self.sources(partition) {
-                match self.repair_from(source, partition, range.clone()).await {
+                match self.repair_from(source, partition, &damage).await {
                     Ok(()) => continue 'ranges,
                     Err(error) => errors.push(error.to_string()),
                 }
@@ -171,28 +142,16 @@ impl Repairer {
         })
     }
 
-    /// Repairs the first part of `range` with records from `source`.
+    /// Repairs the first part of `damage` with records from `source`.
     async fn repair_from(
         &self,
         source: BrokerId,
         partition: &Arc<Partition>,
-        range: Range<Offset>,
+        damage: &DamagedRange,
     ) -> Result<(), RepairError> {
-        let (part, records) = self.fetch(source, partition, range).await?;
+        let replacement = self.fetch(source, partition, damage).await?;
         let partition = Arc::clone(partition);
-        blocking::run(move || partition.fill(part, records)).await?;
-        Ok(())
-    }
-
-    /// Skips the missing offsets that `source` has deleted.
-    async fn adopt_log_start(&self, source: BrokerId, partition: &Arc<Partition>) -> Result<(), RepairError> {
-        // Only successful responses contain the start.
-        let Some(committed) = partition.high_watermark() else { return Ok(()) };
-        let start = Offset(
-            self.read(source, partition, committed, Isolation::ReadUncommitted).await?.log_start_offset,
-        );
-        let partition = Arc::clone(partition);
-        Ok(blocking::run(move || partition.adopt_log_start(start)).await?)
+        Ok(blocking::run(move || replacement.install(&partition)).await?)
     }
 
     /// Returns the successful response of `source` to a fetch at this offset.
@@ -203,10 +162,6 @@ impl Repairer {
         from: Offset,
         isolation: Isolation,
     ) -> Result<PartitionData, RepairError> {
-        self.send(source, &request(partition, from, isolation)).await
-    }
-
-    async fn send(&self, source: BrokerId, fetch: &FetchRequest) -> Result<PartitionData, RepairError> {
         let address = self.context.image.kafka_address_of(source).ok_or(RepairError::NoAddress(source))?;
         let address = Address::from(address);
         let options = ConnectionOptions {
@@ -216,7 +171,7 @@ impl Repairer {
             ..ConnectionOptions::default()
         };
         let connection = Connection::open(&address, &options).await?;
-        let response = connection.call(fetch).await?;
+        let response = connection.call(&request(partition, from, isolation)).await?;
         let data = response.responses.into_iter().flat_map(|topic| topic.partitions).next();
         let data = data.ok_or(RepairError::Refused(source, response.error_code))?;
         if data.error_code == ErrorCode::KAFKA_STORAGE_ERROR {
@@ -228,16 +183,14 @@ impl Repairer {
         Ok(data)
     }
 
-    /// Returns the records of `source` in the first part of `range`, and the offsets of that part.
+    /// Returns the records of `source` for the first part of `damage`.
     async fn fetch(
         &self,
         source: BrokerId,
         partition: &Partition,
-        range: Range<Offset>,
-    ) -> Result<(Range<Offset>, Bytes), RepairError> {
-        // A deletion can end within the range.
-        let from = range.start.max(partition.local_start().unwrap_or_default());
-        let bounds = partition.compaction_bounds()?;
+        damage: &DamagedRange,
+    ) -> Result<Replacement, RepairError> {
+        let DamagedRange { range, from, compaction_bounds: bounds } = damage.clone();
         let mut isolation =
             if bounds.is_some() { Isolation::ReadCommitted } else { Isolation::ReadUncommitted };
         let mut data = self.read(source, partition, from, isolation).await?;
@@ -258,17 +211,19 @@ impl Repairer {
         if until <= range.start {
             // Only a later batch proves a gap. A read is also empty if damage follows the gap.
             return if from >= range.end {
-                Ok((range, Bytes::new()))
+                Ok(Replacement { range, records: Bytes::new(), is_compacted: false })
             } else {
                 Err(RepairError::Lacks(source))
             };
         }
+        let end = Batch::all(&bytes).flatten().last().map_or(from, |batch| batch.header().next_offset());
+        let is_compacted = end < until || Batch::has_gaps(from, &bytes);
         if isolation == Isolation::ReadCommitted {
             let aborted = data.aborted_transactions.iter().flatten();
             let aborted = aborted.map(|it| (ProducerId(it.producer_id), Offset(it.first_offset)));
             bytes = without_aborted(source, &bytes, AbortedFilter::new(aborted))?;
         }
-        Ok((range.start..until, bytes))
+        Ok(Replacement { range: range.start..until, records: bytes, is_compacted })
     }
 }
 

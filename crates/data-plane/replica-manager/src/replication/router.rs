@@ -95,12 +95,7 @@ pub fn start(replication: Replication, tasks: &Tasks) -> ReplicationMetrics {
         quota,
         metrics: metrics.clone(),
     };
-    let checker = Repairer {
-        context: context.clone(),
-        status: Arc::clone(partitions.recovery()),
-        services: Arc::clone(&services),
-    };
-    tasks.spawn(TaskKind::Replication, "replication.rebuild", move |stop| checker.check_rebuilds(stop));
+
     let repairer = Repairer { context: context.clone(), status: Arc::clone(partitions.recovery()), services };
     tasks.spawn(TaskKind::Replication, "replication.repair", move |stop| repairer.run(stop));
     let router = Router { context, partitions, fetchers: Mutex::default(), tasks: tasks.clone() };

@@ -183,7 +183,7 @@ impl Sender {
             }
             FollowerMessage::Compare(_, key, report) => {
                 if let Some(partition) = self.host.replica(key.0, key.1) {
-                    partition.compare_with_witness(&fetch_of(&self.session, &report));
+                    partition.compare_with(&mut partition.lock(), &fetch_of(&self.session, &report));
                 }
                 return;
             }

@@ -197,7 +197,10 @@ impl Partition {
             return Err(PartitionError::NotLeader);
         }
         let mut state = self.lock();
-        let Running { log, replica, has_served_consumers, .. } = state.running()?;
+        let Running { log, replica, completeness, has_served_consumers, .. } = state.running()?;
+        if !completeness.may_follow() {
+            return Err(PartitionError::NotLeader);
+        }
         replica.check_epoch(leader_epoch)?;
         *has_served_consumers = true;
         let positions = replica.positions(&LogView(log));

@@ -155,6 +155,7 @@ mod tests {
     use record_batch::{BatchBuilder, ProducerId, ProducerStamp};
 
     use super::*;
+    use crate::recovery::repair::Replacement;
     use crate::testing::leader_with;
 
     /// A batch of one producer. Four of them fill a segment.
@@ -190,7 +191,7 @@ mod tests {
     #[test]
     fn idempotent_batches_are_refused_until_lost_records_are_restored() {
         let partition = leader_with_lost_batch(&[1, 2]);
-        assert_eq!(partition.missing_range(), Some(Offset(1)..Offset(2)));
+        assert_eq!(crate::testing::missing_range(&partition), Some(Offset(1)..Offset(2)));
         let send = |sequence| partition.produce(batch(sequence, 0), Acks::All);
         assert!(matches!(send(1), Err(PartitionError::NothingAppended(_))));
         assert!(matches!(send(6), Err(PartitionError::NothingAppended(_))), "batches stay in order");
@@ -201,7 +202,10 @@ mod tests {
         );
         partition.run_periodic(0);
         assert!(held_back(&partition) >= 5, "a transaction may have ended in the lost batch");
-        assert_eq!(partition.fill(Offset(1)..Offset(2), batch(1, 1)), Ok(true));
+        Replacement { range: Offset(1)..Offset(2), records: batch(1, 1), is_compacted: false }
+            .install(&partition)
+            .unwrap();
+        assert_eq!(crate::testing::missing_range(&partition), None);
         assert_eq!(held_back(&partition), 0);
         let again = send(1).unwrap().appended;
         assert!(again.duplicate && again.base_offset == Offset(1));
@@ -218,7 +222,10 @@ mod tests {
             partition.produce(batch.into(), Acks::All).unwrap_err()
         };
         assert!(matches!(send(0), PartitionError::NothingAppended(_)));
-        assert_eq!(partition.fill(Offset(1)..Offset(2), batch(1, 1)), Ok(true));
+        Replacement { range: Offset(1)..Offset(2), records: batch(1, 1), is_compacted: false }
+            .install(&partition)
+            .unwrap();
+        assert_eq!(crate::testing::missing_range(&partition), None);
         let refused = ProducerError::EarlierBatchRefused { id: ProducerId(8), sequence: 1, expected: 0 };
         assert_eq!(send(1), PartitionError::Refused(refused.into()));
     }
@@ -226,7 +233,7 @@ mod tests {
     #[test]
     fn lost_records_do_not_block_producers_without_another_replica() {
         let partition = leader_with_lost_batch(&[1]);
-        assert!(partition.missing_range().is_some());
+        assert!(crate::testing::missing_range(&partition).is_some());
         assert!(partition.produce(batch(6, 0), Acks::All).is_ok());
         assert!(held_back(&partition) >= 5);
         partition.run_periodic(0);

@@ -58,7 +58,7 @@ fn use_partition(topic: &Configs, started: &[&str]) {
     partition.run_periodic(0);
     assert_eq!(partition.storage_error(), None);
     partition.close().unwrap();
-    partition.open(Path::new("orders-0"), Offset(0));
+    partition.open(Path::new("orders-0"), Default::default());
     assert!(partition.high_watermark().is_some(), "the log opens again");
 }
 

@@ -299,7 +299,7 @@ pub(super) fn stored_high_watermark(data_dir: &Path, partition: &str) -> Option<
     let metadata = fs::read_to_string(data_dir.join(partition).join("partition.metadata")).ok()?;
     let prefix = format!("{} {} ", metadata.split_whitespace().last()?, partition.rsplit_once('-')?.1);
     let lines = String::from_utf8(atomic_file::read(&data_dir.join("high-watermarks"), 1).ok()??).ok()?;
-    lines.lines().find_map(|line| line.strip_prefix(&prefix))?.parse().ok().map(Offset)
+    lines.lines().find_map(|line| line.strip_prefix(&prefix))?.split(' ').next()?.parse().ok().map(Offset)
 }
 
 fn empty_disk() -> SimDisk {

@@ -224,10 +224,6 @@ pub(super) fn next_batch(bytes: &[u8], start: usize, skips_damage: bool) -> Opti
 }
 
 impl Disk for ObservedDisk {
-    fn boot_id(&self) -> Option<String> {
-        self.disk.boot_id()
-    }
-
     fn open(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
         let path = &self.linked_file(path)?;
         Ok(self.observer.observe(self.disk.open(path)?, path))

@@ -71,11 +71,11 @@ async fn a_leader_steps_down_if_it_lacks_committed_records() {
     test.write(BEFORE).await;
     let copy = test.copy_data(CopyMode::Running).await;
     test.write(AFTER).await;
-    let expected = format!(" 0 {}", BEFORE + AFTER);
+    let expected = format!(" 0 {} ", BEFORE + AFTER);
     for id in OTHERS {
         let file = test.cluster.directory().join(format!("broker-{id}/high-watermarks"));
         wait_until("the high watermark is on disk", DEADLINE, async || {
-            fs::read_to_string(&file).is_ok_and(|text| text.lines().any(|line| line.ends_with(&expected)))
+            fs::read_to_string(&file).is_ok_and(|text| text.lines().any(|line| line.contains(&expected)))
         })
         .await;
     }

@@ -62,12 +62,6 @@ pub trait Disk: Debug + Send + Sync {
 
     /// Makes file creations, renames and removals in a directory durable.
     fn sync_dir(&self, dir: &Path) -> io::Result<()>;
-
-    /// Returns a text that changes when the machine restarts, and thus loses its page cache.
-    /// `None` on systems without one.
-    fn boot_id(&self) -> Option<String> {
-        None
-    }
 }
 
 /// An open file.

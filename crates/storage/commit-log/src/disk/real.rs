@@ -29,10 +29,6 @@ fn options() -> OpenOptions {
 }
 
 impl Disk for RealDisk {
-    fn boot_id(&self) -> Option<String> {
-        Some(fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?.trim().to_owned())
-    }
-
     fn open(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
         Ok(Arc::new(RealFile(options().open(path)?)))
     }

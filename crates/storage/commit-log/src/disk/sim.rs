@@ -64,7 +64,6 @@ struct State {
     next_inode: u64,
     calls: u64,
     fault: Option<(u64, Fault)>,
-    reboots: u64,
     is_off: bool,
     is_full: bool,
     ignores_syncs: bool,
@@ -186,7 +185,6 @@ impl SimDisk {
         let mut guard = self.lock();
         let state = &mut *guard;
         (state.is_off, state.fault) = (false, None);
-        state.reboots += 1;
         for dir in state.dirs.values_mut() {
             dir.crash(&mut random);
         }
@@ -369,10 +367,6 @@ impl Inode {
 }
 
 impl Disk for SimDisk {
-    fn boot_id(&self) -> Option<String> {
-        Some(self.lock().reboots.to_string())
-    }
-
     fn open(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
         let (mut state, result) = self.call();
         result?;

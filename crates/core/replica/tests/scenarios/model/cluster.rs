@@ -2,9 +2,9 @@
 
 use common::{BrokerEpoch, LeaderEpoch, Offset};
 use replica::{
-    AckStatus, Acks, Effects, FetchDecision, FetchError, FetchPosition, FollowerFetch, IsrProposal,
-    IsrResult, LeaderResponse, LogAction, LogComparison, PartitionMetadata, Replica, ReplicaLog,
-    ReplicaSettings, RoleChange, UnsureReplica,
+    AckStatus, Acks, Completeness, Effects, FetchDecision, FetchError, FetchPosition, FollowerFetch,
+    IsrProposal, IsrResult, LeaderResponse, LogAction, LogComparison, PartitionMetadata, RecoveryStep,
+    Replica, ReplicaLog, ReplicaSettings, RoleChange, StoredReplica, StoredWatermark,
 };
 
 use super::{
@@ -126,10 +126,9 @@ pub(crate) struct Node {
     /// `None` while the process is down.
     pub(crate) replica: Option<Replica>,
     pub(crate) broker_epoch: BrokerEpoch,
-    /// The high watermark that was stored before the last crash.
-    stored_high_watermark: Offset,
-    /// Survives crashes, like the mark on the disk.
-    unsure: Option<UnsureReplica>,
+    stored: StoredReplica,
+    /// `None` while the process is down.
+    completeness: Option<Completeness>,
     /// Whether bit rot has shortened the log since the replica was last sure.
     pub(crate) has_bit_rot: bool,
     /// The metadata that this broker knows.
@@ -146,9 +145,10 @@ pub(crate) struct Node {
 impl Node {
     /// Returns the metadata that determines the role.
     fn role_metadata(&mut self, settings: &ReplicaSettings, now_ms: i64) -> PartitionMetadata {
-        self.unsure = self.unsure.take().and_then(|unsure| unsure.update(settings, &self.metadata, now_ms));
-        self.has_bit_rot &= self.unsure.is_some();
-        self.unsure.iter().fold(self.metadata.clone(), |metadata, unsure| unsure.without_leadership(metadata))
+        let Some(completeness) = &mut self.completeness else { return self.metadata.clone() };
+        let metadata = completeness.on_metadata(settings, self.metadata.clone(), &self.log, now_ms);
+        self.has_bit_rot &= !completeness.may_lead();
+        metadata
     }
 }
 
@@ -180,10 +180,10 @@ impl Cluster {
             log: MemoryLog::default(),
             replica: None,
             broker_epoch: controller.metadata().online[id],
-            stored_high_watermark: Offset(0),
+            stored: StoredReplica::default(),
             metadata: controller.metadata(),
             rebuilding: false,
-            unsure: None,
+            completeness: None,
             has_bit_rot: false,
             last_fetch_epoch: None,
             proposal_key: 0,
@@ -331,12 +331,19 @@ impl Cluster {
     fn create_replica(&mut self, index: usize) {
         let node = &mut self.nodes[index];
         node.metadata = self.controller.metadata();
+        node.completeness = Some(Completeness::at_open(
+            BROKERS[index],
+            &self.settings,
+            &node.metadata,
+            node.stored,
+            &node.log,
+        ));
         let (replica, effects) = Replica::new(
             BROKERS[index],
             self.settings,
             node.role_metadata(&self.settings, self.now_ms),
             &node.log,
-            node.stored_high_watermark,
+            node.stored.high_watermark.offset_in(&node.log),
             self.now_ms,
         );
         node.replica = Some(replica);
@@ -550,15 +557,15 @@ impl Cluster {
         // In half of the crashes, the broker has just stored its high watermark. Otherwise, an
         // older value remains.
         if kept.is_multiple_of(2) {
-            node.stored_high_watermark = replica.high_watermark();
+            node.stored.high_watermark =
+                StoredWatermark::new(replica.high_watermark().min(node.log.confirmed()), &node.log);
         }
         node.pending_acks.clear();
         (node.rebuilding, node.last_fetch_epoch) = (false, None);
-        let end = node.log.log_end();
+        // A third of the processes stop cleanly.
+        node.stored.closed_with =
+            node.completeness.take().filter(|_| kept.is_multiple_of(3)).and_then(|it| it.proof(&node.log));
         node.log.crash(usize::from(kept));
-        if node.unsure.is_some() || node.log.log_end() < end {
-            node.unsure = Some(UnsureReplica::new(BROKERS[index]));
-        }
     }
 
     fn cut_power(&mut self, damaged: usize, kept: u8, records: u8) {
@@ -567,19 +574,25 @@ impl Cluster {
         if self.settings.min_insync_replicas > 1 && self.nodes.iter().all(|node| !node.has_bit_rot) {
             let node = &mut self.nodes[damaged];
             node.log.lose_newest(records);
-            node.stored_high_watermark = node.stored_high_watermark.min(node.log.log_end());
-            (node.unsure, node.has_bit_rot) = (Some(UnsureReplica::new(BROKERS[damaged])), true);
+            node.stored.high_watermark =
+                StoredWatermark::new(node.stored.high_watermark.offset.min(node.log.log_end()), &node.log);
+            node.has_bit_rot = true;
         }
         (0..3).for_each(|index| self.start((index + usize::from(kept)) % 3));
     }
 
     fn compare_logs(&mut self, index: usize, fetch: &FollowerFetch) {
         let node = &mut self.nodes[index];
-        let (Some(unsure), Some(_)) = (&mut node.unsure, &node.replica) else { return };
-        if unsure.on_fetch(&node.metadata, fetch, &node.log) == Some(LogComparison::Complete) {
-            node.unsure = None;
+        let (Some(completeness), Some(replica)) = (&mut node.completeness, &node.replica) else { return };
+        let comparison = completeness.on_fetch(replica, &node.metadata, fetch, &node.log);
+        assert!(comparison != Some(LogComparison::LacksCommitted), "a replica withdraws for {fetch:?}");
+        let step = completeness.next_step(&self.settings, &node.metadata, None, &node.log);
+        if comparison == Some(LogComparison::Complete) {
             self.update_role(index);
-        } else if let Some(proposal) = unsure.handover(&node.metadata) {
+        } else if let Some(RecoveryStep::DeleteBefore(start)) = step {
+            node.log.advance_start(start);
+            node.replica.iter_mut().filter_map(Replica::as_follower).for_each(|it| it.on_truncate(&node.log));
+        } else if let Some(proposal) = completeness.proposal(&self.settings, &node.metadata, None) {
             self.last_key += 1;
             let (broker_epoch, key) = (node.broker_epoch, self.last_key);
             self.messages.push(Message::IsrProposal { from: index, broker_epoch, key, proposal });

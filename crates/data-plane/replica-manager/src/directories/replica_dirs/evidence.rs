@@ -121,7 +121,7 @@ impl ReplicaDirs {
             }
             let absent = AbsentReplica {
                 is_sole: partition.replicas == [me] && partition.isr == [me],
-                has_high_watermark: high_watermarks.get(&id).is_some_and(|offset| offset.0 > 0),
+                has_high_watermark: high_watermarks.get(&id).is_some_and(|it| it.offset.0 > 0),
                 has_unidentified_records: dirs
                     .any(|dir| log_extent(&dir) > (0, 0) && matches!(read_topic_id(&dir), Ok(None))),
             };

@@ -6,7 +6,7 @@ use commit_log::disk::{
     Disk as _,
     sim::{Fault, SimDisk},
 };
-use common::{ClusterId, PartitionId, Topic};
+use common::{ClusterId, Offset, PartitionId, Topic};
 use metadata_cache::image::MetadataImage;
 use prometheus_client::{encoding::text::encode, registry::Registry};
 use record_batch::BatchBuilder;
@@ -40,7 +40,7 @@ fn idle_broker_with(disk: &SimDisk, count: i32) -> MaintenanceTask {
         let dir = PathBuf::from(id.to_string());
         disk.create_dir(&dir).unwrap();
         partitions.add(&image, &topic, &desired.config, id, dir.clone(), commit_log::LogFiles::Unknown);
-        partitions.get_by_id(topic.topic_id, id).unwrap().open(&dir, Offset(0));
+        partitions.get_by_id(topic.topic_id, id).unwrap().open(&dir, Default::default());
     }
     let stored = HighWatermarks::read(Path::new(""), partitions.services().log_dirs());
     MaintenanceTask::new(&partitions, stored).run_round(false)
@@ -105,7 +105,7 @@ fn a_partition_is_active_until_its_records_are_committed() {
     assert_eq!(task.partitions.active().len(), 1);
     flush(&partition);
     task = task.run_round(false).run_round(false);
-    assert_eq!((task.partitions.active().len(), task.high_watermarks.get(topic, id)), (0, Offset(1)));
+    assert_eq!((task.partitions.active().len(), task.high_watermarks.get(topic, id).offset), (0, Offset(1)));
     assert_eq!(partition.peek().running().unwrap().log.options().tail_bytes, TAIL_BYTES_MAX);
     task.partitions.remove(topic, id);
     task = task.run_round(false);

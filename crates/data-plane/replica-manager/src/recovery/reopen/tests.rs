@@ -89,7 +89,7 @@ fn a_log_that_cannot_be_read_is_opened_again() {
     assert_eq!(reopener.take_due_open(), None, "the next attempt is later");
     disk.reboot(1);
     let dir = Reopener::new(&partition).take_due_open().expect("an attempt is due");
-    partition.open(&dir, Offset(0));
+    partition.open(&dir, Default::default());
     assert_eq!((produce(&partition), partition.storage_error()), (Ok(1), None));
 }
 
@@ -101,7 +101,7 @@ fn a_removed_disk_is_not_an_empty_log() {
     disk.reboot(1);
     let dir = Reopener::new(&partition).take_due_open().expect("an attempt is due");
     // The mount point is empty now.
-    partition.open(&dir, Offset(0));
+    partition.open(&dir, Default::default());
     assert!(produce(&partition).is_err() && partition.storage_error().is_some());
 }
 
