@@ -118,7 +118,7 @@ async fn partitions_and_connections_do_not_exhaust_file_descriptors() {
 }
 
 /// Writes to `path` until the disk is full.
-fn fill(path: &Path) {
+pub(crate) fn fill(path: &Path) {
     let mut file = File::create(path).unwrap();
     for bytes in [1 << 20, 1 << 12, 1 << 9] {
         while file.write_all(&vec![1; bytes]).is_ok() {}
@@ -169,10 +169,11 @@ async fn a_broker_recovers_after_a_start_on_a_full_disk_as_root() {
         let status =
             Command::new(testkit::dmq()).args(["cluster", "status", "--metadata", &nodes]).output().unwrap();
         let text = String::from_utf8_lossy(&status.stdout).into_owned();
-        if text.contains("broker 101: the disk is almost full") { Ok(()) } else { Err(text) }
+        if text.contains("broker 101: the disk is full") { Ok(()) } else { Err(text) }
     })
     .await;
     create(&metadata, "meanwhile", 1).await;
+    assert!(!volume.path().join("data/ballast").exists(), "the broker has released its own ballast");
 
     fs::remove_file(&ballast).unwrap();
     for topic in ["orders", "meanwhile"] {

@@ -5,6 +5,7 @@
 //!
 //! Needs root and loop devices to mount a file system.
 
+mod healing;
 mod records;
 
 use std::{fs, path::Path, time::Duration};
@@ -34,6 +35,9 @@ const REFUSAL_TIMEOUT: Duration = Duration::from_secs(8);
 const ALONE: &str = "alone";
 const SHARED: &str = "shared";
 
+/// A topic whose leader is on the full disk, and whose followers have space.
+const LED: &str = "led";
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_full_disk_refuses_records_and_loses_none_as_root() {
     let directory = tempfile::tempdir().unwrap();
@@ -50,15 +54,13 @@ struct TestCluster {
 }
 
 impl TestCluster {
-    /// Starts a cluster in which one broker stores its data on the small volume.
-    async fn start(directory: &Path, volume: &Path) -> Self {
-        let mut spec = ClusterSpec::new(testkit::dmq(), directory.join("cluster"));
-        // A follower that cannot write leaves the ISR soon.
-        spec.settings.push("replica.lag.time.max.ms=2000".to_owned());
+    /// Starts a cluster in which each of the named processes stores its data on the given volume.
+    async fn start(spec: ClusterSpec, volumes: &[(&str, &Path)]) -> Self {
         let mut cluster = LocalCluster::prepare(spec).await.unwrap();
-        fs::create_dir(volume.join("data")).unwrap();
-        fs::write(volume.join("ballast"), vec![1; BALLAST_BYTES]).unwrap();
-        std::os::unix::fs::symlink(volume.join("data"), &cluster.config().brokers[0].data_dir).unwrap();
+        for (name, volume) in volumes {
+            fs::create_dir(volume.join(name)).unwrap();
+            std::os::unix::fs::symlink(volume.join(name), cluster.directory().join(name)).unwrap();
+        }
         cluster.start_all().await.unwrap();
         cluster.wait_until_ready(DEADLINE).await.unwrap();
         let options = MetadataClientOptions::default();
@@ -90,7 +92,12 @@ impl TestCluster {
 }
 
 async fn run_test(directory: &Path, volume: &Path) {
-    let mut cluster = TestCluster::start(directory, volume).await;
+    let mut spec = ClusterSpec::new(testkit::dmq(), directory.join("cluster"));
+    // A full follower must leave the ISR by itself.
+    spec.settings.push("replica.lag.time.max.ms=600000".to_owned());
+    fs::write(volume.join("ballast"), vec![1; BALLAST_BYTES]).unwrap();
+    let mut cluster = TestCluster::start(spec, &[("broker-101", volume)]).await;
+    cluster.create(LED, &[101, 102, 103], 2).await;
     cluster.create(ALONE, &[101], 1).await;
     cluster.create(SHARED, &[102, 101, 103], 2).await;
     let mut shared = WrittenRecords::default();
@@ -156,6 +163,9 @@ async fn check_while_full(cluster: &TestCluster, alone: &WrittenRecords, shared:
     cluster.create("elsewhere", &[102, 103], 2).await;
     cluster.records.write("elsewhere", &mut WrittenRecords::default(), 5).await.unwrap();
     cluster.records.write(SHARED, shared, 20).await.unwrap();
+    let mut led = WrittenRecords::default();
+    cluster.records.write(LED, &mut led, 20).await.unwrap();
+    cluster.records.verify(LED, &led).await;
     let metrics = cluster.http.get(cluster.url("/metrics")).send().await.unwrap().text().await.unwrap();
     assert!(metrics.contains("dmq_partitions_fenced"), "{metrics}");
 }

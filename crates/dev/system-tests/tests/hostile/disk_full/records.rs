@@ -43,6 +43,10 @@ impl Records {
         Self { addresses, producer }
     }
 
+    pub(crate) fn client(&self) -> Cluster {
+        cluster(&self.addresses)
+    }
+
     /// Writes up to `count` records one after the other. Stops at the first that is not
     /// acknowledged.
     pub(crate) async fn write(
