@@ -2,9 +2,12 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use common::{BrokerStatus, TopicId};
+use common::{BrokerStatus, TopicId, TopicName};
 use futures_util::future::join_all;
-use http_api::{BrokerInfo, StorageStatus, TopicInfo, paths, storage::TierStatus};
+use http_api::{
+    BrokerInfo, StorageStatus, TopicInfo, paths,
+    storage::{ReplicaStatus, TierStatus},
+};
 use metadata_client::{HttpClient, HttpRequest, MetadataClient, api};
 
 /// How long a broker may take to respond.
@@ -16,12 +19,16 @@ pub(crate) async fn fetch_tier_sizes(
     client: &MetadataClient,
     topics: &[TopicInfo],
 ) -> BTreeMap<TopicId, TierStatus> {
-    let mut sizes = BTreeMap::new();
     if !topics.iter().flat_map(|topic| &topic.partitions).any(|partition| partition.tier.is_some()) {
-        return sizes;
+        return BTreeMap::new();
     }
     let brokers = client.call(&api::brokers()).await.unwrap_or_default();
-    for replica in fetch_statuses(client.http(), &brokers).await.into_iter().flat_map(|it| it.partitions) {
+    sum_tier_sizes(&fetch_replicas(client.http(), &brokers, None).await)
+}
+
+pub(crate) fn sum_tier_sizes(replicas: &[ReplicaStatus]) -> BTreeMap<TopicId, TierStatus> {
+    let mut sizes = BTreeMap::new();
+    for replica in replicas {
         let Some(tier) = replica.tier else { continue };
         let sum: &mut TierStatus = sizes.entry(replica.topic_id).or_default();
         sum.copied_bytes = sum.copied_bytes.saturating_add(tier.copied_bytes);
@@ -30,13 +37,18 @@ pub(crate) async fn fetch_tier_sizes(
     sizes
 }
 
-/// Requests the state of all ONLINE brokers.
-async fn fetch_statuses(http: &HttpClient, brokers: &[BrokerInfo]) -> Vec<StorageStatus> {
+/// Requests the replicas of all ONLINE brokers, or only those of `topic`.
+pub(crate) async fn fetch_replicas(
+    http: &HttpClient,
+    brokers: &[BrokerInfo],
+    topic: Option<&TopicName>,
+) -> Vec<ReplicaStatus> {
+    let query = &topic.map(|name| format!("?topic={name}")).unwrap_or_default();
     http.routes().add_brokers(brokers);
     let online = brokers.iter().filter(|broker| broker.status == BrokerStatus::Online);
     let requests = online.map(|broker| async move {
-        let request = HttpRequest::get(format!("{}{}", broker.url(), paths::STORAGE_STATUS));
+        let request = HttpRequest::get(format!("{}{}{query}", broker.url(), paths::STORAGE_STATUS));
         http.send(request.timeout(TIMEOUT)).await.ok()?.json::<StorageStatus>().ok()
     });
-    join_all(requests).await.into_iter().flatten().collect()
+    join_all(requests).await.into_iter().flatten().flat_map(|status| status.partitions).collect()
 }

@@ -8,10 +8,11 @@ use common::{BrokerId, Partition, Topic};
 use http_api::{
     StorageStatus,
     broker_configs::StartupSettings,
-    storage::{FollowedController, HeartbeatStatus, ReplicaRole, ReplicaStatus, TierStatus},
+    storage::{FollowedController, HeartbeatStatus, ReplicaRole, ReplicaStatus, StatusQuery, TierStatus},
 };
+use http_server::QueryParams;
 use replica_manager::{Partitions, TierSize};
-use runtime::clock;
+use runtime::{blocking, clock};
 
 use super::context::Context;
 
@@ -21,14 +22,25 @@ use super::context::Context;
     path = http_api::paths::STORAGE_STATUS,
     tag = "storage",
     operation_id = "storageStatus",
+    params(StatusQuery),
     responses((status = 200, description = "The state of this broker", body = StorageStatus)),
 )]
-pub(super) async fn status(State(context): State<Arc<Context>>) -> Json<StorageStatus> {
+pub(super) async fn status(
+    State(context): State<Arc<Context>>,
+    QueryParams(query): QueryParams<StatusQuery>,
+) -> Json<StorageStatus> {
     let link = context.link.status();
     let broker_id = context.broker_id;
-    let partitions =
-        context.image.read(|state| state.topics().flat_map(|topic| replicas_on(broker_id, topic)).collect());
-    let partitions = with_local_state(partitions, &context.partitions);
+    let is_selected =
+        |topic: &Topic| query.topic.as_ref().is_none_or(|name| name == topic.topic_name.as_str());
+    let partitions = context.image.read(|state| {
+        state.topics().filter(|it| is_selected(it)).flat_map(|topic| replicas_on(broker_id, topic)).collect()
+    });
+    let mut partitions = with_local_state(partitions, &context.partitions);
+    if query.topic.is_some() {
+        let local = context.partitions.clone();
+        partitions = blocking::run(move || with_reasons(partitions, &local)).await;
+    }
     Json(StorageStatus {
         broker_id,
         incarnation_id: context.incarnation_id,
@@ -81,6 +93,7 @@ fn replicas_on(broker: BrokerId, topic: &Topic) -> impl Iterator<Item = ReplicaS
         in_sync: partition.isr.contains(&broker),
         storage_error: None,
         tier: None,
+        kept_because: None,
     })
 }
 
@@ -94,6 +107,15 @@ fn with_local_state(mut replicas: Vec<ReplicaStatus>, partitions: &Partitions) -
         let size = partitions.tiers().size(&partition);
         replica.tier =
             size.map(|TierSize { copied_bytes, waiting_bytes }| TierStatus { copied_bytes, waiting_bytes });
+    }
+    replicas
+}
+
+/// Adds why old records are kept. Blocks, because the age of a segment depends on its file.
+fn with_reasons(mut replicas: Vec<ReplicaStatus>, partitions: &Partitions) -> Vec<ReplicaStatus> {
+    for replica in &mut replicas {
+        let partition = partitions.get_by_id(replica.topic_id, replica.partition);
+        replica.kept_because = partition.and_then(|it| partitions.cleaner().explain_kept(&it));
     }
     replicas
 }

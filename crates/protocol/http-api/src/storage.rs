@@ -7,7 +7,7 @@ use common::{
 };
 use metadata_core::StoredLog;
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
+use utoipa::{IntoParams, ToSchema};
 
 /// Reason for a notification from the controller.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, ToSchema)]
@@ -139,6 +139,19 @@ pub struct ReplicaStatus {
     /// reports it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tier: Option<TierStatus>,
+    /// Why the oldest records have not been deleted, in words. Only the leader of a partition with
+    /// records reports it, and only if the request names the topic.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kept_because: Option<String>,
+}
+
+/// Parameters of `GET /api/v1/storage/status`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
+#[serde(default)]
+#[into_params(parameter_in = Query)]
+pub struct StatusQuery {
+    /// List only the replicas of this topic, and say why their oldest records are kept.
+    pub topic: Option<String>,
 }
 
 /// The size of a partition or topic in object storage.

@@ -27,6 +27,7 @@ use settings::{
 use super::{
     copy::CopyArgs,
     deleted::{self, DeleteArgs, RestoreArgs},
+    kept::KeptRecords,
     replicas::{ReplicaCommand, ReplicationArgs, add_replicas, describe_move},
     trim::TrimArgs,
 };
@@ -37,7 +38,7 @@ use crate::{
             clients::ProducersArgs,
             configs::{ConfigArgs, ConfigOwner, complete_setting, explain_refusal, merge_changes},
         },
-        tier::fetch_tier_sizes,
+        tier::{fetch_replicas, fetch_tier_sizes, sum_tier_sizes},
     },
     connection::ConnectionArgs,
     exit::Failure,
@@ -480,6 +481,7 @@ struct TopicDescription {
     tier: Option<TierStatus>,
     /// Offsets of the partitions whose leader responded.
     offsets: Vec<PartitionOffsets>,
+    kept: KeptRecords,
 }
 
 #[derive(Serialize)]
@@ -502,6 +504,7 @@ impl Render for TopicDescription {
             let (copied, waiting) = (text::size(copied_bytes), text::size(waiting_bytes));
             writeln!(out, "\nobject storage: {copied} copied, {waiting} not copied yet")?;
         }
+        self.kept.render(out)?;
         if self.offsets.is_empty() {
             return Ok(());
         }
@@ -603,12 +606,13 @@ pub(crate) async fn describe_topic(
 ) -> Result<impl Serialize + Render + use<>, Failure> {
     let topic = client.call(&api::topic(name)).await?;
     let brokers = client.call(&api::brokers()).await.unwrap_or_default();
-    let mut offsets = fetch_offsets(&topic, &brokers).await;
+    let replicas = fetch_replicas(client.http(), &brokers, Some(&topic.topic_name));
+    let (mut offsets, replicas) = tokio::join!(fetch_offsets(&topic, &brokers), replicas);
     let markers = backup::restore::find_markers(client, &topic).await;
     offsets.iter_mut().for_each(|offsets| offsets.marker = markers.get(&offsets.partition).copied());
-    let tiers = fetch_tier_sizes(client, std::slice::from_ref(&topic)).await;
-    let tier = tiers.get(&topic.topic_id).copied();
-    Ok(TopicDescription { topic, tier, offsets })
+    let tier = sum_tier_sizes(&replicas).get(&topic.topic_id).copied();
+    let kept = KeptRecords::new(replicas.into_iter().filter_map(|it| Some((it.partition, it.kept_because?))));
+    Ok(TopicDescription { topic, tier, offsets, kept })
 }
 
 fn settings(configs: &BTreeMap<String, String>) -> String {

@@ -3,6 +3,7 @@
 mod command;
 mod copy;
 pub(crate) mod deleted;
+mod kept;
 mod replicas;
 pub(crate) mod trim;
 

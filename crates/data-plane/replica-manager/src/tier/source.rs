@@ -5,7 +5,7 @@ use std::{ops::Range, sync::Arc};
 use bytes::Bytes;
 use commit_log::{AbortedTransaction, Log, LogError, ReadPlan, RetentionOptions};
 use common::{LeaderEpoch, Offset, TierRecovery};
-use replica::{Deletion, Expiry, TierRange, deletion_limit};
+use replica::{Deletion, Expiry, KeptBecause, TierRange, deletion_limit};
 use runtime::blocking;
 use settings::TopicConfig;
 use tiered_storage::{LocalLog, OBJECT_BYTES, TierError, TierRetention};
@@ -143,8 +143,14 @@ impl Tiers {
         let expiry = Expiry { end, is_clock_confirmed: plan.is_clock_confirmed };
         let state = partition.peek();
         let facts = state.deletion_facts(partition, Deletion::TierRetention(expiry));
-        let facts = facts.filter(|_| state.desired.config == plan.config);
-        facts.map_or(Offset(0), |facts| self.holds.release(partition.name(), &state.desired, facts).0)
+        let Some(facts) = facts.filter(|_| state.desired.config == plan.config) else { return Offset(0) };
+        let (limit, reason) = self.holds.release(partition.name(), &state.desired, facts);
+        if matches!(reason, KeptBecause::Held(_) | KeptBecause::HoldsUnknown) {
+            self.last_holds.update(partition, |hold| *hold = Some(reason));
+        } else {
+            self.last_holds.remove(partition.name().id());
+        }
+        limit
     }
 }
 

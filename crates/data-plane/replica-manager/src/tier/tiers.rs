@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 
 use common::{LeaderEpoch, TierPointer};
-use replica::{Replica, TierRange, TierSearch};
+use replica::{KeptBecause, Replica, TierRange, TierSearch};
 use runtime::lock::abort_if_poisoned;
 use tiered_storage::TierError;
 
@@ -25,6 +25,7 @@ pub struct Tiers {
     /// Each lock is held while records of its partition are copied or deleted.
     pub(super) progress: PartitionMap<Arc<tokio::sync::Mutex<TierProgress>>>,
     checks: PartitionMap<LeaderCheck>,
+    pub(super) last_holds: PartitionMap<Option<KeptBecause>>,
     /// Why the last check of the object store's identity failed.
     pub(super) store_error: Mutex<Option<String>>,
 }
@@ -114,11 +115,17 @@ impl Tiers {
         });
     }
 
+    /// Returns the hold that kept expired records at the leader's last check.
+    pub(crate) fn last_hold(&self, partition: &Partition) -> Option<KeptBecause> {
+        self.last_holds.read(partition, Clone::clone)
+    }
+
     /// Frees the state of removed replicas.
     pub(crate) fn prune(&self) {
         self.guard.prune();
         self.progress.prune();
         self.checks.prune();
+        self.last_holds.prune();
     }
 
     /// Describes why this broker cannot copy records to object storage or find them there, with the

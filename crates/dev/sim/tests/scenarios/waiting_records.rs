@@ -533,3 +533,20 @@ fn a_delayed_record_is_retried_if_the_target_refuses_its_timestamp() {
         .await;
     });
 }
+
+#[test]
+fn the_leader_names_the_group_that_holds_expired_records() {
+    scenario(async |cluster| {
+        let broker = BrokerFixture::start(cluster, SETTINGS).await;
+        create(cluster, "orders", &[101]).await;
+        write(&broker, 3).await;
+        lease(&broker, 1).await;
+        let is_kept_by = async |text: &str| {
+            let status: Value = broker.get("/api/v1/storage/status?topic=orders").await.json().unwrap();
+            status["partitions"][0]["keptBecause"].as_str().is_some_and(|reason| reason.contains(text))
+        };
+        eventually("the records are new", async || is_kept_by("retention.ms").await).await;
+        configure(cluster, "orders", CLEANUPS[0]).await;
+        eventually("the group holds them", async || is_kept_by("share group \"g\"").await).await;
+    });
+}

@@ -1,0 +1,63 @@
+//! Explains why the oldest records of a partition still exist.
+
+use replica::KeptBecause;
+
+use super::cleaner::Cleaner;
+use crate::partition::Partition;
+
+impl Cleaner {
+    /// Completes the sentence "The oldest records are kept because ...". Returns `None` unless this
+    /// replica leads and the partition has records. Changes nothing. Blocks.
+    pub fn explain_kept(&self, partition: &Partition) -> Option<String> {
+        let now_ms = partition.services.now().wall.confirmed_ms();
+        let mut state = partition.peek();
+        state.running().ok()?.replica.as_leader()?;
+        let facts = self.retention_facts(partition, &mut state, now_ms).ok()??;
+        let log_start = facts.log_start;
+        if facts.tier.log_start(log_start) >= facts.high_watermark {
+            return None;
+        }
+        let is_tiered = facts.tier.is_used();
+        Some(match self.holds().limit(partition.name(), &state.desired, facts) {
+            (_, reason @ KeptBecause::NotExpired) if is_tiered => {
+                self.tiers.last_hold(partition).unwrap_or(reason).to_string()
+            }
+            (limit, KeptBecause::NotExpired) if limit > log_start => {
+                "the next retention check has not run yet (`log.retention.check.interval.ms`)".to_owned()
+            }
+            (_, reason) => reason.to_string(),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use commit_log::disk::sim::SimDisk;
+    use common::Offset;
+    use record_batch::BatchBuilder;
+    use replica::{Acks, Hold};
+
+    use super::*;
+    use crate::testing::{flush, leader};
+
+    #[test]
+    fn the_explanation_follows_the_facts_without_a_retention_check() {
+        let partition = leader(&SimDisk::new(), &[("segment.bytes", "1024"), ("retention.bytes", "2000")]);
+        let cleaner = Cleaner::default();
+        assert_eq!(cleaner.explain_kept(&partition), None);
+        for _ in 0..40 {
+            let batch = BatchBuilder::default().record(0, None, Some(&[7; 200])).build(Offset(0));
+            partition.produce(batch.unwrap().into(), Acks::All).unwrap();
+        }
+        flush(&partition);
+        let reason = || cleaner.explain_kept(&partition).unwrap();
+        let hold = Hold { offset: Offset(1), is_temporary: true, description: "a test reads them".into() };
+        cleaner.holds().finish_collection(vec![(partition.name().id(), hold)], None);
+        assert_eq!(reason(), "a test reads them");
+        assert!(!cleaner.holds().is_delaying(), "a question does not start the time of a hold");
+        cleaner.holds().finish_collection(Vec::new(), None);
+        assert!(reason().contains("next retention check"));
+        cleaner.run_retention_passes(&partition);
+        assert_eq!(reason(), KeptBecause::NotExpired.to_string());
+    }
+}
