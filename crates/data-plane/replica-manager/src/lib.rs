@@ -37,6 +37,7 @@ pub use partition::{
     confirmations::{Confirmations, ReplicationTimes},
     decompression::{Decompression, DecompressionBusy, DecompressionJob, ReservedMemory},
     error::InvalidRecord,
+    name::ReplicaId,
     throttle::Quota,
 };
 pub use reconciler::PartitionReconciler;

@@ -7,26 +7,25 @@ use std::{
     sync::Arc,
 };
 
-use common::{BrokerStatus, CollectTree, Partition as Metadata, PartitionId, Topic};
 use futures_util::{StreamExt, future::join_all, stream::FuturesUnordered};
 use metadata_cache::{
     changes::{ChangeFeed, Changes},
     image::SharedImage,
 };
-use replica::{LogExtent, PartitionMetadata, StoredReplica};
+use replica::{LogExtent, StoredReplica};
 use runtime::{
     StopSignal, TaskHandle, TaskKind, Tasks,
     blocking::{self, BlockingWork},
 };
-use settings::topic_config::TopicConfig;
 
 use crate::{
     Partitions,
-    directories::{FEW_LOGS, ReplicaId},
+    directories::FEW_LOGS,
     durability::{high_watermarks::HighWatermarks, workers::Durability},
     maintenance::{paced_io, task::MaintenanceTask},
     partition::{
         Partition, Services,
+        name::ReplicaId,
         state::{DesiredState, Running},
         table::LogsToOpen,
     },
@@ -158,7 +157,8 @@ impl PartitionReconciler {
                 let Some(topic) = topic else { continue };
                 let config = defaults.shared_config(&topic);
                 for partition in of_topic {
-                    if let Some(desired) = desired_state(&image, &topic, &config, partition.name().partition)
+                    if let Some(desired) =
+                        DesiredState::of(&image, &topic, &config, partition.name().partition)
                     {
                         partition.assign(desired);
                     }
@@ -214,26 +214,6 @@ fn has_second_copy(partition: &Partition, running: &Running) -> bool {
 /// The number of logs that are closed in parallel. Closing a log takes a few syncs, and a disk can
 /// do several at a time.
 const CLOSING_MAX: usize = 16;
-
-/// Returns the desired state of partition `id` of `topic`. `config` holds the topic's settings.
-pub(crate) fn desired_state(
-    image: &SharedImage,
-    topic: &Topic,
-    config: &Arc<TopicConfig>,
-    id: PartitionId,
-) -> Option<DesiredState> {
-    let index = usize::try_from(id.0).ok()?;
-    let partition: &Metadata = topic.partitions.get(index)?;
-    let online = image.read(|state| {
-        let online = |id: &common::BrokerId| {
-            let broker = state.broker(*id).filter(|broker| broker.status == BrokerStatus::Online)?;
-            Some((*id, broker.broker_epoch))
-        };
-        partition.replicas.iter().filter_map(online).collect_tree()
-    });
-    let metadata = PartitionMetadata { partition: partition.clone(), online };
-    Some(DesiredState { metadata, config: Arc::clone(config) })
-}
 
 #[cfg(test)]
 mod tests {

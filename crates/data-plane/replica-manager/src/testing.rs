@@ -41,12 +41,18 @@ pub(crate) fn leader_with(disk: &SimDisk, settings: &[(&str, &str)], isr: &[i32]
 
 /// Does the work of the sync threads. Each call returns whether more is due.
 #[cfg(test)]
-impl Partition {
-    pub(crate) fn flush(self: &Arc<Self>) -> bool {
+pub(crate) trait SyncNow {
+    fn flush(&self) -> bool;
+    fn checkpoint(&self) -> bool;
+}
+
+#[cfg(test)]
+impl SyncNow for Arc<Partition> {
+    fn flush(&self) -> bool {
         crate::durability::flush::Flush::run_next(self)
     }
 
-    pub(crate) fn checkpoint(self: &Arc<Self>) -> bool {
+    fn checkpoint(&self) -> bool {
         crate::durability::checkpoint::Checkpoint::run_next(self)
     }
 }

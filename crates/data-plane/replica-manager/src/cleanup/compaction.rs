@@ -196,7 +196,7 @@ mod tests {
     use replica::Acks;
 
     use super::*;
-    use crate::testing::leader;
+    use crate::testing::{SyncNow as _, leader};
 
     fn batch(key: &[u8], value: &[u8]) -> Bytes {
         BatchBuilder::default().record(0, Some(key), Some(value)).build(Offset(0)).unwrap().into()

@@ -8,10 +8,13 @@ use replica::{Deletion, DeletionFacts, Expiry, KeptBecause, Replica, deletion_li
 use settings::broker_config;
 
 use super::cleaner::Cleaner;
-use crate::partition::{
-    Partition,
-    options::{retention, total_retention},
-    state::{DesiredState, LogView, PartitionState, Running},
+use crate::{
+    durability::log_start::LogStartChange,
+    partition::{
+        Partition,
+        options::{retention, total_retention},
+        state::{DesiredState, LogView, PartitionState, Running},
+    },
 };
 
 /// The maximum number of retention passes for one partition in one round.
@@ -52,7 +55,7 @@ impl Cleaner {
             },
         };
         drop(state);
-        let segments = partition.advance_log_start(job).unwrap_or(0);
+        let segments = LogStartChange { partition, job }.run().unwrap_or(0);
         if is_following
             && let Ok(Running { replica: Replica::Follower(follower), .. }) = partition.lock().running()
         {
@@ -170,7 +173,7 @@ mod tests {
     use tokio::time::Instant;
 
     use super::*;
-    use crate::testing::leader;
+    use crate::testing::{SyncNow as _, leader};
 
     fn produce(partition: &Arc<Partition>) {
         let batch = BatchBuilder::default().record(0, None, Some(&[7; 200])).build(Offset(0)).unwrap().into();

@@ -15,7 +15,7 @@ use runtime::{
     lock::abort_if_poisoned,
 };
 
-use crate::directories::ReplicaId;
+use crate::partition::name::ReplicaId;
 
 /// The memory of a segment that is not being written, in bytes.
 const SEGMENT_BYTES: usize = 640;

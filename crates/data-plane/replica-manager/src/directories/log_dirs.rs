@@ -6,15 +6,12 @@ use std::{
     sync::{Arc, Mutex, MutexGuard},
 };
 
-use common::{PartitionId, TopicId};
 use data_dirs::RunStamps;
 use runtime::lock::abort_if_poisoned;
 use tokio::sync::Notify;
 
 use super::log_copy::LogCopy;
-
-/// Identifies a replica of this broker.
-pub type ReplicaId = (TopicId, PartitionId);
+use crate::partition::name::ReplicaId;
 
 /// A data directory.
 #[derive(Debug, Clone, PartialEq, Eq)]

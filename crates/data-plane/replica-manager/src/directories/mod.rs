@@ -61,7 +61,7 @@ mod unused_logs;
 
 pub use disk_check::DiskCheck;
 pub(crate) use history::has_event;
-pub use log_dirs::{LogDir, LogDirs, ReplicaId, ReplicaMove};
+pub use log_dirs::{LogDir, LogDirs, ReplicaMove};
 pub use mover::ReplicaMover;
 pub use reconciler::{DirectoryMonitor, DirectoryOptions, DirectoryReconciler, DirectoryStatus};
 pub(crate) use replica_dirs::FEW_LOGS;

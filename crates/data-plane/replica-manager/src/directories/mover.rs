@@ -12,10 +12,14 @@ use tokio::time::Instant;
 
 use super::{
     log_copy::{FileCopy, LogCopy},
-    log_dirs::{LogDirs, ReplicaId},
+    log_dirs::LogDirs,
     names::{RenameReason, renamed_dir_name},
 };
-use crate::{Partitions, disk_space::DiskSpace, partition::throttle::Quota};
+use crate::{
+    Partitions,
+    disk_space::DiskSpace,
+    partition::{name::ReplicaId, throttle::Quota},
+};
 
 /// The number of passes over the files. Each one copies what changed during the previous one, so
 /// that little is left when the log is closed.

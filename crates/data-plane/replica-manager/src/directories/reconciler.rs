@@ -30,12 +30,12 @@ use tokio::time::Instant;
 
 use super::{
     history::has_event,
-    log_dirs::{LogDir, ReplicaId},
+    log_dirs::LogDir,
     names::RenameReason,
     replica_dirs::{ReplicaDirs, is_in_any, is_moved},
     unused_logs::replay_unused,
 };
-use crate::{Partitions, disk_space};
+use crate::{Partitions, disk_space, partition::name::ReplicaId};
 
 /// The back-off after disk errors.
 const BACK_OFF: BackOff = BackOff::new(Duration::from_secs(2), Duration::from_secs(30));

@@ -10,17 +10,16 @@ use std::{
     sync::Arc,
 };
 
+use self::evidence::log_extent;
 use commit_log::NEW_LOG_FILES;
 use common::{BrokerId, CollectTree, PartitionId, Topic, TopicId, TopicName};
 use data_dirs::check_device;
 use metadata_core::State;
 use settings::broker_config::LOG_CLEANUP_PAUSED;
 
-use self::evidence::log_extent;
 use super::{
     listing::{ListedDir, list},
     log_copy::LogCopy,
-    log_dirs::ReplicaId,
     names::{
         DirKind, PARTITION_METADATA, RenameReason, dir_kind, parse_partition_metadata, partition_metadata,
         renamed_dir_name, renamed_partition, renamed_topic, replica_dir_name,
@@ -28,7 +27,7 @@ use super::{
     roots::Roots,
     unused_logs::StoredJournals,
 };
-use crate::disk_space::admission::admit_new_replica;
+use crate::{disk_space::admission::admit_new_replica, partition::name::ReplicaId};
 
 /// Up to this many logs are recovered and closed with syncs of their own.
 pub(crate) const FEW_LOGS: usize = 1_000;

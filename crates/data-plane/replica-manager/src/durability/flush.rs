@@ -92,7 +92,7 @@ mod tests {
         Cleaner,
         partition::PartitionEvent,
         replication::follow::NextFetch,
-        testing::{self, ME, leader},
+        testing::{self, ME, SyncNow as _, leader},
     };
 
     fn produce(partition: &Arc<Partition>) -> Offset {

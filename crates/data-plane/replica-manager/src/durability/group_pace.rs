@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::directories::ReplicaId;
+use crate::partition::name::ReplicaId;
 
 const WINDOW: Duration = Duration::from_millis(25);
 

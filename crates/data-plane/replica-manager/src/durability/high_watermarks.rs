@@ -22,7 +22,7 @@ use replica::StoredWatermark;
 use runtime::atomic_file;
 use uuid::Uuid;
 
-use crate::directories::{LogDirs, ReplicaId};
+use crate::{directories::LogDirs, partition::name::ReplicaId};
 
 /// The name of the file in the data directory.
 const FILE_NAME: &str = "high-watermarks";

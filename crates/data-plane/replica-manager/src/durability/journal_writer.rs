@@ -163,7 +163,10 @@ mod tests {
     use tokio::time::timeout;
 
     use super::*;
-    use crate::{partition::PendingAck, testing::leader};
+    use crate::{
+        partition::PendingAck,
+        testing::{SyncNow as _, leader},
+    };
 
     /// Returns leaders that share a journal with one file, and its writer.
     fn leaders(disk: &SimDisk, count: u128) -> (Vec<Arc<Partition>>, JournalWriter) {

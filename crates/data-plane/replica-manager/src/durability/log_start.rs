@@ -10,36 +10,39 @@ use crate::partition::{Partition, PartitionError, options::SEGMENTS_PER_PASS, st
 /// The maximum number of passes. Each one deletes a few segments, and appends run between them.
 const PASSES_MAX: usize = 8;
 
-impl Partition {
-    /// Runs `job`, which moves the start of the log, and then deletes some of the segments below
-    /// it. Returns the number of deleted segments. Blocks.
-    pub(crate) fn advance_log_start(
-        self: &Arc<Self>,
-        job: Result<Option<LogStartJob>, LogError>,
-    ) -> Result<usize, PartitionError> {
+/// A new start that was planned under the lock of the partition, and is stored without it.
+pub(crate) struct LogStartChange<'a> {
+    pub(crate) partition: &'a Arc<Partition>,
+    pub(crate) job: Result<Option<LogStartJob>, LogError>,
+}
+
+impl LogStartChange<'_> {
+    /// Moves the start, and deletes some of the segments below it. Returns their number. Blocks.
+    pub(crate) fn run(self) -> Result<usize, PartitionError> {
+        let Self { partition, job } = self;
         let mut moved = match job {
             Ok(Some(job)) => job.run().map(|_| true),
             job => job.map(|_| false),
         };
         if matches!(moved, Ok(true))
-            && let Ok(Running { log, .. }) = self.lock().running()
+            && let Ok(Running { log, .. }) = partition.lock().running()
             && log.log_start() == log.log_end()
         {
             moved = log.retire_last_segment().map(|()| true);
         }
         if moved.is_ok() {
             // Segments that recovery would read are not deleted.
-            while Checkpoint::run_next(self) {}
+            while Checkpoint::run_next(partition) {}
         }
         let mut deleted = 0;
         for _ in 0..PASSES_MAX {
-            let mut state = self.lock();
+            let mut state = partition.lock();
             let Running { log, .. } = state.running()?;
             match moved.and_then(|moved| Ok((moved, log.delete_obsolete_segments(SEGMENTS_PER_PASS)?))) {
                 Ok((moved, segments)) => {
                     if moved {
-                        self.handle_log_change(&mut state);
-                        self.wake_readers();
+                        partition.handle_log_change(&mut state);
+                        partition.wake_readers();
                     }
                     deleted += segments;
                     if segments < SEGMENTS_PER_PASS {
@@ -47,7 +50,7 @@ impl Partition {
                     }
                 }
                 Err(error) => {
-                    self.storage_failed(&mut state, &error);
+                    partition.storage_failed(&mut state, &error);
                     return Err(error.into());
                 }
             }

@@ -5,6 +5,7 @@
 //! - [`flush`] syncs appended records, and [`checkpoint`] moves the recovery point of the log.
 //! - [`journal_writer`] syncs the small appends of a disk together, at the [`group_pace`].
 //! - [`journals`] creates and frees the files of the journals.
+//! - [`log_start`] stores a new start of a log.
 //! - [`clean_mark`] removes the mark of a clean shutdown before the first append.
 //! - [`high_watermarks`] stores the high watermarks of all partitions.
 
@@ -16,6 +17,6 @@ pub(crate) mod high_watermarks;
 pub(crate) mod journal_metrics;
 mod journal_writer;
 mod journals;
-mod log_start;
+pub(crate) mod log_start;
 mod waits;
 pub(crate) mod workers;

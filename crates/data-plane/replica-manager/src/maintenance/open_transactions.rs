@@ -102,7 +102,10 @@ mod tests {
     use replica::Acks;
 
     use super::*;
-    use crate::{serve::prepare::ClientBatch, testing::leader};
+    use crate::{
+        serve::prepare::ClientBatch,
+        testing::{SyncNow as _, leader},
+    };
 
     fn partition_with_transaction() -> Arc<Partition> {
         let partition = leader(&SimDisk::new(), &[]);

@@ -15,12 +15,12 @@ use tokio::time::{Instant, MissedTickBehavior};
 use crate::{
     Partitions,
     cleanup::{eviction::evict_producers, segment_limit::SegmentCounts},
-    directories::ReplicaId,
     durability::high_watermarks::HighWatermarks,
     metrics::PartitionCollector,
     partition::{
         Partition, PartitionError, Services,
         activity::Sweep,
+        name::ReplicaId,
         state::{LogView, Running},
     },
 };

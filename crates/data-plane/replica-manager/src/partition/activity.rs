@@ -1,9 +1,9 @@
 //! Tracks which partitions need maintenance, so that idle ones cost no time.
 //!
-//! A partition becomes active when it is [locked](super::Partition::lock), so code that changes it cannot
-//! forget to report the change. Each round visits the active partitions, and deactivates those
-//! that wait for nothing. Work that can be a minute late, such as releasing memory, is left to a
-//! [`Sweep`] of all partitions.
+//! A partition becomes active when it is [locked](super::Partition::lock), so code that changes it
+//! cannot forget to report the change. Each round visits the active partitions, and deactivates
+//! those that wait for nothing. Work that can be a minute late, such as releasing memory, is left
+//! to a [`Sweep`] of all partitions.
 
 use std::{
     collections::BTreeSet,
@@ -15,9 +15,9 @@ use runtime::lock::abort_if_poisoned;
 
 use super::{
     idle_replicas::{IdleReplica, IdleReplicas, SkippedReplicas},
+    name::ReplicaId,
     state::{DesiredState, LogView, PartitionState, Stage},
 };
-use crate::directories::ReplicaId;
 
 /// The maximum number of rounds between two visits of an idle partition.
 const SWEEP_ROUNDS_MAX: usize = 60;

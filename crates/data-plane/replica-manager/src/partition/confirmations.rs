@@ -101,7 +101,7 @@ mod tests {
     use uuid::Uuid;
 
     use super::*;
-    use crate::testing::{EPOCH, ME, leader_with};
+    use crate::testing::{EPOCH, ME, SyncNow as _, leader_with};
 
     #[test]
     fn a_record_is_committed_after_all_replicas_have_confirmed_it() {

@@ -193,7 +193,7 @@ mod tests {
     use replica::Acks;
 
     use super::*;
-    use crate::testing::{leader, leader_with};
+    use crate::testing::{SyncNow as _, leader, leader_with};
 
     fn produce(partition: &Arc<Partition>) -> Result<Offset, PartitionError> {
         let batch = BatchBuilder::default().record(0, None, None).build(Offset(0)).unwrap().into();

@@ -6,7 +6,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
 };
 
-use crate::directories::ReplicaId;
+use super::name::ReplicaId;
 
 /// How an idle replica contributes to the metrics, apart from its size.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

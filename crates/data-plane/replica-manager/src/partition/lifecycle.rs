@@ -75,7 +75,7 @@ mod tests {
     use replica::Acks;
 
     use super::*;
-    use crate::testing::leader;
+    use crate::testing::{SyncNow as _, leader};
 
     #[test]
     fn a_relocated_leader_continues_at_the_same_offset() {

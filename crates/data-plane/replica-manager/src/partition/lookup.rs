@@ -79,7 +79,7 @@ impl PartitionTable {
     ) -> Result<Arc<Partition>, ErrorCode> {
         if !self.services().has_session() {
             // Boxed, so that this rare case does not enlarge the future of each request.
-            Box::pin(self.services().pause_gate.pass()).await;
+            Box::pin(self.services().session.pause_gate.pass()).await;
         }
         self.leader_partition_until(topic, index, Instant::now() + ROLE_WAIT).await
     }

@@ -4,6 +4,9 @@ use std::fmt;
 
 use common::{PartitionId, TopicId, TopicName};
 
+/// Identifies a replica of this broker.
+pub type ReplicaId = (TopicId, PartitionId);
+
 /// The identity of a partition.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PartitionName {
@@ -15,7 +18,7 @@ pub struct PartitionName {
 }
 
 impl PartitionName {
-    pub(crate) fn id(&self) -> (TopicId, PartitionId) {
+    pub(crate) fn id(&self) -> ReplicaId {
         (self.topic_id, self.partition)
     }
 }

@@ -7,8 +7,7 @@ use std::{
 
 use runtime::lock::abort_if_poisoned;
 
-use super::Partition;
-use crate::directories::ReplicaId;
+use super::{Partition, name::ReplicaId};
 
 /// A value for each partition that needs one. A replica that is created again does not inherit it.
 ///

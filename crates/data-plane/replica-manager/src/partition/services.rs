@@ -25,8 +25,7 @@ use tokio::sync::Notify;
 
 use super::{
     IntegrityMetrics, Partition, Peers, ProducerPools, activity::Activity, confirmations::Confirmations,
-    decompression::Decompression, pause_gate::PauseGate, session::Session, sync_queues::SyncQueues,
-    tier_access::TierAccess,
+    decompression::Decompression, session::Session, sync_queues::SyncQueues, tier_access::TierAccess,
 };
 use crate::{
     directories::LogDirs,
@@ -96,7 +95,6 @@ pub struct Services {
     pub(crate) session: Session,
     /// Unset until replication has started.
     peers: OnceLock<Peers>,
-    pub(crate) pause_gate: PauseGate,
     clock: MonotonicClock,
     wall_clock: WallClock,
 }
@@ -141,7 +139,6 @@ impl Services {
             disks: Arc::default(),
             session: Session::new(clock),
             peers: OnceLock::new(),
-            pause_gate: PauseGate::default(),
             clock,
             wall_clock: WallClock::new(clock),
         }

@@ -6,6 +6,8 @@ use common::MetadataVersion;
 use runtime::clock::MonotonicClock;
 use tokio::{sync::watch, time::Instant};
 
+use super::pause_gate::PauseGate;
+
 /// The session of this broker with the controllers. Requests read it without a lock.
 #[derive(Debug)]
 pub(crate) struct Session {
@@ -14,6 +16,7 @@ pub(crate) struct Session {
     /// When the applied settings count as outdated.
     settings_expire_ms: AtomicU64,
     pub(super) metadata_version: watch::Sender<MetadataVersion>,
+    pub(crate) pause_gate: PauseGate,
 }
 
 impl Session {
@@ -24,6 +27,7 @@ impl Session {
             ends_ms: AtomicU64::new(u64::MAX),
             settings_expire_ms: AtomicU64::new(u64::MAX),
             metadata_version: watch::Sender::default(),
+            pause_gate: PauseGate::default(),
         }
     }
 

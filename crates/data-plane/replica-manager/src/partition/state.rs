@@ -10,7 +10,8 @@ use std::{
 };
 
 use commit_log::{Log, LogFiles};
-use common::{BrokerId, LeaderEpoch, Offset};
+use common::{BrokerId, BrokerStatus, CollectTree, LeaderEpoch, Offset, PartitionId, Topic};
+use metadata_cache::image::SharedImage;
 use replica::{Completeness, Leader, PartitionMetadata, Replica, ReplicaLog, StoredReplica, StoredWatermark};
 use settings::topic_config::TopicConfig;
 
@@ -25,6 +26,28 @@ pub(crate) struct DesiredState {
     /// Leader, ISR and epochs of the partition, and the brokers that are online.
     pub metadata: PartitionMetadata,
     pub config: Arc<TopicConfig>,
+}
+
+impl DesiredState {
+    /// Returns the desired state of partition `id` of `topic`. `config` holds the topic's settings.
+    pub(crate) fn of(
+        image: &SharedImage,
+        topic: &Topic,
+        config: &Arc<TopicConfig>,
+        id: PartitionId,
+    ) -> Option<Self> {
+        let index = usize::try_from(id.0).ok()?;
+        let partition = topic.partitions.get(index)?;
+        let online = image.read(|state| {
+            let online = |id: &BrokerId| {
+                let broker = state.broker(*id).filter(|broker| broker.status == BrokerStatus::Online)?;
+                Some((*id, broker.broker_epoch))
+            };
+            partition.replicas.iter().filter_map(online).collect_tree()
+        });
+        let metadata = PartitionMetadata { partition: partition.clone(), online };
+        Some(Self { metadata, config: Arc::clone(config) })
+    }
 }
 
 /// The state guarded by a [`Partition`](crate::partition::Partition)'s lock.

@@ -14,8 +14,10 @@ use runtime::{budget::memory_headroom, lock::abort_if_poisoned};
 use settings::TopicConfig;
 use tokio::sync::Notify;
 
-use super::{Partition, PartitionName, PartitionSettings, Services, idle_replicas::SkippedReplicas};
-use crate::{directories::ReplicaId, reconciler};
+use super::{
+    Partition, PartitionName, PartitionSettings, Services, idle_replicas::SkippedReplicas, name::ReplicaId,
+    state::DesiredState,
+};
 
 /// The replicas of this broker. Clones share them.
 #[derive(Debug, Clone)]
@@ -185,7 +187,7 @@ impl PartitionTable {
         if self.get_by_id(topic.topic_id, partition).is_some() {
             return None;
         }
-        let desired = reconciler::desired_state(image, topic, config, partition)?;
+        let desired = DesiredState::of(image, topic, config, partition)?;
         let name = PartitionName { topic: topic.topic_name.clone(), topic_id: topic.topic_id, partition };
         let mut table = self.write();
         if table.by_id.contains_key(&name.id()) {

@@ -10,7 +10,7 @@ use common::{CollectTree, LeaderEpoch, Offset};
 use replica::LogExtent;
 use runtime::atomic_file;
 
-use crate::directories::{LogDirs, ReplicaId};
+use crate::{directories::LogDirs, partition::name::ReplicaId};
 
 const FILE_NAME: &str = "clean-stop";
 

@@ -175,7 +175,7 @@ mod tests {
     use replica::Acks;
 
     use super::*;
-    use crate::testing::leader;
+    use crate::testing::{SyncNow as _, leader};
 
     fn scrub(partition: &Arc<Partition>, max_bytes: usize) -> usize {
         let (mut from, mut bytes) = (Offset(0), 0);

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Mutex};
 
 use runtime::lock::abort_if_poisoned;
 
-use crate::{directories::ReplicaId, partition::Partition};
+use crate::partition::{Partition, name::ReplicaId};
 
 /// The latest results of the tasks that repair replicas.
 #[derive(Debug, Default)]

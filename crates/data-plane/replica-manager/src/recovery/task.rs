@@ -5,10 +5,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use runtime::{StopSignal, TaskHandle, TaskKind, Tasks, blocking};
 
 use super::{reopen::Reopener, status::RecoveryStatus, steps};
-use crate::{
-    directories::ReplicaId,
-    partition::{Partition, PartitionTable},
-};
+use crate::partition::{Partition, PartitionTable, name::ReplicaId};
 
 /// The pause between rounds.
 const INTERVAL: Duration = Duration::from_secs(1);

@@ -198,7 +198,7 @@ mod tests {
     use crate::{
         Cleaner,
         partition::PartitionEvent,
-        testing::{ME, partition},
+        testing::{ME, SyncNow as _, partition},
     };
 
     #[test]

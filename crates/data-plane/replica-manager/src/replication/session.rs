@@ -26,7 +26,7 @@ pub(super) async fn watch(
 ) {
     let mut session = Renewal::default();
     let mut settings = SettingsLease::default();
-    let mut pauses = PauseDetector::new(&services.pause_gate, session_timeout / 2);
+    let mut pauses = PauseDetector::new(&services.session.pause_gate, session_timeout / 2);
     loop {
         if pauses.detect() {
             // A version from before the pause is too old to resume the session.

@@ -1,20 +1,27 @@
 //! Reads batches. A read is planned under the lock and runs without it.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use commit_log::{AbortedTransaction, AbortedTransactions, Log, LogError, ReadPlan};
 use common::{BrokerId, LeaderEpoch, Offset};
 use record_batch::{BatchHeader, HEADER_BYTES};
-use replica::{EpochEnd, Isolation, Positions, Replica};
-use tiered_storage::TierRecords;
-use tokio::time::Instant;
+use replica::{EpochEnd, Isolation, Positions, Replica, TierRange};
+use tiered_storage::{TierPosition, TierRecords};
+use tokio::{
+    sync::Notify,
+    time::{Instant, timeout_at},
+};
 
 use super::leadership::LeadershipCheck;
 use crate::partition::{
-    Partition, PartitionError,
+    Partition, PartitionError, PartitionEvent,
     state::{LogView, Running},
 };
+
+/// How long [`Partition::plan_loaded_read`] waits. Brokers wait longer for responses to forwarded
+/// requests.
+const LOAD_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// A consumer, which reads only committed records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -140,6 +147,35 @@ impl Partition {
         self.plan_read(reader, from, max_bytes)
     }
 
+    /// Like [`plan_read`](Self::plan_read), but waits until the records are loaded from object
+    /// storage. An empty read therefore means that no records exist.
+    ///
+    /// # Errors
+    /// Returns [`PartitionError`], including when the object store does not respond in time.
+    pub async fn plan_loaded_read(
+        self: &Arc<Self>,
+        reader: Reader,
+        from: Offset,
+        max_bytes: usize,
+    ) -> Result<PlannedRead, PartitionError> {
+        let planned = self.plan_client_read(reader, from, max_bytes, Instant::now()).await?;
+        if !planned.awaits_tier() {
+            return Ok(planned);
+        }
+        let loaded = Arc::new(Notify::new());
+        let _watch = self.watch(PartitionEvent::Committed, &loaded);
+        let deadline = Instant::now() + LOAD_TIMEOUT;
+        loop {
+            let planned = self.plan_read(reader, from, max_bytes)?;
+            if !planned.awaits_tier() {
+                return Ok(planned);
+            }
+            if timeout_at(deadline, loaded.notified()).await.is_err() {
+                return Err(slow_storage());
+            }
+        }
+    }
+
     fn plan_for_consumer(
         self: &Arc<Self>,
         isolation: Isolation,
@@ -181,6 +217,39 @@ impl Partition {
         let plan = log.plan_read(from, limit, max_bytes)?;
         let aborted = aborted_in(log, &plan, isolation, from);
         Ok(PlannedRead { plan: Some(plan), aborted, ..PlannedRead::without_records(self, from, offsets) })
+    }
+
+    /// Plans a read below the start of the local log. `offsets` contains the start of the whole
+    /// log. If the records are not in memory, they are loaded, and readers that
+    /// [watch](Partition::watch) the partition are notified.
+    fn plan_tier_read(
+        self: &Arc<Self>,
+        tier: &TierRange,
+        leader_epoch: LeaderEpoch,
+        isolation: Isolation,
+        from: Offset,
+        max_bytes: usize,
+        offsets: PartitionOffsets,
+    ) -> Result<PlannedRead, PartitionError> {
+        let Some(pointer) = tier.copied().filter(|_| from >= offsets.log_start) else {
+            let range = offsets.log_start..offsets.high_watermark;
+            return Err(PartitionError::OffsetOutOfRange { offset: from, range });
+        };
+        let partition = self.name().in_tier();
+        let position = TierPosition { partition, pointer, leader_epoch, offset: from };
+        let readers = Arc::clone(self);
+        let records = self
+            .services
+            .tier
+            .require_reader()?
+            .read(&position, move || readers.wake_readers())
+            .map_err(|error| PartitionError::Storage(error.to_string()))?;
+        Ok(PlannedRead {
+            awaits_tier: records.is_none(),
+            copied: records.map(|records| (records, max_bytes)),
+            aborted: (isolation == Isolation::ReadCommitted).then(AbortedTransactions::default),
+            ..PlannedRead::without_records(self, from, offsets)
+        })
     }
 
     /// Plans a read on a follower, which serves only the records that it knows to be committed. For
@@ -237,6 +306,10 @@ fn aborted_in(log: &Log, plan: &ReadPlan, isolation: Isolation, from: Offset) ->
         .then(|| if from < end { log.aborted_in_plan(&(from..end)) } else { AbortedTransactions::default() })
 }
 
+pub(super) fn slow_storage() -> PartitionError {
+    PartitionError::Storage("the object store did not respond in time; retry".to_owned())
+}
+
 impl PlannedRead {
     /// Creates a read that returns offsets only.
     pub(crate) fn without_records(
@@ -269,7 +342,7 @@ impl PlannedRead {
 
     /// Whether the records are being loaded from object storage. The read then returns nothing,
     /// even though records exist. Plan another read after the next
-    /// [`PartitionEvent::Committed`](crate::partition::PartitionEvent::Committed).
+    /// [`PartitionEvent::Committed`].
     pub fn awaits_tier(&self) -> bool {
         self.awaits_tier
     }
@@ -309,7 +382,7 @@ mod tests {
     use replica::Acks;
 
     use super::*;
-    use crate::testing::leader;
+    use crate::testing::{SyncNow as _, leader};
 
     /// The latest batches are in memory, and large ones are in two pieces.
     #[test]

@@ -14,6 +14,7 @@ use record_batch::{
 use super::prepare::invalid;
 use crate::{
     disk_space::admission::admit_produced,
+    durability::log_start::LogStartChange,
     partition::{Partition, PartitionError, options::retention_limits, state::PartitionState},
 };
 
@@ -152,7 +153,7 @@ impl Import {
         }
         let job = (start > log.log_start()).then(|| log.plan_log_start(start));
         drop(state);
-        job.map_or(Ok(0), |job| self.partition.advance_log_start(job)).map(drop)
+        job.map_or(Ok(0), |job| LogStartChange { partition: &self.partition, job }.run()).map(drop)
     }
 
     /// Whether all in-sync replicas have stored the leader's log start. Until then, a failover can
@@ -233,7 +234,7 @@ mod tests {
     use super::*;
     use crate::{
         serve::offsets::{OffsetLookup, OffsetSpec},
-        testing::{ME, leader, partition},
+        testing::{ME, SyncNow as _, leader, partition},
     };
 
     fn read_only() -> Arc<Partition> {
@@ -259,7 +260,7 @@ mod tests {
             while partition.flush() {}
             assert_eq!(Import::new(&partition).is_start_replicated(), Ok(true));
             let job = partition.lock().running().unwrap().log.plan_log_start(Offset(5));
-            partition.advance_log_start(job).unwrap();
+            LogStartChange { partition: &partition, job }.run().unwrap();
             assert_eq!(Import::new(&partition).is_start_replicated(), Ok(expected));
         }
     }

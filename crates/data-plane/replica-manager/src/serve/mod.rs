@@ -7,7 +7,6 @@
 //! - [`leader_log`] gives coordinators access to the log that holds their state.
 //! - [`leadership`] confirms that this leader has not been replaced.
 
-mod copied;
 pub(crate) mod fetch;
 pub(crate) mod import;
 pub(crate) mod leader_log;

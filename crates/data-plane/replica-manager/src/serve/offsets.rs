@@ -1,22 +1,30 @@
 //! Finds offsets and deletes records.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use commit_log::{ProducerState, TimestampMatch, TimestampQuery, TimestampSpec};
 use common::{LeaderEpoch, Offset};
 use metadata_core::StoredLog;
 use record_batch::ProducerId;
 use replica::{EpochEnd, Isolation, Replica};
+use tokio::time::timeout;
 
-use crate::partition::{
-    Partition, PartitionError, PartitionName,
-    decompression::{Decompression, DecompressionJob},
-    state::{LogView, Running},
+use super::fetch::slow_storage;
+use crate::{
+    durability::log_start::LogStartChange,
+    partition::{
+        Partition, PartitionError, PartitionName,
+        decompression::{Decompression, DecompressionJob},
+        state::{LogView, Running},
+    },
 };
 
 /// Memory for a search by timestamp, in bytes. It reads up to 1 MiB of batches and decompresses
 /// them in a window.
 const SEARCH_MEMORY_BYTES: usize = 16 << 20;
+
+/// How long [`Partition::find_copied`] searches. Kafka's clients wait longer for a response.
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Selects an offset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -132,6 +140,34 @@ impl Partition {
         }
     }
 
+    /// Finds the first copied record with this timestamp or a later one. Records on this disk are
+    /// not searched.
+    pub async fn find_copied(&self, timestamp_ms: i64) -> Result<Option<FoundOffset>, PartitionError> {
+        let (pointer, range) = {
+            let mut state = self.lock();
+            let tier = state.desired.tier();
+            let local = state.running()?.log.log_start();
+            let Some(pointer) = tier.copied() else { return Ok(None) };
+            (pointer, tier.log_start(local)..local)
+        };
+        if range.is_empty() {
+            return Ok(None);
+        }
+        let found = self.services.tier.require_reader()?.find_timestamp(
+            self.name().in_tier(),
+            &pointer,
+            range,
+            timestamp_ms,
+        );
+        let found = timeout(SEARCH_TIMEOUT, found).await.map_err(|_| slow_storage())?;
+        let found = found.map_err(|error| PartitionError::Storage(error.to_string()))?;
+        Ok(found.map(|found| FoundOffset {
+            offset: found.offset,
+            timestamp_ms: found.timestamp_ms,
+            leader_epoch: Some(found.leader_epoch),
+        }))
+    }
+
     /// Looks up an offset in the log of this replica, whether or not it is the leader. Uncommitted
     /// records are included.
     pub fn offset_of_replica(
@@ -216,7 +252,7 @@ impl Partition {
         if before > log.log_start() {
             let job = log.plan_log_start(before);
             drop(state);
-            self.advance_log_start(job)?;
+            LogStartChange { partition: self, job }.run()?;
             state = self.lock();
         }
         let Running { log, replica: Replica::Leader(leader), .. } = state.running()? else {

@@ -155,8 +155,10 @@ mod tests {
     use record_batch::{BatchBuilder, ProducerId, ProducerStamp};
 
     use super::*;
-    use crate::recovery::repair::Replacement;
-    use crate::testing::leader_with;
+    use crate::{
+        recovery::repair::Replacement,
+        testing::{SyncNow as _, leader_with},
+    };
 
     /// A batch of one producer. Four of them fill a segment.
     fn batch(base_sequence: i32, offset: i64) -> Bytes {

@@ -164,7 +164,7 @@ mod tests {
             offsets::{OffsetLookup, OffsetSpec},
             prepare::ClientBatch,
         },
-        testing::{ME, leader, partition},
+        testing::{ME, SyncNow as _, leader, partition},
     };
 
     fn stamp(epoch: i16, base_sequence: i32) -> ProducerStamp {

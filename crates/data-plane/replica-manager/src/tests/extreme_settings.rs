@@ -17,7 +17,7 @@ use settings::{
 use crate::{
     Cleaner,
     partition::Partition,
-    testing::{ME, partition},
+    testing::{ME, SyncNow as _, partition},
 };
 
 /// The maximum number of calls until a partition has no more work.

@@ -20,7 +20,7 @@ use crate::{
     Cleaner,
     partition::{Partition, PartitionError, state::DesiredState},
     serve::{fetch::Reader, prepare::ClientBatch, schemas::SchemaCheck},
-    testing::{ME, leader, partition},
+    testing::{ME, SyncNow as _, leader, partition},
     tier::{Tiers, tiers::TierProgress},
 };
 

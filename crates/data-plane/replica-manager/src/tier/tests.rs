@@ -26,7 +26,7 @@ use crate::{
         fetch::Reader,
         offsets::{OffsetLookup, OffsetSpec},
     },
-    testing::{self, ME, leader},
+    testing::{self, ME, SyncNow as _, leader},
 };
 
 const TIERED: &[(&str, &str)] =

@@ -16,11 +16,11 @@ use metadata_core::State;
 use super::{ReplicaDir, ReplicaDirs, holds_data, read_topic_id, sync_dir, with_path};
 use crate::{
     directories::{
-        ReplicaId,
         names::{DirKind, PARTITION_METADATA, dir_kind, replica_dir_name},
         unused_logs::{StoredJournals, read_log_id},
     },
     durability::high_watermarks::read_high_watermarks,
+    partition::name::ReplicaId,
 };
 
 /// The evidence about an assigned replica for which no directory has the id of the topic.

@@ -10,7 +10,7 @@ use super::*;
 use crate::{
     partition::PartitionError,
     replication::follow::{FetchOutcome, NextFetch},
-    testing::{EPOCH, ME, leader, leader_with, partition},
+    testing::{EPOCH, ME, SyncNow as _, leader, leader_with, partition},
 };
 
 fn produce(partition: &Arc<Partition>) -> Result<i64, PartitionError> {
