@@ -75,7 +75,7 @@ impl PartitionReconciler {
             to_open: VecDeque::new(),
             stored,
             maintenance,
-            closed: clean_stop::read(services.log_dirs()),
+            closed: clean_stop::take(services.log_dirs()),
             recovery: RecoveryTask::start(tasks, partitions, Arc::clone(partitions.recovery())),
             services,
             durability,

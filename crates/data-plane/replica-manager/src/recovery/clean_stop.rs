@@ -16,10 +16,12 @@ const FILE_NAME: &str = "clean-stop";
 
 const FORMAT_VERSION: u32 = 1;
 
-/// Returns the logs that the previous process has closed. Blocks.
-pub(crate) fn read(log_dirs: &LogDirs) -> BTreeMap<ReplicaId, LogExtent> {
+/// Returns the logs that the previous process has closed. Removes the file, because a process on a
+/// full disk can run without a new stamp. Blocks.
+pub(crate) fn take(log_dirs: &LogDirs) -> BTreeMap<ReplicaId, LogExtent> {
     let of_previous_process = |dir: &std::path::PathBuf| {
         let text = String::from_utf8(atomic_file::read(&dir.join(FILE_NAME), FORMAT_VERSION).ok()??).ok()?;
+        let _ = std::fs::remove_file(dir.join(FILE_NAME));
         let mut lines = text.lines();
         (lines.next()? == log_dirs.stamps().previous?.to_string())
             .then(|| lines.filter_map(parse).collect_tree())
