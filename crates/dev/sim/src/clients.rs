@@ -6,6 +6,7 @@ use metadata_client::{HttpClient, MetadataClient, MetadataClientOptions};
 use tokio::task::JoinSet;
 
 use crate::{
+    altered_files::replicas,
     cleanup, cluster,
     durability::SyncedRecords,
     features::Feature,
@@ -84,6 +85,9 @@ pub(crate) async fn run(plan: Plan, history: History, synced: SyncedRecords) {
     }
     if plan.has(Feature::Streams) {
         clients.spawn_local(topic_client("streams group").run(streams::run));
+    }
+    if plan.has(Feature::AlteredFiles) {
+        clients.spawn_local(topic_client("replicas").run(replicas::run));
     }
     clients.join_all().await;
 }

@@ -23,6 +23,8 @@ struct Copies {
     by_offset: BTreeMap<(PartitionId, Offset), Vec<SyncedCopy>>,
     /// The brokers with bit rot. They may truncate at the damage and fetch the rest again.
     damaged_brokers: BTreeSet<u16>,
+    /// See [`SyncedRecords::alter_files`].
+    altered_brokers: BTreeSet<u16>,
     /// The replicas whose logs could not be written at some time.
     failed_appends: BTreeSet<(u16, PartitionId)>,
 }
@@ -62,15 +64,23 @@ impl SyncedRecords {
     pub(crate) fn add(&self, broker: u16, partition: PartitionId, header: &BatchHeader) {
         let mut copies = self.lock();
         let (batch, synced_ms) = ((header.leader_epoch, header.crc), copies.now_ms);
+        let is_altered = copies.altered_brokers.contains(&broker);
+        let is_same =
+            |copy: &SyncedCopy| copy.broker == broker && copy.batch == batch && copy.truncated_ms.is_none();
         for offset in offsets(header) {
-            let copy = SyncedCopy { broker, batch, synced_ms, truncated_ms: None, is_exempt: false };
-            copies.by_offset.entry((partition, offset)).or_default().push(copy);
+            let all = copies.by_offset.entry((partition, offset)).or_default();
+            if !(is_altered && all.iter().any(is_same)) {
+                all.push(SyncedCopy { broker, batch, synced_ms, truncated_ms: None, is_exempt: false });
+            }
         }
     }
 
     /// Records that a broker has removed a synced batch from the end of its log.
     pub(crate) fn truncate(&self, broker: u16, partition: PartitionId, header: &BatchHeader) {
         let mut copies = self.lock();
+        if copies.altered_brokers.contains(&broker) {
+            return;
+        }
         let (batch, now_ms) = ((header.leader_epoch, header.crc), copies.now_ms);
         let has_failed = copies.failed_appends.contains(&(broker, partition));
         for offset in offsets(header) {
@@ -116,6 +126,17 @@ impl SyncedRecords {
     /// Exempts a broker from the rule that it must not truncate acknowledged records.
     pub(crate) fn allow_truncations(&self, broker: u16) {
         self.lock().damaged_brokers.insert(broker);
+    }
+
+    /// Records that the files of a broker can have any content. The broker must still sync records
+    /// before they are acknowledged, but may discard its logs and sync the same batches again.
+    pub(crate) fn alter_files(&self, broker: u16) {
+        self.allow_truncations(broker);
+        self.lock().altered_brokers.insert(broker);
+    }
+
+    pub(crate) fn has_altered_files(&self, broker: u16) -> bool {
+        self.lock().altered_brokers.contains(&broker)
     }
 
     /// Whether the disk of a broker has had bit rot.

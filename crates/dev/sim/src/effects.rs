@@ -41,9 +41,15 @@ pub(crate) enum Effect {
     InternalLogsDamaged,
     InternalLogsRepaired,
     SegmentsLost,
+    FilesDeleted,
+    FilesDamaged,
+    FilesRolledBack,
+    FilesRevived,
+    StartsRefused,
+    PartitionsCompared,
 }
 
-const ALL: [Effect; 31] = [
+const ALL: [Effect; 37] = [
     Effect::SettingsChanged,
     Effect::RefusedByProtection,
     Effect::RecordsDeletedOnRequest,
@@ -75,6 +81,12 @@ const ALL: [Effect; 31] = [
     Effect::InternalLogsDamaged,
     Effect::InternalLogsRepaired,
     Effect::SegmentsLost,
+    Effect::FilesDeleted,
+    Effect::FilesDamaged,
+    Effect::FilesRolledBack,
+    Effect::FilesRevived,
+    Effect::StartsRefused,
+    Effect::PartitionsCompared,
 ];
 
 /// The number of times that each effect occurred.

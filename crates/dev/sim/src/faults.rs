@@ -5,6 +5,8 @@ use std::ops::RangeInclusive;
 use fastrand::Rng;
 use serde::{Deserialize, Serialize};
 
+use crate::altered_files::Alteration;
+
 /// The most calls that a disk completes before a planned error.
 const DISK_CALLS_MAX: u64 = 50;
 
@@ -81,6 +83,10 @@ pub(crate) enum Fault {
     LostDisk { for_ms: u64 },
     /// The broker's disk is restored from a copy that was made before its last start.
     OldDisk { for_ms: u64 },
+    /// The files of a broker are copied, as by a snapshot of its volume. This alone has no effect.
+    CopyFiles,
+    /// Before the next start of a broker, files are deleted, damaged or replaced with their copies.
+    AlterFiles(Alteration),
     /// The requests of a broker to the object store fail or are slow.
     ObjectStore { fault: StoreFault, for_ms: u64 },
 }
@@ -224,6 +230,8 @@ impl Fault {
             | Self::ResetConnections
             | Self::ResetDatabaseConnection
             | Self::DatabaseFailover
+            | Self::CopyFiles
+            | Self::AlterFiles(_)
             | Self::BitRot
             | Self::BitRotAtEnd
             | Self::SegmentRot { .. }

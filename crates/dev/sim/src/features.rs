@@ -32,6 +32,8 @@ pub(crate) enum Feature {
     Streams,
     /// Bit rot also affects the topics of `cleanup` and compacted internal topics.
     SegmentRot,
+    /// Any files of one broker are altered while it is down. All replicas are compared at the end.
+    AlteredFiles,
 }
 
 impl Plan {
@@ -42,7 +44,7 @@ impl Plan {
     /// Chooses the features of a plan with brokers, and adds the faults that concern them.
     pub(crate) fn add_features(&mut self) {
         let random = &mut stream(self.seed, 11);
-        let has_cleanup = random.bool();
+        let has_cleanup = random.bool() || self.has(Feature::AlteredFiles) && random.bool();
         let choices = [
             (Feature::Cleanup, has_cleanup),
             (Feature::Tiers, has_cleanup && random.u8(0..3) > 0),

@@ -9,6 +9,7 @@ use clap::Parser;
 use common::Mutant;
 use tracing::level_filters::LevelFilter;
 
+mod altered_files;
 mod child;
 mod cleanup;
 mod clients;
@@ -53,6 +54,7 @@ mod waiting;
 mod workload;
 
 pub use scenario::{SimCluster, Stopwatch, eventually, scenario, scenario_with_nodes, sleep_ms};
+pub use servers::{BrokerFile, BrokerFiles};
 
 #[derive(Parser)]
 #[command(name = "cargo xtask sim", about = "Simulates a cluster from one seed")]

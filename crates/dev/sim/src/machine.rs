@@ -7,9 +7,10 @@ use std::{
 };
 
 use metadata_node::simulation::{NodeProbe, NodeState};
-use runtime::{ShutdownReason, Tasks};
+use runtime::{ShutdownReason, StartError, Tasks};
 
 use crate::{
+    effects::Effect,
     events::Event,
     host::Host,
     network::Network,
@@ -45,7 +46,7 @@ pub(crate) struct Process {
 #[derive(Default)]
 struct ProcessReport {
     probe: Option<NodeProbe>,
-    ended: Option<Result<(), String>>,
+    ended: Option<Result<(), StartError>>,
 }
 
 impl Process {
@@ -96,7 +97,7 @@ impl Machine {
         }
         let mut event = None;
         if !self.host.is_running() && self.start_at_ms <= now_ms {
-            self.start().map_err(|error| format!("cannot start a runtime: {error}"))?;
+            self.start().map_err(|error| format!("cannot start {}: {error}", self.id))?;
             event = Some(format!("{} starts", self.id).into());
         }
         self.host.step(now_ms, now_ms < self.paused_until_ms);
@@ -111,7 +112,15 @@ impl Machine {
         self.crash(now_ms, self.restart_pause_ms);
         match result {
             Ok(()) => Ok(Some(format!("{} has shut down", self.id).into())),
-            Err(error) if may_fail => Ok(Some(Event::with_reason(format!("{} has failed", self.id), error))),
+            Err(StartError::Refused(reason)) if self.server.has_altered_files() => {
+                Effect::StartsRefused.count(1);
+                self.server.replace_disk(DiskContent::Empty).map_err(|error| error.to_string())?;
+                let text = format!("the start of {} is refused, so its directory is emptied", self.id);
+                Ok(Some(Event::with_reason(text, reason)))
+            }
+            Err(error) if may_fail => {
+                Ok(Some(Event::with_reason(format!("{} has failed", self.id), error.to_string())))
+            }
             Err(error) => Err(format!("{} exited unexpectedly: {error}", self.id)),
         }
     }
@@ -120,9 +129,9 @@ impl Machine {
         self.network.power_on(self.host.address());
         self.process = Process::default();
         let process = self.process.clone();
-        let main: ServerMain = self.server.start(&process);
+        let main: ServerMain = self.server.start(&process)?;
         self.host.start(async move {
-            let result = main.await.map_err(|error| error.to_string());
+            let result = main.await;
             process.report().ended = Some(result);
         })
     }

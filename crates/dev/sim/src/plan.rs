@@ -148,10 +148,10 @@ impl Plan {
         self.broker_ids().filter(move |id| are_sessions_kept && !has_fault(*id))
     }
 
-    /// Whether a broker's disk is restored from an older copy.
+    /// Whether a broker's disk, or a part of it, can be restored from an older copy.
     pub(crate) fn restores_disk(&self, broker: u16) -> bool {
         let mut faults = self.faults.iter().filter(|planned| planned.server == broker);
-        faults.any(|planned| matches!(planned.fault, Fault::OldDisk { .. }))
+        faults.any(|planned| matches!(planned.fault, Fault::OldDisk { .. } | Fault::AlterFiles(_)))
     }
 
     /// Whether a broker loses power, and with it the data that was not synced.
@@ -238,6 +238,9 @@ impl Plan {
             plan.add_features();
         }
         plan.add_database_faults();
+        if plan.has(Feature::AlteredFiles) {
+            plan.add_altered_files();
+        }
         plan
     }
 
@@ -369,6 +372,9 @@ impl Plan {
         let (end_ms, for_ms) = (self.duration_ms, duration(random, 1..=3_000));
         let mut add = |at_ms, fault| self.faults.push(PlannedFault { at_ms, server, fault });
         match random.u8(0..8) {
+            0 | 1 | 6 | 7 if stream(self.seed, 70).u8(0..3) > 0 => {
+                self.features.insert(Feature::AlteredFiles);
+            }
             0 => add(random.u64(2_000..end_ms), Fault::LostDisk { for_ms }),
             1 => add(random.u64(2_000..end_ms), Fault::OldDisk { for_ms }),
             2 | 3 => {
@@ -439,7 +445,9 @@ impl Plan {
 /// Returns the longest period before `end_ms` in which none of these faults is active.
 pub(crate) fn longest_calm_ms(faults: &[PlannedFault], end_ms: u64) -> u64 {
     let (mut longest_ms, mut calm_from_ms) = (0, 0);
-    for PlannedFault { at_ms, fault, .. } in faults.iter().filter(|planned| !planned.fault.is_of_store()) {
+    let disturbs =
+        |planned: &&PlannedFault| !planned.fault.is_of_store() && planned.fault != Fault::CopyFiles;
+    for PlannedFault { at_ms, fault, .. } in faults.iter().filter(disturbs) {
         longest_ms = longest_ms.max(at_ms.saturating_sub(calm_from_ms));
         calm_from_ms = calm_from_ms.max(at_ms.saturating_add(fault.duration_ms()));
     }

@@ -302,6 +302,16 @@ impl<'a> Simulation<'a> {
                     broker.closed_segments(&data_dirs)?.lose_one(&mut Rng::with_seed(seed.into()))?;
                 }
             }
+            Fault::CopyFiles => {
+                if let Server::Broker(broker) = &mut machine.server {
+                    broker.keep_copy()?;
+                }
+            }
+            Fault::AlterFiles(alteration) => {
+                if let Server::Broker(broker) = &mut machine.server {
+                    broker.alter_before_start(alteration);
+                }
+            }
             Fault::LostDatabase { .. } => machine.server.fail_database(MemoryFault::Disconnected, end_ms),
             Fault::HungDatabase { .. } => machine.server.fail_database(MemoryFault::Hung, end_ms),
             Fault::ReadOnlyDatabase { .. } => machine.server.fail_database(MemoryFault::ReadOnly, end_ms),

@@ -193,15 +193,16 @@ impl TopicClient {
         Ok(ack.offset.ok_or("the offset is unknown")?)
     }
 
+    pub(crate) async fn offset(&self, partition: &TopicPartition, spec: OffsetSpec) -> Attempt<Offset> {
+        let offsets = self.cluster.offsets([(partition.clone(), spec)]).await?;
+        Ok(offsets.into_values().flatten().next().ok_or("the leader has returned no offset")?)
+    }
+
     /// Reads a partition from its start to its high watermark.
     pub(crate) async fn scan(&self, topic: &str, id: PartitionId) -> Attempt<Scan> {
         let partition = TopicPartition::new(topic, id);
-        let offset = async |spec| -> Attempt<Offset> {
-            let offsets = self.cluster.offsets([(partition.clone(), spec)]).await?;
-            Ok(offsets.into_values().flatten().next().ok_or("the leader has returned no offset")?)
-        };
-        let mut high_watermark = offset(OffsetSpec::Latest).await?;
-        let start = offset(OffsetSpec::Earliest).await?;
+        let mut high_watermark = self.offset(&partition, OffsetSpec::Latest).await?;
+        let start = self.offset(&partition, OffsetSpec::Earliest).await?;
         let mut scan = Scan { start, end: start, records: BTreeMap::new() };
         let mut consumer = Consumer::new(self.cluster.clone(), ConsumerOptions::default());
         consumer.assign([(partition, StartAt::Offset(start))]).await?;

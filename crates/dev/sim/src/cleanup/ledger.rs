@@ -41,6 +41,8 @@ pub(super) struct Ledger {
     periods: Vec<Period>,
     /// The requests to delete the records before an offset, with the times when they were sent.
     deletions: Vec<(Offset, i64)>,
+    /// The highest offset before which a deletion was acknowledged.
+    deleted_before: Offset,
     /// How far the clock of a broker can be ahead without being noticed.
     clock_error_ms: i64,
     /// The replaced records that were the last of their keys in the previous scan.
@@ -99,6 +101,19 @@ impl Ledger {
     /// Adds a request to delete records before it is sent.
     pub(super) fn request_deletion(&mut self, before: Offset, now_ms: i64) {
         self.deletions.push((before, now_ms));
+    }
+
+    pub(super) fn acknowledge_deletion(&mut self, before: Offset) {
+        self.deleted_before = self.deleted_before.max(before);
+    }
+
+    /// Checks that a scan that began after all deletions has none of their records.
+    pub(super) fn check_deletions(&self, scan: &Scan) -> Result<(), String> {
+        let before = self.deleted_before;
+        match scan.records.range(..before).next() {
+            Some((offset, _)) => Err(format!("offset {offset} has returned after a trim to {before}")),
+            None => Ok(()),
+        }
     }
 
     /// Returns the reason for each record that has disappeared.

@@ -129,6 +129,7 @@ impl<'a> CheckedTopic<'a> {
                 let end = self.ledger.borrow().end();
                 let scan = scan_to(self.client, self.name, end).await;
                 let checked = self.ledger.borrow_mut().check(&scan, Origin::Topic, timestamp_ms());
+                let checked = checked.and_then(|()| self.ledger.borrow().check_deletions(&scan));
                 checked.map_err(|violation| format!("with leader {broker}, {violation}"))?;
             }
             Effect::ReplicasRead.count(1);

@@ -38,6 +38,12 @@ impl CheckedTopic<'_> {
                     let is_deleted = self.client.delete_and_undo(self.name).await?;
                     check_protection("its deletion", self.rules.get().is_protected, is_deleted)?;
                 }
+                // Earlier files can revive only what a trim or lasting compaction has removed.
+                4..=8 if self.client.plan.has(Feature::AlteredFiles) => {
+                    if !self.rules.get().compacts {
+                        self.delete_records().await;
+                    }
+                }
                 _ => self.change_rules().await?,
             }
         }
@@ -105,6 +111,9 @@ impl CheckedTopic<'_> {
         let partition = TopicPartition::new(self.name, PARTITION);
         let result = timeout(ATTEMPT, self.client.cluster.delete_records(&partition, before)).await;
         tracing::info!("{} deletes its records before {before}: {result:?}", self.name);
+        if matches!(result, Ok(Ok(_))) {
+            self.ledger.borrow_mut().acknowledge_deletion(before);
+        }
     }
 
     /// Returns the replicas, unless they are moving.

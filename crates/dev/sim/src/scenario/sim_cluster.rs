@@ -22,7 +22,7 @@ use crate::{
     invariants::Invariants,
     machine::Machine,
     plan::Plan,
-    servers::{BrokerServer, MetadataServer, Server, broker::load_settings},
+    servers::{BrokerFiles, BrokerServer, MetadataServer, Server, broker::load_settings},
     simulation::Simulation,
 };
 
@@ -259,6 +259,21 @@ impl SimCluster {
     pub async fn move_clock(&self, server: u16, by_ms: i64) {
         let event = format!("the clock of {server} jumps by {by_ms} ms");
         self.fault(event, move |simulation| machine(simulation, server).host.move_clock(by_ms)).await;
+    }
+
+    /// Returns all files of a broker, like a snapshot of its volume.
+    pub async fn copy_files(&self, broker_id: u16) -> BrokerFiles {
+        self.change(move |simulation| broker(simulation, broker_id).copy_files())
+            .await
+            .expect("the files are readable")
+    }
+
+    /// Replaces all files of a stopped broker. If it then refuses to start, they are deleted.
+    pub async fn replace_files(&self, broker_id: u16, files: BrokerFiles) {
+        self.fault(format!("the files of {broker_id} are replaced"), move |simulation| {
+            broker(simulation, broker_id).replace_files(&files).expect("the files are writable");
+        })
+        .await;
     }
 
     /// Flips a bit in a file of a broker's logs. `file` is relative to the data directory.

@@ -2,9 +2,7 @@
 //! because the broker syncs them before relying on them.
 
 use std::{
-    fs,
-    future::ready,
-    io,
+    fs, io,
     ops::Range,
     path::{Path, PathBuf},
     sync::Arc,
@@ -14,16 +12,18 @@ use broker::{Broker, Options, Settings};
 use commit_log::disk::sim::{Fault, SimDisk};
 use common::{BrokerId, Mutant, Offset, PartitionId};
 use fastrand::Rng;
-use runtime::{StartError, atomic_file};
+use runtime::atomic_file;
 use settings::services_json::join_paths;
 
 use super::{
     DiskContent, ServerMain,
+    broker_files::{self, BrokerFiles},
     closed_segments::ClosedSegments,
     object_store,
     observed_disk::{DiskObserver, ObservedDisk},
 };
 use crate::{
+    altered_files::Alteration,
     durability::SyncedRecords,
     effects::Effect,
     faults::StoreFault,
@@ -110,9 +110,10 @@ pub(crate) struct BrokerServer {
     observer: DiskObserver,
     /// Whether to copy the disk at each start.
     keeps_copy: bool,
-    /// A copy of the disk from before the last start. The small files are in
-    /// [`BrokerServer::copied_files`].
-    copy: Option<SimDisk>,
+    /// The earlier versions of the files, oldest first.
+    copies: Vec<BrokerFiles>,
+    /// The changes of the files before the next start.
+    alterations: Vec<Alteration>,
     /// Whether the disk was replaced.
     has_other_disk: bool,
     /// When the disk-full fault ends, if one is active.
@@ -130,7 +131,8 @@ impl BrokerServer {
             disk: empty_disk(),
             observer: DiskObserver::new(id, synced),
             keeps_copy: plan.restores_disk(id),
-            copy: None,
+            copies: Vec::new(),
+            alterations: Vec::new(),
             has_other_disk: false,
             full_until_ms: None,
             store_fault_until_ms: None,
@@ -138,19 +140,25 @@ impl BrokerServer {
         }
     }
 
-    pub(super) fn start(&mut self, process: Process) -> ServerMain {
-        if self.keeps_copy
-            && let Err(error) = self.copy_disk()
-        {
-            let error = StartError::Failed(format!("cannot copy the disk: {error}"));
-            return Box::pin(ready(Err::<(), _>(error)));
+    pub(super) fn start(&mut self, process: Process) -> io::Result<ServerMain> {
+        if self.keeps_copy {
+            let intact = self.copy_files()?;
+            if !self.alterations.is_empty() {
+                let mut files = intact.clone();
+                self.alterations.drain(..).for_each(|alteration| alteration.apply(&mut files, &self.copies));
+                self.replace_files(&files)?;
+            }
+            self.copies.extend((!intact.is_empty()).then_some(intact));
         }
-        let disk = ObservedDisk { disk: self.disk.clone(), observer: self.observer.clone() };
-        let settings = Settings { log_disk: Arc::new(disk), ..self.settings.clone() };
-        Box::pin(async move {
+        let settings = Settings { log_disk: Arc::new(self.observed_disk()), ..self.settings.clone() };
+        Ok(Box::pin(async move {
             let broker = Broker::start(settings, &process.tasks).await?;
             broker.serve(&process.tasks).await
-        })
+        }))
+    }
+
+    fn observed_disk(&self) -> ObservedDisk {
+        ObservedDisk { disk: self.disk.clone(), observer: self.observer.clone() }
     }
 
     pub(super) fn crash(&mut self, is_power_cut: bool) {
@@ -173,28 +181,43 @@ impl BrokerServer {
         self.has_other_disk
     }
 
-    /// Returns the directory with a copy of the small files.
-    fn copied_files(&self) -> PathBuf {
-        self.settings.data_dir.with_extension("copy")
+    pub(super) fn has_altered_files(&self) -> bool {
+        self.observer.has_altered_files()
     }
 
-    fn copy_disk(&mut self) -> io::Result<()> {
-        let copied_files = self.copied_files();
-        remove_directory(&copied_files)?;
-        copy_directory(&self.settings.data_dir, &copied_files)?;
-        self.copy = Some(self.disk.fork());
+    pub(crate) fn copy_files(&self) -> io::Result<BrokerFiles> {
+        broker_files::read(&self.disk, &self.settings.data_dir)
+    }
+
+    /// Keeps the current version of the files for later alterations.
+    pub(crate) fn keep_copy(&mut self) -> io::Result<()> {
+        self.copies.push(self.copy_files()?);
         Ok(())
+    }
+
+    pub(crate) fn alter_before_start(&mut self, alteration: Alteration) {
+        self.alterations.push(alteration);
+    }
+
+    /// Gives the stopped broker any other files.
+    pub(crate) fn replace_files(&self, files: &BrokerFiles) -> io::Result<()> {
+        self.observer.alter_files();
+        self.write_files(files)
     }
 
     pub(super) fn replace_disk(&mut self, content: DiskContent) -> io::Result<()> {
         self.has_other_disk = true;
         self.observer.forget_files();
-        remove_directory(&self.settings.data_dir)?;
-        let copy = self.copy.take().filter(|_| content == DiskContent::Copy);
-        if copy.is_some() {
-            fs::rename(self.copied_files(), &self.settings.data_dir)?;
-        }
-        self.disk = copy.unwrap_or_else(empty_disk);
+        broker_files::remove_directory(&self.settings.data_dir)?;
+        self.disk = empty_disk();
+        let copy = self.copies.pop_if(|_| content == DiskContent::Copy);
+        self.write_files(&copy.unwrap_or_default())
+    }
+
+    fn write_files(&self, files: &BrokerFiles) -> io::Result<()> {
+        self.disk.clear_fault();
+        self.disk.set_full(false);
+        broker_files::write(&self.observed_disk(), &self.settings.data_dir, files)?;
         self.disk.set_full(self.full_until_ms.is_some());
         Ok(())
     }
@@ -240,7 +263,7 @@ impl BrokerServer {
     /// # Errors
     /// Returns an error if the file does not exist.
     pub(crate) fn damage_file(&self, path: &Path, alter: impl FnOnce(&mut Vec<u8>)) -> io::Result<()> {
-        let disk = ObservedDisk { disk: self.disk.clone(), observer: self.observer.clone() };
+        let disk = self.observed_disk();
         self.disk.damage(&disk.linked_file(&self.settings.data_dir.join(path))?, alter)
     }
 
@@ -249,7 +272,7 @@ impl BrokerServer {
     /// # Errors
     /// Returns an error if the file does not exist.
     pub(crate) fn delete_file(&self, path: &Path) -> io::Result<()> {
-        let disk = ObservedDisk { disk: self.disk.clone(), observer: self.observer.clone() };
+        let disk = self.observed_disk();
         commit_log::disk::Disk::remove(&self.disk, &disk.linked_file(&self.settings.data_dir.join(path))?)
     }
 
@@ -258,7 +281,7 @@ impl BrokerServer {
     /// # Errors
     /// Returns an error if the directory does not exist.
     pub(crate) fn erase_records(&self, dir: &Path) -> io::Result<()> {
-        let disk = ObservedDisk { disk: self.disk.clone(), observer: self.observer.clone() };
+        let disk = self.observed_disk();
         let files = commit_log::disk::Disk::list(&disk, &self.settings.data_dir.join(dir))?;
         files.iter().map(|file| dir.join(&file.name)).try_for_each(|path| {
             match path.extension().and_then(|it| it.to_str()) {
@@ -308,30 +331,4 @@ fn empty_disk() -> SimDisk {
         disk.ignore_syncs();
     }
     disk
-}
-
-/// Removes a directory, if it exists, and everything in it.
-fn remove_directory(path: &Path) -> io::Result<()> {
-    match fs::remove_dir_all(path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        result => result,
-    }
-}
-
-/// Copies a directory and everything in it. A missing directory yields an empty copy.
-fn copy_directory(from: &Path, to: &Path) -> io::Result<()> {
-    fs::create_dir(to)?;
-    if !from.exists() {
-        return Ok(());
-    }
-    for entry in fs::read_dir(from)? {
-        let entry = entry?;
-        let copy = to.join(entry.file_name());
-        if entry.file_type()?.is_dir() {
-            copy_directory(&entry.path(), &copy)?;
-        } else {
-            fs::copy(entry.path(), copy)?;
-        }
-    }
-    Ok(())
 }

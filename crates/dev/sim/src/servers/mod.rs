@@ -1,6 +1,7 @@
 //! The servers of the cluster, and the faults of their disks.
 
 pub(crate) mod broker;
+mod broker_files;
 pub(crate) mod closed_segments;
 mod metadata;
 pub(crate) mod object_store;
@@ -13,6 +14,7 @@ use commit_log::disk::sim::Fault as DiskFault;
 use metadata_node::simulation::MemoryFault;
 use runtime::StartError;
 
+pub use self::broker_files::{BrokerFile, BrokerFiles};
 pub(crate) use self::{broker::BrokerServer, metadata::MetadataServer};
 use crate::{faults::StoreFault, machine::Process};
 
@@ -35,9 +37,9 @@ pub(crate) enum Server {
 
 impl Server {
     /// Returns the main function of a new process.
-    pub(crate) fn start(&mut self, process: &Process) -> ServerMain {
+    pub(crate) fn start(&mut self, process: &Process) -> io::Result<ServerMain> {
         match self {
-            Self::Metadata(server) => server.start(process.clone()),
+            Self::Metadata(server) => Ok(server.start(process.clone())),
             Self::Broker(server) => server.start(process.clone()),
         }
     }
@@ -57,6 +59,11 @@ impl Server {
             Self::Metadata(server) => server.may_fail(),
             Self::Broker(server) => server.may_fail(),
         }
+    }
+
+    /// Whether this is a broker that may refuse to start, because its files were altered.
+    pub(crate) fn has_altered_files(&self) -> bool {
+        matches!(self, Self::Broker(server) if server.has_altered_files())
     }
 
     /// Ends the disk faults that have expired.

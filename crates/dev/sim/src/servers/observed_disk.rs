@@ -81,6 +81,16 @@ impl DiskObserver {
         self.synced.replace_disk(self.broker);
     }
 
+    /// See [`SyncedRecords::alter_files`].
+    pub(super) fn alter_files(&self) {
+        self.forget_files();
+        self.synced.alter_files(self.broker);
+    }
+
+    pub(super) fn has_altered_files(&self) -> bool {
+        self.synced.has_altered_files(self.broker)
+    }
+
     /// Allows the broker to truncate acknowledged records, because its disk has damaged some.
     pub(super) fn expect_losses(&self) {
         self.synced.allow_truncations(self.broker);
@@ -117,6 +127,10 @@ impl DiskObserver {
     /// Reports that the journal has made the next batch of a segment durable.
     pub(super) fn add_journaled(&self, path: PathBuf, header: BatchHeader) {
         let Some(partition) = partition_of_segment(&path) else { return };
+        if self.has_altered_files() {
+            // The position of the batch in its segment is unknown.
+            return self.synced.add(self.broker, partition, &header);
+        }
         self.remove_replaced(&path, partition, &header);
         let mut segments = self.segments();
         let batches = &mut segments.entry(path).or_default().batches;
@@ -184,11 +198,15 @@ impl ObservedDisk {
         if let Some(partition) = partition_of_segment(&dir.join("0.log")) {
             self.observer.synced.replace_replica(self.observer.broker, partition);
         }
+        self.note_log_id(dir, Path::new(&linked));
+        Ok(linked.into())
+    }
+
+    fn note_log_id(&self, dir: &Path, linked: &Path) {
         let metadata = fs::read(dir.join("partition.metadata")).unwrap_or_default();
         if let Some(log) = LogId::find_in(&metadata) {
-            self.observer.journal.add_log(log, Path::new(&linked));
+            self.observer.journal.add_log(log, linked);
         }
-        Ok(linked.into())
     }
 
     /// Returns the path of a file on the simulated disk.
@@ -252,7 +270,10 @@ impl Disk for ObservedDisk {
     }
 
     fn list(&self, dir: &Path) -> io::Result<Vec<FileEntry>> {
-        self.disk.list(&self.linked_dir(dir)?)
+        let linked = self.linked_dir(dir)?;
+        // A log that is opened can have been restored, or have a new id.
+        self.note_log_id(dir, &linked);
+        self.disk.list(&linked)
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {

@@ -7,6 +7,7 @@
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, clippy::panic, reason = "test helpers may panic")]
 
 mod admin;
+mod altered_files;
 mod bit_rot;
 mod consumer_groups;
 mod controllers;

@@ -50,6 +50,15 @@ fn rules_apply_until_all_brokers_have_later_ones() {
 }
 
 #[test]
+fn records_do_not_return_after_an_acknowledged_deletion() {
+    let ledger = &mut ledger(Rules::KEEP);
+    ledger.acknowledge_deletion(Offset(2));
+    ledger.request_deletion(Offset(3), 3_000);
+    assert!(ledger.check_deletions(&scan(1, &[], 5)).is_err());
+    assert!(ledger.check_deletions(&scan(2, &[], 5)).is_ok());
+}
+
+#[test]
 fn requests_delete_no_protected_records() {
     let ledger = &mut ledger(Rules::KEEP);
     ledger.request_deletion(Offset(1), 3_000);
