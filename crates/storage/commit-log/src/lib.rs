@@ -11,7 +11,6 @@
 //! - [`journal`]: makes the small appends of many logs durable with one sync.
 //! - [`inspect`]: examines a directory without changing it.
 //! - [`tier`]: log objects, which contain a part of a log in object storage.
-//! - [`unsure`]: the mark of a log whose recovery may have discarded durable records.
 //! - [`disk`]: the file system interface, and a simulated disk that fails like real ones.
 //!
 //! `OVERVIEW.md` describes the model and the crash safety. `docs/develop/data-files.md` describes
@@ -32,7 +31,6 @@ pub mod disk;
 pub mod inspect;
 pub mod journal;
 pub mod tier;
-pub mod unsure;
 
 pub use derived::{
     AbortedTransaction, AbortedTransactions, EpochEnd, OpenTransaction, PRODUCERS_KEPT, ProducerBatch,

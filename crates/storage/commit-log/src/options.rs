@@ -54,9 +54,6 @@ pub struct LogOptions {
     /// Memory for the latest batches, in bytes. Consumers at the end of the log read from it.
     pub tail_bytes: usize,
     pub rules: BatchRules,
-    /// Whether other replicas know where the log starts. If the checkpoint is lost, recovery then
-    /// reports all offsets before the first segment as missing. Otherwise, the log starts there.
-    pub can_refetch_start: bool,
 }
 
 impl Default for LogOptions {
@@ -73,7 +70,6 @@ impl Default for LogOptions {
             checkpoint_bytes: 16 << 20,
             tail_bytes: 1 << 20,
             rules: BatchRules::default(),
-            can_refetch_start: false,
         }
     }
 }

@@ -108,7 +108,7 @@ fn run(bytes: &[u8]) -> u64 {
     let found = journal.load().expect("damage is not an error");
     fingerprint.add((found.groups, found.damaged, found.torn));
     let (log, recovered) = open(&disk, &journal).expect("a damaged journal does not keep a log closed");
-    fingerprint.add((log.is_unsure(), log.missing().len(), log.segment_count()));
+    fingerprint.add((log.inconsistency().is_some(), log.missing().len(), log.segment_count()));
     recovered.damage.iter().for_each(|damage| fingerprint.add_message(&damage.reason));
     let mut next = log.log_start();
     while let Ok(read) = log.plan_read(next, log.log_end(), 700).and_then(|plan| plan.read())

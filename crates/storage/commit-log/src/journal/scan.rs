@@ -25,8 +25,6 @@ pub struct JournalReport {
     pub damaged: u64,
     /// Number of other invalid places. A power failure has probably interrupted their write.
     pub torn: u64,
-    /// Whether a whole group is unreadable, so that any log may lack entries.
-    pub lacks_group: bool,
 }
 
 /// An entry and the place of its batches.
@@ -85,7 +83,6 @@ impl Scan {
             }
         }
         self.invalid += u64::from(has_remains);
-        self.report.lacks_group |= has_remains;
     }
 
     /// A valid group proves that all earlier ones of its run were synced.
@@ -100,7 +97,6 @@ impl Scan {
             self.report.torn += std::mem::take(&mut invalid);
         }
         self.report.damaged += invalid.max(follows_gap.into());
-        self.report.lacks_group |= follows_gap;
     }
 
     fn add_group(&mut self, file: FileName, start: usize, group: GroupHeader, bytes: &[u8]) {

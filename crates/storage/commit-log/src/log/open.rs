@@ -111,7 +111,6 @@ pub(super) struct LogRecovery {
     /// The log was fenced. Unsynced data may exist only in the page cache, in pages that may be
     /// marked as clean.
     was_fenced: bool,
-    is_unsure: bool,
     has_old_copy: bool,
     /// Files of [`format_1`], which are removed after the next checkpoint.
     small_files: Vec<String>,
@@ -190,7 +189,6 @@ impl LogRecovery {
             snapshots: Vec::new(),
             report: RecoveryReport::default(),
             was_fenced: false,
-            is_unsure: false,
             has_old_copy: false,
             small_files: Vec::new(),
             has_empty_checkpoint: false,
@@ -758,7 +756,6 @@ impl LogRecovery {
             inconsistency: stored.inconsistency.clone(),
             has_old_copy: self.has_old_copy,
             loss_accepted: false,
-            is_unsure: self.is_unsure,
             flush: FlushState::default(),
             journal: self.replay.into_use(&context),
             recovery: RecoveryState::behind_by(if self.report.intact {

@@ -58,7 +58,7 @@ impl Log {
     }
 
     /// Like [`reset`](Self::reset), for a log that matches its leader's log below `start`.
-    pub fn reset_keeping_producers(&mut self, start: Offset) -> Result<(), LogError> {
+    pub(super) fn reset_keeping_producers(&mut self, start: Offset) -> Result<(), LogError> {
         self.reset_with_state(start, self.derived.producers_below(start))
     }
 }

@@ -77,8 +77,6 @@ pub struct Log {
     /// The log end offset and when it last changed. The time is `None` once memory has been
     /// released.
     pub(super) idle: (Offset, Option<i64>),
-    /// See [`unsure`](crate::unsure).
-    pub(crate) is_unsure: bool,
     /// See [`Log::inconsistency`].
     pub(super) inconsistency: Option<Box<str>>,
     pub(super) has_old_copy: bool,

@@ -88,7 +88,6 @@ impl LogRecovery {
                 Some((base, "snapshot")) => self.snapshots.push(base),
                 Some(_) if name.ends_with(OLD_SUFFIX) => self.has_old_copy = true,
                 _ if name == FENCED_NAME => self.was_fenced = true,
-                _ if name == crate::unsure::UNSURE_NAME => self.is_unsure = true,
                 _ if [".tmp", NEW_SUFFIX, DELETED_SUFFIX].iter().any(|end| name.ends_with(end)) => {
                     self.remove(name)?;
                 }

@@ -166,7 +166,7 @@ fn deleted_offsets_no_longer_count_as_missing() {
 
 /// The file must exist until the missing ranges are durably forgotten.
 #[test]
-fn unapplied_file_exists_while_offsets_are_missing() {
+fn unapplied_state_is_stored_while_offsets_are_missing() {
     let (disk, log, model) = log_with_batches();
     damage_and_close(&disk, log, &model, 9..14);
     for call in 0.. {
