@@ -409,6 +409,8 @@ impl LogRecovery {
         let noted_end =
             self.checkpoint.missing.last().map_or(segment.end, |missing| missing.end.max(segment.end));
         let gap = next.is_some_and(|next| noted_end < next);
+        // The segment with the recovery point may be lost.
+        let was_durable = was_durable || segment.end < recovery_point;
         let (torn, rot) = match end {
             ScanEnd::Done if !short => (gap && !was_durable, None),
             ScanEnd::Invalid(_) if !short && !was_durable => (true, None),

@@ -230,6 +230,18 @@ fn offsets_of_lost_files_are_missing() {
     }
 }
 
+#[test]
+fn a_lost_segment_with_the_recovery_point_is_not_a_torn_tail() {
+    let (disk, _) = log_on_disk(false);
+    let (mut log, _) = open(&disk, options()).unwrap();
+    let lost = log.segments.last().unwrap().clone();
+    append(&mut log, &[batch(1)], LeaderEpoch(1)).unwrap();
+    log.retire_last_segment().unwrap();
+    disk.remove(&lost.log_path()).unwrap();
+    let offsets = lost.base..log.log_end();
+    assert_eq!(open(&disk, options()).unwrap().0.missing(), [offsets]);
+}
+
 /// A follower that fetches from a compacted leader has gaps between its batches. They must not look
 /// like lost files.
 #[test]
