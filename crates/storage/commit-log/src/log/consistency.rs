@@ -56,7 +56,7 @@ pub(super) fn compare_listing(checkpoint: &Checkpoint, files: &BTreeMap<Offset, 
     let mut verdict = ListingVerdict::default();
     let Some(segments) = &checkpoint.segments else { return verdict };
     let (point, is_clean) = (checkpoint.recovery_point, checkpoint.state == State::Clean);
-    // Batches that continue a closed log are kept, because the checkpoint may be the older file.
+    // If the last segment of a closed log has grown, the checkpoint may be the older file.
     let mut is_continued = false;
     for (&base, sizes) in files {
         let listed = checkpoint.listed(base);
@@ -67,8 +67,8 @@ pub(super) fn compare_listing(checkpoint: &Checkpoint, files: &BTreeMap<Offset, 
         } else if base < point && listed.as_ref() != segments.last() {
             found = is_longer.then_some(Inconsistency::NotAsListed(base));
         } else if is_clean {
-            is_continued |= base <= point && is_longer;
-            verdict.unlisted.extend((base > point && !is_continued).then_some(base));
+            is_continued |= base < point && is_longer;
+            verdict.unlisted.extend((!is_continued && (base > point || is_longer)).then_some(base));
             found = is_longer.then_some(Inconsistency::AfterCleanEnd(base));
         }
         verdict.inconsistency = verdict.inconsistency.or(found);

@@ -49,7 +49,7 @@ impl Replay {
         Self { link, ..Self::default() }
     }
 
-    /// Reads the entries that end above `recovery_point`. Without an `incarnation`, uses the latest.
+    /// Reads the entries that end above `recovery_point`. `incarnation` defaults to the latest.
     pub(super) fn load(&mut self, recovery_point: Offset, incarnation: Option<u32>) -> Result<(), DiskError> {
         let Some(link) = &self.link else { return Ok(()) };
         let mut entries = link.read_entries(|entry| {
