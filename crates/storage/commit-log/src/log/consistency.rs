@@ -68,7 +68,8 @@ pub(super) fn compare_listing(checkpoint: &Checkpoint, files: &BTreeMap<Offset, 
             found = is_longer.then_some(Inconsistency::NotAsListed(base));
         } else if is_clean {
             is_continued |= base < point && is_longer;
-            verdict.unlisted.extend((!is_continued && (base > point || is_longer)).then_some(base));
+            let is_extra = base > point || (base == point && (is_longer || sizes.has_frames));
+            verdict.unlisted.extend((is_extra && !is_continued).then_some(base));
             found = is_longer.then_some(Inconsistency::AfterCleanEnd(base));
         }
         verdict.inconsistency = verdict.inconsistency.or(found);

@@ -85,7 +85,7 @@ pub struct RecoveryReport {
 pub(super) struct Sizes {
     pub(super) log: Option<u64>,
     frames: u64,
-    has_frames: bool,
+    pub(super) has_frames: bool,
 }
 
 /// The part of a segment that a scan reads.
@@ -270,8 +270,7 @@ impl LogRecovery {
                     Ok(segment)
                         if next.map_or(segment.end == self.checkpoint.recovery_point, |next| {
                             segment.end <= next
-                        }) && consistency::is_as_listed(&self.checkpoint, &segment)
-                            && !(next.is_none() && segment.is_empty() && sizes.has_frames) =>
+                        }) && consistency::is_as_listed(&self.checkpoint, &segment) =>
                     {
                         expected = expected.max(segment.end);
                         self.segments.push(segment);

@@ -88,7 +88,7 @@ pub struct Log {
     pub(super) deleted: DeletedFiles,
     /// The clean-shutdown mark is still on disk. Nothing has changed since.
     pub(super) clean: bool,
-    /// The checkpoint file was still empty after the log was opened.
+    /// The checkpoint file was still empty after the log was opened, and no truncation followed.
     pub(super) is_new: bool,
     pub(super) context: Arc<JobContext>,
 }

@@ -234,6 +234,7 @@ impl Log {
     ) -> Result<(), LogError> {
         self.cancel_jobs();
         self.compaction.truncations += 1;
+        self.is_new = false;
         self.fence_on_error(|| self.context.sync_deferred())?;
         self.truncating_to = Some(end);
         self.change_checkpoint(|next| {

@@ -277,10 +277,15 @@ fn mixed_files_are_inconsistent_or_belong_together() {
                 );
             };
             check(&log, "first open");
+            // So far, only reads have found this damage. The next recovery may read it too.
+            let has_unknown_damage =
+                content(&log).1.iter().any(|it| !log.missing().iter().any(|known| known.contains(&it.start)));
             drop(log);
             disk.reboot(seed);
             let mut log = open(&disk, LogFiles::Synced);
-            assert_eq!(log.inconsistency(), reason.as_deref(), "seed {seed}, round {round}");
+            if reason.is_some() || !has_unknown_damage {
+                assert_eq!(log.inconsistency(), reason.as_deref(), "seed {seed}, round {round}");
+            }
             if log.missing().is_empty() && content(&log).1.is_empty() {
                 // This uses the snapshots.
                 log.truncate(log.log_start().max(log.log_end() + -6)).unwrap();
@@ -305,7 +310,8 @@ fn describe(log: &Log, mixed: &Image, history: &History) -> String {
 
 #[test]
 fn a_copy_in_two_passes_has_the_records_of_the_second() {
-    for seed in seeds() {
+    // These seeds leave old files at the very end of the log.
+    for seed in seeds().chain([402, 663, 1_060, 1_090]) {
         let (history, last) = History::generate(&mut Random::new(seed), true);
         let expected = content(&open(&disk_with(&last), LogFiles::Unknown));
         for mut copy in history.images.into_iter().step_by(5) {
