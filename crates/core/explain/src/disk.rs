@@ -10,7 +10,7 @@ pub const CHECK: &str = "disk";
 /// Name of the readiness check that reports a failed data directory.
 pub const FAILED_CHECK: &str = "data-directory";
 
-/// What an operator can do about a full disk.
+/// The remedy for a full disk.
 pub const REMEDY: &str = "lower a topic's retention, trim or delete a topic, or enlarge the disk";
 
 /// The resources of which a disk can run out.

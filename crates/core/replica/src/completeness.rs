@@ -14,7 +14,7 @@
 //! | behind | lacks records that are known to be committed | withdraws, and catches up |
 //! | inconsistent | its records may be wrong | withdraws, and copies the log again |
 //!
-//! An unsure replica leads without a proof if there is no witness, if the topic accepts losses, or
+//! An unsure replica leads without a proof if it has no witness, if the topic accepts losses, or
 //! after `unsure.replica.wait.ms`. If the last replica withdraws, only an unclean election makes
 //! the partition available again.
 

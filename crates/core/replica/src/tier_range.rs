@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use common::{LeaderEpoch, Offset, TierPointer};
 
-/// What a leader knows about the start of its partition, beyond the metadata.
+/// A leader's knowledge of the start of its partition, beyond the metadata.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct TierStart {
     /// The offset below which a client has asked to delete records. The controllers store it first.

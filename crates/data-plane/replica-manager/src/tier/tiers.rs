@@ -17,7 +17,7 @@ use crate::{
     },
 };
 
-/// What this broker knows about the objects of its replicas.
+/// This broker's knowledge of the objects of its replicas.
 #[derive(Debug, Default)]
 pub struct Tiers {
     pub(crate) holds: CleanupHolds,
