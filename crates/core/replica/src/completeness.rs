@@ -181,6 +181,10 @@ impl Completeness {
         log: &impl ReplicaLog,
         now_ms: i64,
     ) -> PartitionMetadata {
+        // A truncation or a reopening can reveal this after the start.
+        if log.is_inconsistent() {
+            self.distrust();
+        }
         let Partition { leader, leader_epoch, isr, restored_in, .. } = &metadata.partition;
         let is_elected = *leader == Some(self.me);
         let is_relied_on = metadata.relies_on(self.me);
@@ -309,8 +313,7 @@ impl Completeness {
         self.may_follow()
     }
 
-    /// Records that the log may have wrong records.
-    pub fn distrust(&mut self) {
+    fn distrust(&mut self) {
         if self.may_follow() {
             self.state = State::Inconsistent { has_withdrawn: false };
         }

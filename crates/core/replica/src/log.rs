@@ -26,7 +26,7 @@ pub trait ReplicaLog {
     /// increasing.
     fn epochs(&self) -> &[(LeaderEpoch, Offset)];
 
-    /// Whether the files contradicted each other when the log was opened.
+    /// Whether the files contradict each other.
     fn is_inconsistent(&self) -> bool;
 
     /// Whether batches are damaged whose epochs and producers are not known from a checkpoint.

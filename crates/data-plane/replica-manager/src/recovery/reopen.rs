@@ -123,9 +123,7 @@ impl Reopener {
             event = "partition.reopened", partition = %partition.name(), log_end = %log.log_end(),
             "the disk has recovered; the log accepts records again",
         );
-        if log.inconsistency().is_some() {
-            running.completeness.distrust();
-        }
+
         running.log = log;
         running.disk_error = None;
         self.schedule.failures = 0;

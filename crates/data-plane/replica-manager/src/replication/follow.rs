@@ -127,7 +127,6 @@ impl Partition {
         if !completeness.may_follow() {
             return Ok(FetchOutcome::NoProgress);
         }
-        let is_complete = completeness.may_lead();
         let (result, outcome) = match follower.on_response(position, response, &LogView(log)) {
             LogAction::Append => {
                 let LeaderResponse::Records { high_watermark, log_start } = *response else {
@@ -171,9 +170,10 @@ impl Partition {
             LogAction::Ignore => (Ok(()), FetchOutcome::NoProgress),
         };
         follower.on_truncate(&LogView(log));
+        // In a restored topic, only new records show that this replica has caught up.
+        let has_new_evidence = !completeness.may_lead() || log.inconsistency().is_some();
         self.finish_change(&mut state, result)?;
-        if !is_complete {
-            // In a restored topic, only new records show that this replica has caught up.
+        if has_new_evidence {
             self.refresh_role(&mut state);
         }
         Ok(outcome)
