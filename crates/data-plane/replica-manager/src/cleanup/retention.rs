@@ -55,6 +55,8 @@ impl Cleaner {
             },
         };
         drop(state);
+        // A checkpoint can delete the segments first, so their number does not show the progress.
+        let moves_start = matches!(job, Ok(Some(_)));
         let segments = LogStartChange { partition, job }.run().unwrap_or(0);
         if is_following
             && let Ok(Running { replica: Replica::Follower(follower), .. }) = partition.lock().running()
@@ -66,7 +68,7 @@ impl Cleaner {
             let partition = partition.name();
             tracing::info!(event = "partition.retained", %partition, segments, "deleted old segments");
         }
-        segments > 0
+        moves_start || segments > 0
     }
 
     /// Whether a follower may continue at the start of its leader's log. If not, ask again later.

@@ -10,7 +10,7 @@
 //! - Aborted transactions cannot be evicted. Above its share, a user begins no transactions.
 //!
 //! [Single-request producers](ProducerId::is_of_request) need no admission, because brokers use one
-//! for each dead letter and each delayed record. Their batches name a [source](RequestKind::source)
+//! for each record that they copy. Their batches name a [source](RequestKind::source)
 //! instead, so each replica can evict those of the user who has the most.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -49,7 +49,7 @@ const SWEEP_INTERVAL_MS: i64 = 5_000;
 pub enum RequestKind {
     /// A REST request with an `Idempotency-Key`.
     Keyed,
-    /// A record that a broker copies: a delayed record, a dead letter or a redrive.
+    /// A record that a broker copies from another topic.
     Copy,
 }
 

@@ -119,6 +119,9 @@ fn a_partition_with_a_failed_disk_stays_active() {
     let partition = append(&task);
     disk.fail_after(0, Fault::PowerCut);
     flush(&partition);
+    let task = task.run_round(false).run_round(false);
+    assert_eq!(task.partitions.active().len(), 1);
+    crate::recovery::reopen::Reopener::new(&partition).reopen_if_fenced();
     let active = task.run_round(false).run_round(false).partitions.active();
     assert!(matches!(&active[..], [only] if only.storage_error().is_some()));
 }
