@@ -16,7 +16,7 @@
 //!
 //! An unsure replica leads without a proof if it has no witness, if the topic accepts losses, or
 //! after `unsure.replica.wait.ms`. If the last replica withdraws, only an unclean election makes
-//! the partition available again.
+//! the partition available again. A replica whose disk fails leaves the ISR in any state.
 
 use std::ops::Range;
 

@@ -4,7 +4,9 @@
 //! A feature that still needs records registers a [`Hold`]. It adds no rule here.
 //!
 //! A client that deletes records or a topic overrides these rules; `deletion.protection` refuses
-//! such requests. Below the limit, `commit-log` selects the segments or the obsolete keys.
+//! such requests. Below the limit, `commit-log` selects the segments or the obsolete keys. It keeps
+//! tombstones until all replicas have applied them. [`Completeness`](crate::Completeness) decides
+//! when a whole log is replaced.
 
 use std::{fmt, sync::Arc, time::Duration};
 
@@ -82,6 +84,8 @@ pub struct DeletionFacts {
     pub log_start: Offset,
     pub high_watermark: Offset,
     pub is_log_fenced: bool,
+    /// Whether the log may have wrong records, see [`Completeness`](crate::Completeness).
+    pub is_log_inconsistent: bool,
     pub tier: TierRange,
     /// See [`TierRange::is_continued_by`].
     pub continues_tier: bool,
@@ -111,6 +115,7 @@ pub enum KeptBecause {
     TierDiverged,
     TierHasOlderValues,
     LogFenced,
+    LogInconsistent,
     SettingsUnknown,
     ClockUnknown,
     StartUnknown,
@@ -128,6 +133,7 @@ pub fn deletion_limit(facts: &DeletionFacts) -> (Offset, KeptBecause) {
 impl DeletionFacts {
     /// An error keeps all records.
     fn limit(&self) -> Result<Limit, KeptBecause> {
+        keep_if(self.is_log_inconsistent, KeptBecause::LogInconsistent)?;
         let committed = (self.high_watermark, KeptBecause::NotCommitted);
         match self.deletion {
             Deletion::Retention(expiry) => {
@@ -250,6 +256,7 @@ impl fmt::Display for KeptBecause {
             Self::TierDiverged => "the local log does not continue the records in object storage",
             Self::TierHasOlderValues => "a partition with records in object storage is not compacted",
             Self::LogFenced => "the disk has failed",
+            Self::LogInconsistent => "the files of the log contradict each other",
             Self::SettingsUnknown => "the broker cannot confirm the topic's settings with the controller",
             Self::ClockUnknown => "the broker's clock may be wrong",
             Self::StartUnknown => "object storage has not been searched since the metadata was recovered",

@@ -195,13 +195,13 @@ impl CleanupHolds {
         mut facts: DeletionFacts,
     ) -> (Offset, KeptBecause) {
         let without_holds = deletion_limit(&facts);
-        // If the settings keep the records, the cleanup stops waiting for holds.
-        let is_off =
-            matches!(without_holds.1, KeptBecause::Policy | KeptBecause::Paused | KeptBecause::ReadOnly);
+        // If the settings keep the records, retention stops waiting for holds.
+        let cleanup = Cleanup::of(facts.deletion);
+        let is_off = cleanup == Cleanup::Retention
+            && matches!(without_holds.1, KeptBecause::Policy | KeptBecause::Paused | KeptBecause::ReadOnly);
         if without_holds.1 != KeptBecause::HoldsUnknown && !is_off {
             return without_holds;
         }
-        let cleanup = Cleanup::of(facts.deletion);
         let mut table = self.lock();
         facts.holds = table.holds_of(name, desired, cleanup);
         let limit = deletion_limit(&facts);

@@ -2,7 +2,7 @@
 //!
 //! - [`directories`] creates and removes the directories of replicas to match the cluster metadata.
 //! - [`disk_space`] keeps a reserve on each disk, so that a full one can be freed.
-//! - [`Partition`] is one replica: produce, fetch, durability and maintenance.
+//! - [`Partition`] is one replica: its lock, log, role and acknowledgements.
 //! - [`replication`] fetches from partition leaders and sends ISR changes to the controllers.
 
 mod cleanup;

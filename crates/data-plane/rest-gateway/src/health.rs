@@ -251,10 +251,7 @@ fn damage(partitions: &Partitions) -> Check {
     let damaged: Vec<_> = partitions.active().iter().filter_map(damaged).collect();
     let detail = match damaged.iter().min() {
         Some((name, damage)) => {
-            format!(
-                "all open logs accept records; {} have damaged records, for example {name}: {damage}",
-                damaged.len()
-            )
+            format!("damaged logs: {}, for example {name}: {damage}", damaged.len())
         }
         None => "all open logs accept records".to_owned(),
     };

@@ -21,6 +21,7 @@ fn local(deletion: Deletion) -> DeletionFacts {
         log_start: Offset(7),
         high_watermark: Offset(90),
         is_log_fenced: false,
+        is_log_inconsistent: false,
         tier: TierRange { pointer: None, copies: false, is_disabled: false },
         continues_tier: true,
         awaits_tier_search: false,
@@ -85,6 +86,7 @@ fn local_retention_needs_a_working_log_with_a_known_start() {
         (|it| it.tier.pointer = Some(TierPointer::empty(Offset(3))), 60, ClockUnknown),
         (|it| it.high_watermark = Offset(40), 40, NotCommitted),
         (|it| it.is_log_fenced = true, 0, LogFenced),
+        (|it| it.is_log_inconsistent = true, 0, KeptBecause::LogInconsistent),
         (|it| it.awaits_tier_search = true, 0, StartUnknown),
     ];
     check(&local(Deletion::Retention(Expiry { is_clock_confirmed: false, ..EXPIRED })), rows);

@@ -1,6 +1,6 @@
 //! Explains why the oldest records of a partition still exist.
 
-use replica::KeptBecause;
+use replica::{Deletion, DeletionFacts, KeptBecause};
 
 use super::cleaner::Cleaner;
 use crate::partition::Partition;
@@ -17,6 +17,9 @@ impl Cleaner {
         if facts.tier.log_start(log_start) >= facts.high_watermark {
             return None;
         }
+        let has_expired = matches!(facts.deletion, Deletion::Retention(expiry) if expiry.end > log_start);
+        let deletion = Deletion::Compaction { is_backup_running: self.compaction_pauses().is_paused() };
+        let compaction = DeletionFacts { deletion, ..facts.clone() };
         let is_tiered = facts.tier.is_used();
         Some(match self.holds().limit(partition.name(), &state.desired, facts) {
             (_, reason @ KeptBecause::NotExpired) if is_tiered => {
@@ -24,6 +27,15 @@ impl Cleaner {
             }
             (limit, KeptBecause::NotExpired) if limit > log_start => {
                 "the next retention check has not run yet (`log.retention.check.interval.ms`)".to_owned()
+            }
+            (_, KeptBecause::HoldsUnknown) if !has_expired && !is_tiered => {
+                KeptBecause::NotExpired.to_string()
+            }
+            (_, KeptBecause::Policy) => {
+                match self.holds().limit(partition.name(), &state.desired, compaction).1 {
+                    KeptBecause::NotCommitted | KeptBecause::HoldsUnknown => KeptBecause::Policy.to_string(),
+                    reason => reason.to_string(),
+                }
             }
             (_, reason) => reason.to_string(),
         })

@@ -4,7 +4,7 @@
 //! ```text
 //! <data dir>/
 //!   meta.properties, ...                the files of the crate `data-dirs`
-//!   high-watermarks                     stored high watermarks, see `partition::durability`
+//!   high-watermarks                     stored high watermarks, see `durability`
 //!   journal/                            recent small appends of all replicas
 //!   orders-0/                           partition 0 of topic `orders`
 //!     partition.metadata                the ids of the log and the topic

@@ -26,6 +26,7 @@ impl PartitionState {
             log_start: log.log_start(),
             high_watermark: running.replica.high_watermark(),
             is_log_fenced: log.fence().is_some(),
+            is_log_inconsistent: !running.completeness.may_follow(),
             tier,
             continues_tier: tier.is_continued_by(&(log.log_start()..log.log_end()), |at| log.epoch_at(at)),
             awaits_tier_search: self.is_start_unknown(partition),

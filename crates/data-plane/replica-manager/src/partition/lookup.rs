@@ -77,10 +77,6 @@ impl PartitionTable {
         topic: TopicRef<'_>,
         index: i32,
     ) -> Result<Arc<Partition>, ErrorCode> {
-        if !self.services().has_session() {
-            // Boxed, so that this rare case does not enlarge the future of each request.
-            Box::pin(self.services().session.pause_gate.pass()).await;
-        }
         self.leader_partition_until(topic, index, Instant::now() + ROLE_WAIT).await
     }
 
@@ -92,6 +88,10 @@ impl PartitionTable {
         index: i32,
         deadline: Instant,
     ) -> Result<Arc<Partition>, ErrorCode> {
+        if !self.services().has_session() {
+            // Boxed, so that this rare case does not enlarge the future of each request.
+            Box::pin(self.services().session.pause_gate.pass()).await;
+        }
         if let Ok(partition) = self.requested(topic, index)
             && partition.leader_epoch().is_some_and(|(_, leads)| leads)
         {

@@ -195,7 +195,7 @@ impl Services {
         &self.isr_proposals
     }
 
-    /// Returns the queue of partitions with missing records, see [`Partition::missing_range`].
+    /// Returns the queue of partitions with missing records.
     pub fn repairs(&self) -> &PartitionQueue {
         &self.repairs
     }

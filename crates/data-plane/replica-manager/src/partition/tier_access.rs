@@ -1,10 +1,8 @@
-//! The part of a log that is in object storage: its reader, its start, and how a new leader
-//! continues it.
+//! The part of a log that is in object storage: its reader and its start.
 
 use std::sync::{Arc, OnceLock};
 
-use commit_log::Log;
-use common::{Offset, TierPointer};
+use common::Offset;
 use replica::{Replica, TierRange, TierSearch};
 use tiered_storage::{TierPartition, TierReader};
 
@@ -97,54 +95,4 @@ impl PartitionState {
         let Stage::Running(running) = &self.stage else { return false };
         recovery.log_start.is_none_or(|start| running.log.log_start() <= start)
     }
-}
-
-impl Partition {
-    /// If the log lacks the most recently copied records, empties it so that it starts after them.
-    /// They remain readable in object storage. Call this before the replica becomes the leader.
-    ///
-    /// After an unclean election, or with an empty disk, new records would otherwise get offsets
-    /// that the object store already contains.
-    pub(crate) fn continue_after_copied(&self, desired: &DesiredState, log: &mut Log) {
-        let tier = desired.tier();
-        let Some(pointer) = tier.pointer else { return };
-        if pointer.has_objects() && self.services.tier.reader().is_none() {
-            tracing::error!(
-                event = "tier.no_storage", partition = %self.name(),
-                "this broker has no `remote.storage.url`: clients cannot read records in object \
-                 storage, and records that are not yet copied stay on the local disk",
-            );
-        }
-        if log.fence().is_some() || log.log_end() >= pointer.end && !is_replaced(log, &pointer) {
-            return;
-        }
-        // The copies of a disabled tier are about to be deleted, and records of a later leader
-        // epoch were never copied.
-        let has_others = tier.is_disabled || log.latest_epoch() > Some(pointer.end_epoch);
-        if pointer.has_objects() && has_others {
-            return;
-        }
-        tracing::warn!(
-            event = "tier.log_replaced", partition = %self.name(), log_end = %log.log_end(),
-            copied_end = %pointer.end,
-            "the new leader's log is missing records that are in object storage; the log now \
-             starts after them",
-        );
-        if let Err(error) = log.reset(pointer.end) {
-            // The log is now fenced and will be reopened later.
-            tracing::error!(
-                event = "partition.storage_failed", partition = %self.name(),
-                "the log accepts no more records: {error}",
-            );
-        }
-        self.clean_mark.update(log);
-    }
-}
-
-/// Whether a later leader has replaced the last records of this log. The leader epochs in a log
-/// never decrease, so the records at and after the last copied one were not committed.
-fn is_replaced(log: &Log, pointer: &TierPointer) -> bool {
-    let is_older = log.latest_epoch().is_some_and(|latest| latest < pointer.end_epoch);
-    // Damaged records can be fetched from other replicas.
-    pointer.has_objects() && log.log_start() < pointer.end && log.missing().is_empty() && is_older
 }

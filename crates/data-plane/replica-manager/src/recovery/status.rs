@@ -41,7 +41,7 @@ impl RecoveryStatus {
         if let Some(reason) = log.inconsistency() {
             return Some(format!(
                 "{reason}: the log will be copied from another replica; if none is left, restore the files \
-                 or accept them with `dmq topic elect --unclean {}:{}`",
+                 if you can, then run `dmq topic elect --unclean {}:{}`",
                 partition.name().topic,
                 partition.name().partition,
             ));

@@ -14,7 +14,7 @@ use tiered_storage::{PointerStore, PublishError, TierError, TierReader, TierWrit
 use tokio::time::{Instant, MissedTickBehavior};
 
 use super::{
-    source::{LeaderLog, TierPlan},
+    source::{LocalSource, TierPlan},
     tiers::{TierProgress, Tiers},
 };
 use crate::partition::{Partition, PartitionTable};
@@ -167,7 +167,7 @@ impl TieredStorage {
             leader_epoch: plan.leader_epoch,
             pointer: plan.tier.pointer,
             reader,
-            log: LeaderLog(Arc::clone(partition)),
+            log: LocalSource(Arc::clone(partition)),
             pointers: ControllerPointers {
                 partition: Arc::clone(partition),
                 leader_epoch: plan.leader_epoch,
@@ -209,7 +209,7 @@ impl TieredStorage {
 
 /// Deletes the expired records that are not held. Returns whether there were any.
 async fn expire(
-    writer: &mut TierWriter<LeaderLog, ControllerPointers>,
+    writer: &mut TierWriter<LocalSource, ControllerPointers>,
     plan: &TierPlan,
 ) -> Result<bool, TierError> {
     if plan.tier.copied().is_none() {
@@ -232,7 +232,7 @@ async fn expire(
 /// Checks that the store has the manifest. If it is lost, only a deletion that a client has
 /// requested changes the pointer.
 async fn check_pointer(
-    writer: &mut TierWriter<LeaderLog, ControllerPointers>,
+    writer: &mut TierWriter<LocalSource, ControllerPointers>,
     plan: &TierPlan,
     is_clean: bool,
 ) -> Result<(), TierError> {
@@ -251,7 +251,7 @@ async fn check_pointer(
 
 /// Performs any pending deletion, or else copies the next records.
 async fn step(
-    writer: &mut TierWriter<LeaderLog, ControllerPointers>,
+    writer: &mut TierWriter<LocalSource, ControllerPointers>,
     plan: TierPlan,
 ) -> Result<bool, TierError> {
     let start = plan.tier.log_start(plan.log.start);

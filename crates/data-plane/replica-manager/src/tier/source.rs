@@ -172,9 +172,9 @@ pub(super) fn planned_bytes(plan: ReadPlan) -> Result<u64, TierError> {
 
 /// The local log of a partition that this broker leads.
 #[derive(Debug)]
-pub(super) struct LeaderLog(pub(super) Arc<Partition>);
+pub(super) struct LocalSource(pub(super) Arc<Partition>);
 
-impl LeaderLog {
+impl LocalSource {
     fn read_now(
         partition: &Arc<Partition>,
         from: Offset,
@@ -191,7 +191,7 @@ impl LeaderLog {
     }
 }
 
-impl LocalLog for LeaderLog {
+impl LocalLog for LocalSource {
     async fn read(&self, from: Offset, limit: Offset) -> Result<Vec<Bytes>, TierError> {
         let partition = Arc::clone(&self.0);
         let read = blocking::run(move || Self::read_now(&partition, from, limit)).await;

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::{
-    source::{LeaderLog, TierPlan, plan_waiting, planned_bytes},
+    source::{LocalSource, TierPlan, plan_waiting, planned_bytes},
     tiers::{TierProgress, Tiers},
 };
 use crate::{
@@ -71,13 +71,13 @@ fn leader_with_old_records(settings: &[(&str, &str)]) -> Arc<Partition> {
 }
 
 /// Creates a leader with old records, and its access to object storage.
-fn tiered_leader() -> (Arc<Partition>, TierWriter<LeaderLog, Metadata>) {
+fn tiered_leader() -> (Arc<Partition>, TierWriter<LocalSource, Metadata>) {
     let partition = leader_with_old_records(TIERED);
     let writer = tier_writer(&partition, testkit::simulated_storage());
     (partition, writer)
 }
 
-fn tier_writer(partition: &Arc<Partition>, storage: SimulatedStorage) -> TierWriter<LeaderLog, Metadata> {
+fn tier_writer(partition: &Arc<Partition>, storage: SimulatedStorage) -> TierWriter<LocalSource, Metadata> {
     let reader = TierReader::new(storage.into(), &Tasks::new(), 1 << 20);
     partition.services.tier.reader.set(reader.clone()).unwrap();
     TierWriter {
@@ -86,7 +86,7 @@ fn tier_writer(partition: &Arc<Partition>, storage: SimulatedStorage) -> TierWri
         leader_epoch: LeaderEpoch(0),
         pointer: None,
         reader,
-        log: LeaderLog(Arc::clone(partition)),
+        log: LocalSource(Arc::clone(partition)),
         pointers: Metadata(Arc::clone(partition)),
     }
 }

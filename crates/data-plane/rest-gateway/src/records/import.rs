@@ -14,7 +14,7 @@ use http_api::{
 };
 use http_server::{AuditNote, BodyReader, PathParams, ProblemResponse, QueryParams};
 use record_service::problems;
-use replica_manager::{Import, Partition, PartitionError, PartitionEvent};
+use replica_manager::{Import, Partition, PartitionError, PartitionEvent, TopicRef};
 use runtime::blocking;
 use tokio::{
     sync::Notify,
@@ -76,7 +76,7 @@ pub(crate) async fn import(
     let problem = |error: PartitionError| -> ProblemResponse {
         problems::from_partition_error(&error, &topic, partition).into()
     };
-    let replica = context.partitions.get(&topic, partition);
+    let replica = context.partitions.leader_partition(TopicRef::Name(&topic), partition.0).await.ok();
     let replica = replica.filter(|it| query.topic_id.is_none_or(|id| id == it.name().topic_id));
     let replica = replica.ok_or_else(|| problem(PartitionError::Unknown))?;
     let import = Import::new(&replica);
