@@ -3,8 +3,9 @@
 //! The controllers elect replicas that once had all committed records. Files can change while a
 //! broker is down, so an open log counts as complete only with one of these proofs:
 //!
-//! - It has the [`LogExtent`] with which the previous process closed it.
+//! - It has the [`LogExtent`] with which it was last closed.
 //! - A leader has added it to the ISR since the start, or has to before it can be elected.
+//! - This process is the first leader of the partition.
 //! - It was compared with a *witness*: another replica that can be elected.
 //!
 //! | state | evidence | consequence |
@@ -31,7 +32,7 @@ use crate::{
 pub struct LogExtent {
     pub start: Offset,
     pub end: Offset,
-    /// The leader epoch of the last record. `None` if the log is empty.
+    /// The leader epoch of the last record, even if it was deleted.
     pub last_epoch: Option<LeaderEpoch>,
 }
 
@@ -80,8 +81,16 @@ pub struct Completeness {
     state: State,
     /// The records below this offset were on disk at the start, so they can be of any age.
     inherited_end: Offset,
-    /// Whether the log has such records, and has not reached a leader's high watermark since.
-    is_catching_up: bool,
+    catch_up: CatchUp,
+}
+
+/// How far a log with inherited records has caught up with a leader since the start.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum CatchUp {
+    BelowWatermark,
+    /// The high watermark of a new leader can be far too low.
+    BelowEnd,
+    Done,
 }
 
 #[derive(Debug, Clone)]
@@ -149,7 +158,8 @@ impl Completeness {
         } else {
             State::Unsure { was_outside_isr: false, election: None }
         };
-        Self { me, state, inherited_end: extent.end, is_catching_up: extent.start < extent.end }
+        let catch_up = if extent.start < extent.end { CatchUp::BelowWatermark } else { CatchUp::Done };
+        Self { me, state, inherited_end: extent.end, catch_up }
     }
 
     /// Whether the replica may serve clients and followers if it is elected.
@@ -200,7 +210,10 @@ impl Completeness {
                 let has_rejoined = *was_outside_isr || *restored_in <= LogExtent::of(log).last_epoch;
                 let has_caught_up = has_rejoined && isr.len() > 1 && isr.contains(&self.me);
                 election.take_if(|election| election.epoch != *leader_epoch);
-                if has_caught_up || (is_elected && (settings.committed_may_be_lost || !has_witness)) {
+                // The registration of a leader starts a new epoch.
+                let is_new = *leader_epoch == LeaderEpoch::default();
+                if has_caught_up || (is_elected && (is_new || settings.committed_may_be_lost || !has_witness))
+                {
                     self.state = State::Complete;
                 } else if is_elected && election.is_none() {
                     *election = Some(Box::new(PendingElection {
@@ -295,13 +308,26 @@ impl Completeness {
         &mut self,
         committed: Range<Offset>,
         log: &impl ReplicaLog,
+        has_records: bool,
         are_compacted: impl FnOnce() -> bool,
     ) -> bool {
-        self.is_catching_up &= committed.start < log.log_end() && log.log_end() < committed.end;
-        if self.is_catching_up && are_compacted() {
+        // While a leader has more records, only a new log start makes it respond without any.
+        let has_all = !has_records && committed.start <= log.log_start();
+        self.catch_up = self.catch_up.max(match log.log_end() {
+            end if end <= committed.start => CatchUp::Done,
+            end if end < committed.end => CatchUp::BelowWatermark,
+            _ if has_all => CatchUp::Done,
+            _ => CatchUp::BelowEnd,
+        });
+        if self.catch_up != CatchUp::Done && are_compacted() {
             self.distrust();
         }
         self.may_follow()
+    }
+
+    /// Whether all fetches since the start were too low for a leader to add the replica to the ISR.
+    pub fn has_always_lagged(&self) -> bool {
+        self.catch_up == CatchUp::BelowWatermark
     }
 
     /// Like [`may_append`](Self::may_append), for records that replace the damaged offsets `range`.
@@ -390,14 +416,22 @@ impl Completeness {
     pub fn accept(&mut self, log: &impl ReplicaLog) {
         self.state = State::Complete;
         self.inherited_end = self.inherited_end.min(log.log_end());
-        self.is_catching_up = false;
+        self.catch_up = CatchUp::Done;
     }
 
     /// Whether the records that [`RecoveryStep::CopyAgain`] has set aside can be deleted. Bit rot
     /// is found only by a read, so they may be the last intact copy until the new log is whole.
-    /// Without space for both, two other in-sync replicas have to be enough.
-    pub fn may_delete_old_copy(&self, metadata: &PartitionMetadata, is_short_of_space: bool) -> bool {
-        let isr = &metadata.partition.isr;
-        self.may_lead() && isr.len() >= 2 && (isr.contains(&self.me) || is_short_of_space)
+    /// Without space for both, the copies that an acknowledgement needs have to be enough.
+    pub fn may_delete_old_copy(
+        &self,
+        settings: &ReplicaSettings,
+        metadata: &PartitionMetadata,
+        is_short_of_space: bool,
+    ) -> bool {
+        let Partition { isr, replicas, leader, .. } = &metadata.partition;
+        let others = isr.iter().filter(|id| **id != self.me).count();
+        let has_enough =
+            leader.is_some() && others >= settings.min_insync_replicas.min(replicas.len().saturating_sub(1));
+        self.may_lead() && others > 0 && (isr.contains(&self.me) || (is_short_of_space && has_enough))
     }
 }

@@ -15,8 +15,12 @@ pub struct EpochEnd {
     pub end: Offset,
 }
 
-/// Returns the epoch of the last record below `offset`. `None` if the log has no such record.
+/// Returns the epoch of the last record below `offset`. `None` if the log does not know it.
 pub(crate) fn epoch_before(log: &impl ReplicaLog, offset: Offset) -> Option<LeaderEpoch> {
+    if log.log_start() == offset && offset == log.log_end() {
+        // A log whose records were all deleted keeps the epoch of the last one.
+        return log.epochs().last().map(|(epoch, _)| *epoch);
+    }
     let (epoch, _) = log.epochs().iter().rfind(|(_, first)| *first < offset)?;
     (log.log_start() < offset).then_some(*epoch)
 }

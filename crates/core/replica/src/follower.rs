@@ -13,8 +13,8 @@ pub struct FetchPosition {
     pub leader_epoch: LeaderEpoch,
     /// The end of the follower's log, or of its durable part.
     pub fetch_offset: Offset,
-    /// The leader epoch of the follower's last record (`last_fetched_epoch`). `None` if its log is
-    /// empty.
+    /// The leader epoch of the follower's last record (`last_fetched_epoch`). `None` if it is
+    /// unknown.
     pub last_fetched_epoch: Option<LeaderEpoch>,
     pub log_start: Offset,
     pub high_watermark: Offset,

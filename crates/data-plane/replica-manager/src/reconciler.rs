@@ -122,7 +122,8 @@ impl PartitionReconciler {
         let logs = self.to_open.drain(..count).map(|(partition, dir)| {
             let name = partition.name();
             let high_watermark = self.stored.get(name.topic_id, name.partition);
-            (StoredReplica { high_watermark, closed_with: self.closed.remove(&name.id()) }, partition, dir)
+            let at_start = StoredReplica { high_watermark, closed_with: self.closed.remove(&name.id()) };
+            (self.partitions.take_deleted(name.id()).unwrap_or(at_start), partition, dir)
         });
         let logs: Vec<_> = logs.collect();
         blocking::run(move || {

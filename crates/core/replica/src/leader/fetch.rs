@@ -21,7 +21,7 @@ pub struct FollowerFetch {
     pub leader_epoch: LeaderEpoch,
     /// The follower has durably stored all records below this offset.
     pub fetch_offset: Offset,
-    /// The leader epoch of the last of these records. `None` if there are none.
+    /// The leader epoch of the last of these records. `None` if it is unknown.
     pub last_fetched_epoch: Option<LeaderEpoch>,
     pub log_start: Offset,
     /// The high watermark that the follower knows.
@@ -105,7 +105,7 @@ impl Leader {
         if requested < log_start {
             return Err(out_of_range);
         }
-        if let Some(epoch) = fetch.last_fetched_epoch {
+        if let Some(epoch) = fetch.last_fetched_epoch.filter(|_| fetch.log_start < requested) {
             let end = self.end_of_epoch(epoch, log).ok_or(out_of_range)?;
             if end.epoch < epoch || end.end < requested {
                 return Ok(FetchDecision::Diverged(end));

@@ -147,7 +147,9 @@ fn an_inconsistent_log_is_replaced_once_no_broker_counts_on_it() {
     assert_eq!(replica.step(None), Some(RecoveryStep::CopyAgain));
     replica.completeness.accept(&MemoryLog::default());
     let deletes = |isr: &[BrokerId]| {
-        [false, true].map(|is_short| replica.completeness.may_delete_old_copy(&metadata(isr, &[]), is_short))
+        [false, true].map(|is_short| {
+            replica.completeness.may_delete_old_copy(&SETTINGS, &metadata(isr, &[]), is_short)
+        })
     };
     assert_eq!(deletes(&[WITNESS]), [false, false]);
     assert_eq!(deletes(&[WITNESS, THIRD]), [false, true]);
@@ -169,9 +171,13 @@ fn the_last_replica_uses_an_inconsistent_log_only_after_an_unclean_election() {
 fn old_records_are_not_combined_with_compacted_ones() {
     let Restarted { completeness, log, .. } = Restarted::after_crash(&[0; 4]);
     let appends =
-        |start, end, gaps| completeness.clone().may_append(Offset(start)..Offset(end), &log, || gaps);
+        |start, end, gaps| completeness.clone().may_append(Offset(start)..Offset(end), &log, true, || gaps);
     assert!(!appends(0, 9, true));
-    assert!(appends(0, 9, false) && appends(4, 9, true) && appends(0, 4, true));
+    assert!(appends(0, 9, false) && appends(4, 9, true));
+    assert!(!appends(0, 4, true), "the high watermark of a new leader proves nothing");
+    let mut caught_up = completeness.clone();
+    assert!(caught_up.may_append(Offset(0)..Offset(4), &log, false, || false));
+    assert!(caught_up.may_append(Offset(0)..Offset(9), &log, true, || true));
     let repairs = |start, compacted, gaps| {
         completeness.clone().may_repair(&(Offset(start)..Offset(start + 1)), Offset(compacted), gaps)
     };

@@ -300,10 +300,12 @@ impl Partition {
 
     /// Closes the replica permanently, because its files will be deleted. Nothing uses the files
     /// afterwards.
-    pub(crate) fn close_removed(self: &Arc<Self>) {
-        let opening = self.opening();
-        self.remove_log(self.lock());
-        drop(opening);
+    pub(crate) fn close_removed(self: &Arc<Self>) -> Option<StoredReplica> {
+        let _opening = self.opening();
+        let mut state = self.lock();
+        let stored = state.running().ok().and_then(|running| running.to_stored());
+        self.remove_log(state);
+        stored
     }
 
     /// Closes the log permanently. The caller holds [`opening`](Self::opening).

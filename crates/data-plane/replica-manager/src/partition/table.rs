@@ -10,6 +10,7 @@ use std::{
 use commit_log::{LogFiles, disk::Disk};
 use common::{CollectTree, PartitionId, Topic, TopicId, TopicName};
 use metadata_cache::{broker_config::LiveConfig, image::SharedImage};
+use replica::StoredReplica;
 use runtime::{budget::memory_headroom, lock::abort_if_poisoned};
 use settings::TopicConfig;
 use tokio::sync::Notify;
@@ -18,6 +19,9 @@ use super::{
     Partition, PartitionName, PartitionSettings, Services, idle_replicas::SkippedReplicas, name::ReplicaId,
     state::DesiredState,
 };
+
+/// The number of deleted replicas whose proof is kept. Others are compared if they are restored.
+const DELETED_MAX: usize = 20_000;
 
 /// The replicas of this broker. Clones share them.
 #[derive(Debug, Clone)]
@@ -39,6 +43,7 @@ struct Shared {
 struct Table {
     by_id: BTreeMap<ReplicaId, Arc<Partition>>,
     ids: HashMap<TopicName, TopicId>,
+    deleted: BTreeMap<ReplicaId, StoredReplica>,
 }
 
 impl Table {
@@ -212,21 +217,32 @@ impl PartitionTable {
     /// Removes the replicas of a topic. Nothing uses their files afterwards.
     pub fn remove_topic(&self, topic_id: TopicId) {
         for partition in self.of_topic(topic_id) {
-            self.remove(topic_id, partition.name().partition);
+            let Some(stored) = self.remove(topic_id, partition.name().partition) else { continue };
+            let deleted = &mut self.write().deleted;
+            if deleted.len() >= DELETED_MAX {
+                deleted.pop_first();
+            }
+            deleted.insert(partition.name().id(), stored);
         }
     }
 
+    /// Returns the facts with which this process has closed a replica whose topic is now restored.
+    pub(crate) fn take_deleted(&self, id: ReplicaId) -> Option<StoredReplica> {
+        self.write().deleted.remove(&id)
+    }
+
     /// Removes one replica. Nothing uses its files afterwards.
-    pub fn remove(&self, topic_id: TopicId, partition: PartitionId) {
+    pub fn remove(&self, topic_id: TopicId, partition: PartitionId) -> Option<StoredReplica> {
         let mut table = self.write();
-        let Some(removed) = table.by_id.remove(&(topic_id, partition)) else { return };
+        let removed = table.by_id.remove(&(topic_id, partition))?;
         let name = &removed.name().topic;
         if table.of_topic(topic_id).next().is_none() && table.ids.get(name) == Some(&topic_id) {
             table.ids.remove(name);
         }
         drop(table);
-        removed.close_removed();
+        let stored = removed.close_removed();
         self.services().activity.compacted_or_tiered().remove(&(topic_id, partition));
+        stored
     }
 
     /// Waits until logs have to be opened, and returns them.
@@ -257,7 +273,7 @@ mod tests {
     use crate::testing::leader;
 
     /// Whether `event` ends a wait for the end of a partition's leadership.
-    fn ends_the_wait(event: impl FnOnce(&Arc<Partition>)) -> bool {
+    fn ends_the_wait<T>(event: impl FnOnce(&Arc<Partition>) -> T) -> bool {
         let partition = leader(&SimDisk::new(), &[]);
         let services = Arc::clone(&partition.services);
         let shared =

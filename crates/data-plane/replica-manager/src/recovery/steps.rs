@@ -82,9 +82,13 @@ pub(crate) fn run_next(partition: &Arc<Partition>, state: &mut PartitionState) -
 pub(super) fn delete_old_copy(partition: &Partition, state: &mut PartitionState) {
     let PartitionState { stage: Stage::Running(running), desired, .. } = state else { return };
     let Running { log, completeness, .. } = &mut **running;
+    let settings = partition.services.replica_settings(&desired.config, &desired.metadata);
     if log.has_old_copy()
-        && completeness
-            .may_delete_old_copy(&desired.metadata, partition.services.is_short_of_space(log.dir()))
+        && completeness.may_delete_old_copy(
+            &settings,
+            &desired.metadata,
+            partition.services.is_short_of_space(log.dir()),
+        )
         && let Err(error) = log.remove_old_copy()
     {
         tracing::warn!(event = "partition.not_removed", partition = %partition.name(), "{error}");

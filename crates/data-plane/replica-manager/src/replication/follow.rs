@@ -133,10 +133,18 @@ impl Partition {
                     return Ok(FetchOutcome::NoProgress);
                 };
                 let are_compacted = || Batch::has_gaps(position.fetch_offset, records);
-                if !completeness.may_append(log_start..high_watermark, &LogView(log), are_compacted) {
-                    // All earlier fetches ended below the high watermark, so none of them counts.
-                    state.fetched_in = None;
-                    steps::run_next(self, &mut state);
+                if !completeness.may_append(
+                    log_start..high_watermark,
+                    &LogView(log),
+                    !records.is_empty(),
+                    are_compacted,
+                ) {
+                    if completeness.has_always_lagged() {
+                        // This spares the partition a new leader epoch.
+                        state.fetched_in = None;
+                        steps::run_next(self, &mut state);
+                    }
+                    self.refresh_role(&mut state);
                     return Ok(FetchOutcome::Truncated);
                 }
                 if has_space && !records.is_empty() {
