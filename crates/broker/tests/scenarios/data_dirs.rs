@@ -391,6 +391,16 @@ async fn a_sole_replica_without_its_identity_or_directory_is_not_emptied() {
         fs::create_dir_all(&replica).unwrap();
         identify(topic_id).unwrap();
         let broker = BrokerFixture::start_ready(settings()).await;
+        if fault == "vanished" {
+            let leader = || quorum.state().metadata.topic_by_id(topic_id).unwrap().partitions[0].leader;
+            eventually("the empty replica withdraws", async || leader().is_none()).await;
+            // It withdraws again if it receives the election together with its own withdrawal.
+            eventually("an unclean election accepts the loss", async || {
+                quorum.apply(Command::ElectUncleanLeaders { partitions: Vec::new() });
+                produce(&broker, 0, "first").error_code.is_none()
+            })
+            .await;
+        }
         produce_when_possible(&broker, 0, "after").await;
         assert!(fault == "vanished" || values(&broker, 0) == ["before", "after"], "{fault}");
         broker.stop().await.unwrap();
