@@ -20,11 +20,12 @@ use crate::telemetry::quiet_libraries;
 pub const ROOT: &str = "root";
 
 /// The crates that log.
-const CRATES: [&str; 16] = [
+const CRATES: [&str; 17] = [
     "auth",
     "broker",
     "console",
     "coordinator_runtime",
+    "data_dirs",
     "http_server",
     "kafka_server",
     "metadata_cache",
