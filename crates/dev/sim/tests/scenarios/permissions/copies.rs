@@ -145,13 +145,14 @@ fn a_read_that_waits_for_a_restored_topic_is_denied() {
         let id = TopicId(id_of_topic(cluster, "payroll").await);
         delete_topic(cluster, "payroll").await;
         wait_for_metadata(cluster, &broker).await;
-        cluster
-            .call(api::restore_topic(
-                id,
-                &RestoreTopicRequest { topic_name: Some("old".into()), force: false },
-            ))
-            .await;
+        let request = RestoreTopicRequest { topic_name: Some("old".into()), force: false };
+        // The response waits for the broker, so the read starts as soon as the change is committed.
+        let read = async {
+            while crate::support::metadata::find_topic(cluster, "old").await.is_none() {}
+            broker.get("/api/v1/topics/old/partitions/0/records").await
+        };
+        let (_, response) = tokio::join!(cluster.call(api::restore_topic(id, &request)), read);
         // The check at the start of the request would return 401.
-        assert_eq!(broker.get("/api/v1/topics/old/partitions/0/records").await.status, 403);
+        assert_eq!(response.status, 403);
     });
 }
