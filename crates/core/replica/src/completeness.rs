@@ -25,6 +25,7 @@ use common::{BrokerId, LeaderEpoch, Mutant, Offset, Partition};
 
 use crate::{
     FollowerFetch, IsrMember, IsrProposal, PartitionMetadata, Replica, ReplicaLog, ReplicaSettings, epochs,
+    tier_range::first_readable,
 };
 
 /// The records of a log. Two logs of a partition with the same extent have the same history.
@@ -291,8 +292,8 @@ impl Completeness {
         if log.has_unapplied_loss() || common.is_some_and(|common| common.end < fetch.high_watermark) {
             return Some(LogComparison::LacksCommitted);
         }
-        // With tiers, the controllers store the start.
-        if own.start < fetch.log_start && metadata.partition.tier.is_none() && log.accepts_records() {
+        let tier = metadata.partition.tier.as_deref();
+        if first_readable(tier, own.start) < first_readable(tier, fetch.log_start) && log.accepts_records() {
             election.log_start = fetch.log_start.min(own.end);
             return None;
         }

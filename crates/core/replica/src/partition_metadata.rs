@@ -90,7 +90,4 @@ pub struct ReplicaSettings {
     /// flush policy does not wait for the disk. If `false`, a follower never truncates records that
     /// it knows to be committed.
     pub committed_may_be_lost: bool,
-    /// Whether the partition uses tiered storage. The controllers then store its log start, and
-    /// each replica decides when it deletes its local records.
-    pub is_tiered: bool,
 }

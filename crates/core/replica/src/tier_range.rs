@@ -32,6 +32,16 @@ pub struct TierRange {
     pub is_disabled: bool,
 }
 
+/// Returns the first offset that clients can read if a log that starts at `local` leads.
+pub(crate) fn first_readable(pointer: Option<&TierPointer>, local: Offset) -> Offset {
+    match pointer {
+        // With no gap between them, the two parts form one log.
+        Some(pointer) if pointer.has_objects() && local <= pointer.end => pointer.start,
+        Some(pointer) => pointer.start.max(local),
+        None => local,
+    }
+}
+
 impl TierRange {
     /// Disables copying if this broker has no object storage.
     #[must_use]
@@ -51,12 +61,7 @@ impl TierRange {
 
     /// Returns the first offset that clients can read. `local` is the start of the local log.
     pub fn log_start(&self, local: Offset) -> Offset {
-        match self.pointer {
-            // With no gap between them, the two parts form one log.
-            Some(pointer) if pointer.has_objects() && local <= pointer.end => pointer.start,
-            Some(pointer) => pointer.start.max(local),
-            None => local,
-        }
+        first_readable(self.pointer.as_ref(), local)
     }
 
     /// Returns the offset at which the next copy begins. `local` is the start of the local log.

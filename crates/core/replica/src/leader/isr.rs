@@ -120,6 +120,7 @@ impl Leader {
         let previous_isr = std::mem::replace(&mut self.isr, partition.isr);
         self.replicas = partition.replicas;
         self.eligible_leaders = partition.eligible_leader_replicas;
+        self.tier = partition.tier;
         // A removed replica can rejoin only after a later fetch. If its earlier progress were kept,
         // it would rejoin immediately.
         for id in previous_isr.iter().filter(|id| !self.isr.contains(id)) {
@@ -187,7 +188,7 @@ impl Leader {
         let has_all_below = |offset: Offset| follower.log_end.is_some_and(|end| end >= offset);
         let joins = has_all_below(self.high_watermark)
             && has_all_below(self.epoch_start)
-            && (self.settings.is_tiered || follower.log_start >= log.log_start())
+            && !self.would_revive(follower, log)
             && self.is_eligible(id, follower)
             && self.is_caught_up(follower, log, now_ms);
         follower.broker_epoch.filter(|_| joins)

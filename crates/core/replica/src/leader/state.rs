@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use common::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionEpoch};
+use common::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionEpoch, TierPointer};
 
 use super::isr::{IsrChange, IsrProposal};
-use crate::{PartitionMetadata, Positions, ReplicaLog, ReplicaSettings, TierStart};
+use crate::{
+    PartitionMetadata, Positions, ReplicaLog, ReplicaSettings, TierStart, tier_range::first_readable,
+};
 
 /// The work that the caller has to do after an event.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -90,6 +92,7 @@ pub struct Leader {
     pub(super) high_watermark: Offset,
     /// Whether this broker has a session with the controller.
     pub(super) in_session: bool,
+    pub(super) tier: Option<Box<TierPointer>>,
     pub tier_start: TierStart,
 }
 
@@ -128,6 +131,7 @@ impl Leader {
             followers: BTreeMap::new(),
             high_watermark: high_watermark.clamp(log.log_start(), log.log_end()),
             in_session: true,
+            tier: partition.tier,
             tier_start: TierStart::default(),
         };
         leader.update_followers(now_ms);
@@ -218,6 +222,12 @@ impl Leader {
         let counts = |id| self.online.contains_key(id) || self.eligible_leaders.contains(id);
         let counted = self.followers.iter().filter(|(id, _)| counts(*id));
         counted.map(|(_, follower)| follower.log_start).fold(log.log_start(), Offset::min)
+    }
+
+    /// Whether an election of `follower` would bring back records that this leader has deleted.
+    pub fn would_revive(&self, follower: &FollowerState, log: &impl ReplicaLog) -> bool {
+        let tier = self.tier.as_deref();
+        first_readable(tier, follower.log_start) < first_readable(tier, log.log_start())
     }
 
     /// Updates the high watermark and the ISR proposal after any state change.

@@ -17,7 +17,6 @@ const SETTINGS: ReplicaSettings = ReplicaSettings {
     replica_lag_time_max_ms: 10_000,
     session_timeout_ms: 3_000,
     committed_may_be_lost: false,
-    is_tiered: false,
 };
 
 /// The first member of `isr` leads.

@@ -1,6 +1,8 @@
 //! The replication rules, one test for each.
 
-use common::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, Partition, PartitionEpoch, PartitionId};
+use common::{
+    BrokerEpoch, BrokerId, LeaderEpoch, Offset, Partition, PartitionEpoch, PartitionId, TierPointer,
+};
 use replica::{
     AckStatus, Acks, Effects, EpochEnd, FetchDecision, FetchError, Follower, FollowerFetch, Isolation,
     IsrResult, Leader, LeaderResponse, LogAction, PartitionMetadata, Positions, ProduceError, Replica,
@@ -10,7 +12,6 @@ use replica::{
 use crate::support::MemoryLog;
 
 const SETTINGS: ReplicaSettings = ReplicaSettings {
-    is_tiered: false,
     min_insync_replicas: 1,
     replica_lag_time_max_ms: 10_000,
     session_timeout_ms: 3_000,
@@ -582,12 +583,21 @@ fn a_follower_joins_the_isr_after_it_has_deleted_the_same_records() {
     let mut log = MemoryLog::with_epochs(&[0, 0, 0]);
     log.advance_start(Offset(2));
     let (mut leader, _) = leader(&[1], &log, 3);
-    let mut tiered = leader.clone();
+    let tiered = leader.clone();
     assert_eq!(proposed_isr(&send_fetch(&mut leader, &fetch(2, 3, 0), &log, 0)), None);
     let deleted = FollowerFetch { log_start: Offset(2), ..fetch(2, 3, 0) };
     assert_eq!(proposed_isr(&send_fetch(&mut leader, &deleted, &log, 0)), Some(vec![1, 2]));
-    tiered.set_settings(ReplicaSettings { is_tiered: true, ..SETTINGS });
-    assert_eq!(proposed_isr(&send_fetch(&mut tiered, &fetch(2, 3, 0), &log, 0)), Some(vec![1, 2]));
+    let joins_with = |pointer| {
+        let mut leader = tiered.clone();
+        let mut metadata = metadata(1, 5, 1, &[1]);
+        metadata.partition.tier = Some(Box::new(pointer));
+        let _ = leader.update(metadata, &log, 0);
+        send_fetch(&mut leader, &fetch(2, 3, 0), &log, 0).proposal.is_some()
+    };
+    let empty = TierPointer::empty(Offset(1));
+    assert!(!joins_with(empty), "only the log of the leader shows the trim");
+    assert!(joins_with(TierPointer::empty(Offset(2))));
+    assert!(joins_with(TierPointer { manifest: uuid::Uuid::max(), end: Offset(2), ..empty }));
 }
 
 #[test]

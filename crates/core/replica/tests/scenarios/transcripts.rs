@@ -67,7 +67,6 @@ impl Scenario {
         let online = ids.iter().map(|id| (*id, BrokerEpoch(i64::from(id.0) + 10))).collect();
         Self {
             settings: ReplicaSettings {
-                is_tiered: false,
                 min_insync_replicas: 2,
                 replica_lag_time_max_ms: 10_000,
                 session_timeout_ms: 3_000,

@@ -157,8 +157,6 @@ impl Services {
             session_timeout_ms: ms(self.settings.session_timeout),
             committed_may_be_lost: config.unclean_leader_election_enable
                 || config.flush_policy != FlushPolicy::Ack,
-            is_tiered: config.remote_storage_enable
-                || metadata.partition.tier.as_ref().is_some_and(|pointer| pointer.has_objects()),
         }
     }
 

@@ -15,7 +15,11 @@ use super::prepare::invalid;
 use crate::{
     disk_space::admission::admit_produced,
     durability::log_start::LogStartChange,
-    partition::{Partition, PartitionError, options::retention_limits, state::PartitionState},
+    partition::{
+        Partition, PartitionError,
+        options::retention_limits,
+        state::{LogView, PartitionState},
+    },
 };
 
 /// An import into one partition: append all batches, finish it, and then set the start.
@@ -157,16 +161,15 @@ impl Import {
     }
 
     /// Whether all in-sync replicas have stored the leader's log start. Until then, a failover can
-    /// bring back the records before it. Always true for a tiered log, whose local starts differ.
+    /// bring back the records before it.
     ///
     /// # Errors
     /// Returns [`PartitionError`] if this broker does not lead the partition.
     pub fn is_start_replicated(&self) -> Result<bool, PartitionError> {
         let (now, mut state) = (self.partition.services.now(), self.partition.lock());
-        let is_tiered = state.desired.tier().is_used();
         let (log, leader) = state.running()?.serving_leader(&self.partition.services, now)?;
         let mut in_sync = leader.followers().filter(|(id, _)| leader.may_be_in_isr(*id));
-        Ok(is_tiered || in_sync.all(|(_, follower)| follower.log_start >= log.log_start()))
+        Ok(!in_sync.any(|(_, follower)| leader.would_revive(follower, &LogView(log))))
     }
 
     fn lock_if_read_only(&self) -> Result<MutexGuard<'_, PartitionState>, PartitionError> {

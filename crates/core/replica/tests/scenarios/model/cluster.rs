@@ -191,7 +191,6 @@ impl Cluster {
         };
         let nodes: Vec<_> = BROKERS.iter().map(node).collect();
         let settings = ReplicaSettings {
-            is_tiered: false,
             min_insync_replicas,
             replica_lag_time_max_ms: 10_000,
             session_timeout_ms: 3_000,
