@@ -12,7 +12,7 @@
 //! |---|---|---|
 //! | complete | one of the proofs | leads |
 //! | unsure | none | follows; if elected, waits for a witness |
-//! | behind | lacks records that are known to be committed | withdraws, and catches up |
+//! | behind | lacks committed records, or those that a witness needs | withdraws, and catches up |
 //! | inconsistent | its records may be wrong | withdraws, and copies the log again |
 //!
 //! An unsure replica leads without a proof if it has no witness, if the topic accepts losses, or
@@ -123,6 +123,9 @@ pub enum LogComparison {
     Older,
     /// The follower has committed records that this log lacks.
     LacksCommitted,
+    /// The witness cannot catch up, because its next records are damaged here. They are not
+    /// committed, and may exist nowhere else.
+    BlockedByDamage,
 }
 
 /// The work after which a replica can lead or follow again.
@@ -238,6 +241,13 @@ impl Completeness {
         metadata.partition.replicas.iter().copied().filter(|id| *id != self.me && metadata.relies_on(*id))
     }
 
+    fn is_from_witness(&self, metadata: &PartitionMetadata, fetch: &FollowerFetch) -> bool {
+        // Another process of that broker may have another disk.
+        metadata.online.get(&fetch.broker_id) == Some(&fetch.broker_epoch)
+            && metadata.partition.leader_epoch == fetch.leader_epoch
+            && self.witnesses(metadata).any(|id| id == fetch.broker_id)
+    }
+
     /// Compares the log with that of a follower. Returns `None` if that changes nothing.
     pub fn on_fetch(
         &mut self,
@@ -250,12 +260,20 @@ impl Completeness {
             (State::Complete, Replica::Leader(leader)) if leader.lacks_committed(fetch) => {
                 LogComparison::LacksCommitted
             }
+            (State::Complete, Replica::Leader(leader))
+                if log
+                    .damaged_end()
+                    .is_some_and(|end| (leader.high_watermark()..end).contains(&fetch.fetch_offset))
+                    && self.is_from_witness(metadata, fetch) =>
+            {
+                LogComparison::BlockedByDamage
+            }
             (State::Unsure { .. }, _) => self.compare(metadata, fetch, log)?,
             _ => return None,
         };
         match comparison {
             LogComparison::Complete => self.state = State::Complete,
-            LogComparison::LacksCommitted => self.state = State::Behind,
+            LogComparison::LacksCommitted | LogComparison::BlockedByDamage => self.state = State::Behind,
             LogComparison::Older => {}
         }
         Some(comparison)
@@ -268,12 +286,9 @@ impl Completeness {
         log: &impl ReplicaLog,
     ) -> Option<LogComparison> {
         let FollowerFetch { broker_id, broker_epoch, .. } = *fetch;
-        // Another process of that broker may have another disk.
-        let counts = self.witnesses(metadata).any(|id| id == broker_id)
-            && metadata.online.get(&broker_id) == Some(&broker_epoch)
-            && self.handover(metadata).is_none();
+        let counts = self.is_from_witness(metadata, fetch) && self.handover(metadata).is_none();
         let State::Unsure { election: Some(election), .. } = &mut self.state else { return None };
-        if !counts || election.epoch != fetch.leader_epoch {
+        if !counts {
             return None;
         }
         // An earlier version of a log can be longer, if its end was truncated later.

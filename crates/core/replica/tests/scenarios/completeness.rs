@@ -129,6 +129,22 @@ fn a_high_watermark_applies_only_to_the_records_that_it_was_stored_for() {
     assert!(Restarted::elected(MemoryLog::with_epochs(&[0]), stored).withdraws(None));
 }
 
+#[test]
+fn a_leader_withdraws_if_its_damage_keeps_a_witness_from_catching_up() {
+    let withdraws = |fetch| {
+        let mut replica = Restarted::after_crash(&[0; 4]);
+        replica.log.damaged_end = Some(Offset(3));
+        replica.completeness.accept(&replica.log);
+        let (role, _) = Replica::new(ME, SETTINGS, replica.metadata.clone(), &replica.log, Offset(2), 0);
+        replica.completeness.on_fetch(&role, &replica.metadata, &fetch, &replica.log);
+        replica.withdraws(None)
+    };
+    assert!(withdraws(witness(&[0, 0], 0)));
+    assert!(!withdraws(witness(&[0, 0, 0], 0)), "it can join the ISR and repair the damage");
+    assert!(!withdraws(witness(&[0], 0)), "it has lost committed records");
+    assert!(!withdraws(FollowerFetch { broker_id: THIRD, ..witness(&[0, 0], 0) }));
+}
+
 fn inconsistent() -> Restarted {
     let mut log = MemoryLog::with_epochs(&[0, 0]);
     log.is_inconsistent = true;

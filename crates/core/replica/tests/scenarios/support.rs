@@ -15,6 +15,7 @@ pub(crate) struct MemoryLog {
     /// Whether the disk has failed. The log then accepts and confirms no records.
     pub(crate) disk_failed: bool,
     pub(crate) is_inconsistent: bool,
+    pub(crate) damaged_end: Option<Offset>,
     /// The first offset of an open transaction.
     pub(crate) open_transaction: Option<Offset>,
     epochs: Vec<(LeaderEpoch, Offset)>,
@@ -47,6 +48,10 @@ impl ReplicaLog for MemoryLog {
 
     fn is_inconsistent(&self) -> bool {
         self.is_inconsistent
+    }
+
+    fn damaged_end(&self) -> Option<Offset> {
+        self.damaged_end
     }
 
     fn has_unapplied_loss(&self) -> bool {

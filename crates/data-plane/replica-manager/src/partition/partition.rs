@@ -233,6 +233,10 @@ impl Partition {
                 log_end = %log.log_end(), follower_end = %fetch.fetch_offset,
                 "another replica has a newer log, so this one does not lead",
             ),
+            Some(LogComparison::BlockedByDamage) => tracing::error!(
+                event = "partition.damaged", partition = %self.name, follower = %fetch.broker_id,
+                "a follower needs uncommitted records that are damaged here: this replica leaves the ISR",
+            ),
             Some(LogComparison::LacksCommitted) => tracing::error!(
                 event = "partition.older_copy", partition = %self.name, follower = %fetch.broker_id,
                 log_end = %log.log_end(), high_watermark = %fetch.high_watermark,

@@ -229,6 +229,10 @@ impl ReplicaLog for LogView<'_> {
         self.0.inconsistency().is_some()
     }
 
+    fn damaged_end(&self) -> Option<Offset> {
+        self.0.missing().last().map(|missing| missing.end)
+    }
+
     fn has_unapplied_loss(&self) -> bool {
         self.0.has_unapplied_loss()
     }
