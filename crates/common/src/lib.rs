@@ -69,8 +69,8 @@ pub use ids::{
 pub use json_tree::JsonTree;
 pub use listener::{Listener, ListenerName, SecurityProtocol};
 pub use model::{
-    Broker, BrokerCapacity, BrokerStatus, MinInsyncReplicas, Partition, Reassignment, TierPointer,
-    TierRecovery, Topic,
+    Broker, BrokerCapacity, BrokerStatus, CommitPoint, MinInsyncReplicas, Partition, Reassignment,
+    TierPointer, TierRecovery, Topic,
 };
 pub use mutant::Mutant;
 pub use node_name::{CertificateHolder, CertificateName, ClusterMember, NodeName};

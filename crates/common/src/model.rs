@@ -72,6 +72,20 @@ pub struct Partition {
     /// restarted their sequence numbers since the batches of earlier epochs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restored_in: Option<LeaderEpoch>,
+    /// The last records that a leader committed although they are older than the previous leader
+    /// epoch. A log with an epoch in between seems newer, but lacks them (Raft, figure 8).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub commit_point: Option<Box<CommitPoint>>,
+}
+
+/// The end of committed records.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct CommitPoint {
+    /// The offset after the last record.
+    pub end: Offset,
+    /// The leader epoch of the last record.
+    pub epoch: LeaderEpoch,
 }
 
 /// A partition's records in object storage, covering the offsets from `start` to `end`.

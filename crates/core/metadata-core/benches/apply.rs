@@ -122,6 +122,7 @@ fn shrink_isr(cluster: &Cluster, number: u64) -> Command {
             partition: PartitionId(0),
             leader_epoch: partition.leader_epoch,
             partition_epoch: partition.partition_epoch,
+            commit_point: None,
             new_isr: vec![IsrMember { broker_id: leader, broker_epoch: cluster.epoch(leader) }],
         }],
     }

@@ -17,9 +17,9 @@ use access::{
     users::DecoyKey,
 };
 use common::{
-    BrokerCapacity, BrokerEpoch, BrokerId, BrokerPublicKey, DirectoryId, DirectoryStamp, IncarnationId,
-    LeaderEpoch, Listener, PartitionEpoch, PartitionId, PrincipalName, QuorumId, TierPointer, TopicId,
-    TopicName,
+    BrokerCapacity, BrokerEpoch, BrokerId, BrokerPublicKey, CommitPoint, DirectoryId, DirectoryStamp,
+    IncarnationId, LeaderEpoch, Listener, PartitionEpoch, PartitionId, PrincipalName, QuorumId, TierPointer,
+    TopicId, TopicName,
 };
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -417,6 +417,10 @@ pub struct IsrChange {
     /// An empty list means that the broker lacks committed records and
     /// leaves the ISR, even as the last member.
     pub new_isr: Vec<IsrMember>,
+    /// Records that all members of the new ISR have stored. Ignored if that ISR is too small to
+    /// commit records.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub commit_point: Option<CommitPoint>,
 }
 
 /// A new object storage pointer for a partition. It is applied only if the topic id, the leader

@@ -114,6 +114,10 @@ pub(crate) fn partition(topic_id: TopicId, partition: &Partition) -> u64 {
         let epochs = Digest::new(14).word(digest).int(recovery.first_epoch.0).int(recovery.end_epoch.0);
         epochs.int(recovery.log_start.map_or(-1, |start| start.0)).finish()
     });
+    let digest = partition
+        .commit_point
+        .as_ref()
+        .map_or(digest, |point| Digest::new(15).word(digest).int(point.end.0).int(point.epoch.0).finish());
     partition.restored_in.map_or(digest, |epoch| Digest::new(12).word(digest).int(epoch.0).finish())
 }
 

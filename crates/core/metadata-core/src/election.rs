@@ -134,6 +134,7 @@ pub(crate) fn elect_uncleanly(
         leader: Some(leader),
         isr: vec![leader],
         eligible_leader_replicas: Vec::new(),
+        commit_point: None,
         ..partition.clone()
     };
     finish_change(partition, rules, after)

@@ -410,6 +410,7 @@ fn recover_partition(mut partition: Partition, logs: &[(BrokerId, &StoredLog)]) 
         tier_recovery: tier_recovery(&partition, logs, leader_epoch).map(Box::new),
         partition_epoch: PartitionEpoch(partition.partition_epoch.0.saturating_add(EPOCH_STEP)),
         reassignment: None,
+        commit_point: None,
         ..partition
     };
     // Keep every broker that has a log as a replica: the copy may predate a reassignment, and

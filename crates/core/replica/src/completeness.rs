@@ -303,8 +303,13 @@ impl Completeness {
         }
         let common =
             fetch.last_fetched_epoch.and_then(|it| epochs::find_epoch_end(log.epochs(), it, own.end));
+        // After a crash, the high watermark of the witness can be seconds old.
+        let point = metadata.partition.commit_point.as_deref();
+        let committed = point
+            .filter(|point| Some(point.epoch) == fetch.last_fetched_epoch && point.end <= fetch.fetch_offset)
+            .map_or(fetch.high_watermark, |point| point.end.max(fetch.high_watermark));
         // A whole leader epoch can be among lost batches, and followers would truncate it.
-        if log.has_unapplied_loss() || common.is_some_and(|common| common.end < fetch.high_watermark) {
+        if log.has_unapplied_loss() || common.is_some_and(|common| common.end < committed) {
             return Some(LogComparison::LacksCommitted);
         }
         let tier = metadata.partition.tier.as_deref();
@@ -384,13 +389,12 @@ impl Completeness {
     fn handover(&self, metadata: &PartitionMetadata) -> Option<IsrProposal> {
         let State::Unsure { election: Some(election), .. } = &self.state else { return None };
         let successor = election.successor?;
-        let Partition { leader_epoch, partition_epoch, .. } = metadata.partition;
         if metadata.partition.isr.contains(&successor.broker_id) {
             return metadata.isr_without(self.me);
         }
         let is_available = metadata.relies_on(successor.broker_id)
             && metadata.online.get(&successor.broker_id) == Some(&successor.broker_epoch);
-        is_available.then(|| IsrProposal { leader_epoch, partition_epoch, new_isr: vec![successor] })
+        is_available.then(|| metadata.proposal(vec![successor]))
     }
 
     /// Whether an operator or the topic's settings prefer an inconsistent leader to none.

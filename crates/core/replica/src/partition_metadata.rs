@@ -33,26 +33,26 @@ impl PartitionMetadata {
             let broker_epoch = *self.online.get(id)?;
             Some(IsrMember { broker_id: *id, broker_epoch })
         };
-        Some(IsrProposal {
-            leader_epoch: partition.leader_epoch,
-            partition_epoch: partition.partition_epoch,
-            new_isr: partition.isr.iter().filter(|id| **id != me).map(member).collect::<Option<_>>()?,
-        })
+        let others = partition.isr.iter().filter(|id| **id != me);
+        Some(self.proposal(others.map(member).collect::<Option<_>>()?))
+    }
+
+    pub(crate) fn proposal(&self, new_isr: Vec<IsrMember>) -> IsrProposal {
+        let Partition { leader_epoch, partition_epoch, .. } = self.partition;
+        IsrProposal { leader_epoch, partition_epoch, new_isr, commit_point: None }
     }
 
     /// Returns a proposal for `me` to leave the ISR, even as the last member, because it lacks
     /// committed records. `None` if the controller does not rely on `me`.
     pub fn withdrawal(&self, me: BrokerId) -> Option<IsrProposal> {
-        let Partition { leader_epoch, partition_epoch, .. } = self.partition;
-        self.relies_on(me).then(|| IsrProposal { leader_epoch, partition_epoch, new_isr: Vec::new() })
+        self.relies_on(me).then(|| self.proposal(Vec::new()))
     }
 
     /// Returns the request after which `me` [may reset](Self::may_reset) its log. `None` if it
     /// already may, or if no leader has the committed records.
     pub fn reset_request(&self, me: BrokerId, last_fetch_epoch: Option<LeaderEpoch>) -> Option<IsrProposal> {
-        let Partition { leader, leader_epoch, partition_epoch, .. } = self.partition;
-        let is_needed = leader.is_some() && !self.may_reset(me, last_fetch_epoch);
-        is_needed.then(|| IsrProposal { leader_epoch, partition_epoch, new_isr: Vec::new() })
+        let is_needed = self.partition.leader.is_some() && !self.may_reset(me, last_fetch_epoch);
+        is_needed.then(|| self.proposal(Vec::new()))
     }
 
     /// Whether the controller relies on the records of `replica`: it can elect `replica` as leader.

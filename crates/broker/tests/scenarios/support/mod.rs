@@ -181,6 +181,7 @@ impl Quorum {
             partition,
             leader_epoch: partition_state.leader_epoch,
             partition_epoch: partition_state.partition_epoch,
+            commit_point: None,
             new_isr: partition_state.replicas.iter().copied().map(member).collect(),
         };
         let broker_epoch = epoch_of(&leader);

@@ -85,7 +85,12 @@ fn alter_one(
     // If the leader removes itself, the first of the other members becomes the leader. All of them
     // are ONLINE.
     let leader = current.leader.filter(is_requested).or_else(|| isr.first().copied());
-    let mut after = election::with_leader_and_isr(current, rules, leader, isr);
+    let can_commit = leader == Some(sender) && isr.len() >= current.min_isr(rules.min_insync);
+    let commit_point =
+        change.commit_point.filter(|_| can_commit).map(Box::new).or_else(|| current.commit_point.clone());
+    let eligible_leader_replicas = election::eligible_replicas(current, rules, &isr);
+    let after = Partition { leader, isr, eligible_leader_replicas, commit_point, ..current.clone() };
+    let mut after = election::finish_change(current, rules, after);
     let starts_leader_epoch = only_removes_sender(current, sender, change);
     if let Some(after) = after.as_mut().filter(|_| starts_leader_epoch) {
         after.leader_epoch = current.leader_epoch.next();

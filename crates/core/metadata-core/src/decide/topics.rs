@@ -433,6 +433,7 @@ fn partitions_from(
             tier: None,
             tier_recovery: None,
             restored_in: None,
+            commit_point: None,
         };
         let (leader_epoch, partition_epoch) = (full.leader_epoch, full.partition_epoch);
         let settled = update_leadership(&full, rules, candidates).unwrap_or(full);

@@ -103,6 +103,7 @@ fn elements_of_one_command_are_limited() {
         partition: PartitionId(0),
         leader_epoch: LeaderEpoch(0),
         partition_epoch: PartitionEpoch(0),
+        commit_point: None,
         new_isr: Vec::new(),
     };
     let changes = vec![change; ISR_CHANGES_PER_COMMAND_MAX + 1];

@@ -96,6 +96,7 @@ fn partition(id: i32, leader: Option<i32>, isr: &[i32]) -> Partition {
         tier: None,
         tier_recovery: None,
         restored_in: None,
+        commit_point: None,
     }
 }
 
@@ -392,6 +393,7 @@ pub(crate) fn commands() -> Vec<Sample<Command>> {
         partition: PartitionId(1),
         leader_epoch: LeaderEpoch(2),
         partition_epoch: PartitionEpoch(5),
+        commit_point: None,
         new_isr: vec![
             IsrMember { broker_id, broker_epoch },
             IsrMember { broker_id: BrokerId(102), broker_epoch: BrokerEpoch(18) },

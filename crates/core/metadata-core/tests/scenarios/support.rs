@@ -476,6 +476,7 @@ impl Step {
                 4 => PartitionEpoch(0),
                 _ => current.map_or(PartitionEpoch(0), |current| current.partition_epoch),
             },
+            commit_point: None,
             new_isr: match self.hostile {
                 6 if self.number < 128 => vec![],
                 _ => new_isr.iter().map(member).collect(),

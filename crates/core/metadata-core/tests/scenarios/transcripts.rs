@@ -372,6 +372,7 @@ impl Transcript {
                     "partition-epoch",
                     known.map_or(0, |p| p.partition_epoch.0),
                 )),
+                commit_point: None,
                 new_isr: isr.split(',').filter(|word| !word.is_empty()).map(member).collect(),
                 topic_id: words.value("topic-id").map_or_else(
                     || {

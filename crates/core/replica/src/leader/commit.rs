@@ -6,11 +6,16 @@
 //!
 //! The high watermark does not advance while the ISR is smaller than `min.insync.replicas`
 //! (KIP-966). Committed records are therefore stored on at least that many disks.
+//!
+//! After a crash, the log with the later epoch counts as the newer one. That is wrong for a
+//! restored copy whose last epoch this leader lacks (Raft, figure 8). Raft therefore commits older
+//! records only with a new one. That would use an offset, so the controller stores a
+//! [`CommitPoint`] instead.
 
-use common::{BrokerId, Mutant, Offset};
+use common::{BrokerId, CommitPoint, Mutant, Offset};
 
 use super::state::{FollowerState, Leader};
-use crate::ReplicaLog;
+use crate::{ReplicaLog, epochs};
 
 impl Leader {
     /// Raises the high watermark as far as possible. Returns the new value if it moved.
@@ -26,11 +31,39 @@ impl Leader {
                 committed = committed.min(follower.log_end?);
             }
         }
-        if committed <= self.high_watermark {
+        if committed <= self.high_watermark || self.needs_commit_point(committed, log) {
             return None;
         }
         self.high_watermark = committed;
         Some(committed)
+    }
+
+    /// Whether the controller must know of the records below `end` before they count as committed.
+    /// An ordinary failover leaves no epoch between theirs and this one.
+    fn needs_commit_point(&self, end: Offset, log: &impl ReplicaLog) -> bool {
+        let is_stored = |epoch| self.commit_point.as_deref() == Some(&CommitPoint { end, epoch });
+        // With weaker settings, a replica can lead without a comparison.
+        end <= self.epoch_start
+            && self.min_insync_replicas() > 1
+            && !self.settings.committed_may_be_lost
+            && epochs::epoch_before(log, end)
+                .is_some_and(|epoch| epoch.next() < self.leader_epoch && !is_stored(epoch))
+    }
+
+    /// Returns the point that the high watermark waits for, once all of `isr` have its records.
+    pub(super) fn due_commit_point(
+        &self,
+        mut isr: impl Iterator<Item = BrokerId> + Clone,
+        log: &impl ReplicaLog,
+    ) -> Option<CommitPoint> {
+        let end = self.epoch_start;
+        let has_records =
+            |id| self.followers.get(&id).map_or(Some(log.confirmed()), |it| it.log_end) >= Some(end);
+        let is_due = !self.is_ready()
+            && self.needs_commit_point(end, log)
+            && isr.clone().count() >= self.min_insync_replicas()
+            && isr.all(has_records);
+        if is_due { epochs::epoch_before(log, end).map(|epoch| CommitPoint { end, epoch }) } else { None }
     }
 
     /// Whether all records that earlier leaders may have acknowledged are known to be committed.

@@ -3,7 +3,7 @@
 //! The controller decides, by compare-and-set. The leader proposes one change at a time. Until the
 //! result arrives, it allows for both outcomes.
 
-use common::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, Partition, PartitionEpoch};
+use common::{BrokerEpoch, BrokerId, CommitPoint, LeaderEpoch, Offset, Partition, PartitionEpoch};
 
 use super::state::{Effects, FollowerState, Leader};
 use crate::ReplicaLog;
@@ -29,6 +29,8 @@ pub struct IsrProposal {
     /// The members, in replica assignment order. Includes the leader, unless the leader itself is
     /// leaving the ISR.
     pub new_isr: Vec<IsrMember>,
+    /// Records that all members have, and that are committed once the controller has stored this.
+    pub commit_point: Option<CommitPoint>,
 }
 
 /// The controller's result for a proposal.
@@ -121,6 +123,7 @@ impl Leader {
         self.replicas = partition.replicas;
         self.eligible_leaders = partition.eligible_leader_replicas;
         self.tier = partition.tier;
+        self.commit_point = partition.commit_point;
         // A removed replica can rejoin only after a later fetch. If its earlier progress were kept,
         // it would rejoin immediately.
         for id in previous_isr.iter().filter(|id| !self.isr.contains(id)) {
@@ -148,12 +151,18 @@ impl Leader {
             };
             Some(IsrMember { broker_id: *id, broker_epoch })
         });
-        if in_sync.clone().map(|member| member.broker_id).eq(self.isr.iter().copied()) {
+        let members = in_sync.clone().map(|member| member.broker_id);
+        let commit_point = self.due_commit_point(members.clone(), log);
+        if commit_point.is_none() && members.eq(self.isr.iter().copied()) {
             return None;
         }
         let new_isr = in_sync.collect();
-        let proposal =
-            IsrProposal { leader_epoch: self.leader_epoch, partition_epoch: self.partition_epoch, new_isr };
+        let proposal = IsrProposal {
+            leader_epoch: self.leader_epoch,
+            partition_epoch: self.partition_epoch,
+            new_isr,
+            commit_point,
+        };
         self.change = IsrChange::Proposed(proposal.clone());
         Some(proposal)
     }

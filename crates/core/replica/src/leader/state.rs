@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use common::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionEpoch, TierPointer};
+use common::{BrokerEpoch, BrokerId, CommitPoint, LeaderEpoch, Offset, PartitionEpoch, TierPointer};
 
 use super::isr::{IsrChange, IsrProposal};
 use crate::{
@@ -90,6 +90,8 @@ pub struct Leader {
     pub(super) followers: BTreeMap<BrokerId, Box<FollowerState>>,
     /// Never decreases. Can be below `epoch_start` at first.
     pub(super) high_watermark: Offset,
+    /// The point that the controller has stored.
+    pub(super) commit_point: Option<Box<CommitPoint>>,
     /// Whether this broker has a session with the controller.
     pub(super) in_session: bool,
     pub(super) tier: Option<Box<TierPointer>>,
@@ -130,6 +132,7 @@ impl Leader {
             change: IsrChange::None { not_before_ms: None },
             followers: BTreeMap::new(),
             high_watermark: high_watermark.clamp(log.log_start(), log.log_end()),
+            commit_point: partition.commit_point,
             in_session: true,
             tier: partition.tier,
             tier_start: TierStart::default(),

@@ -33,13 +33,14 @@ impl Leader {
     /// Whether time alone can change the ISR or the high watermark. If not, [`Leader::tick`] has no
     /// effect until after the next event.
     pub fn needs_tick(&self, log: &impl ReplicaLog) -> bool {
-        self.followers.iter().any(|(id, follower)| {
-            if self.isr.contains(id) {
-                follower.log_end < Some(log.log_end()) || !self.online.contains_key(id)
-            } else {
-                follower.log_end.is_some() && self.is_eligible(*id, follower)
-            }
-        })
+        (!self.is_ready() && !self.is_under_min_isr())
+            || self.followers.iter().any(|(id, follower)| {
+                if self.isr.contains(id) {
+                    follower.log_end < Some(log.log_end()) || !self.online.contains_key(id)
+                } else {
+                    follower.log_end.is_some() && self.is_eligible(*id, follower)
+                }
+            })
     }
 
     /// Whether the newest registration of a follower has fetched since it last left the ISR.

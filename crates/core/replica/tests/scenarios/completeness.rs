@@ -1,9 +1,9 @@
 //! The evidence after which a restarted replica leads, waits or copies its log again.
 
-use common::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, Partition};
+use common::{BrokerEpoch, BrokerId, CommitPoint, LeaderEpoch, Offset, Partition};
 use replica::{
-    Completeness, FollowerFetch, LogComparison, LogExtent, PartitionMetadata, RecoveryStep, Replica,
-    ReplicaLog as _, ReplicaSettings, StoredReplica, StoredWatermark,
+    Completeness, FollowerFetch, IsrResult, Leader, LogComparison, LogExtent, PartitionMetadata,
+    RecoveryStep, Replica, ReplicaLog as _, ReplicaSettings, StoredReplica, StoredWatermark,
 };
 
 use crate::support::MemoryLog;
@@ -108,6 +108,47 @@ fn the_newer_log_leads_unless_it_lacks_committed_records() {
     assert_eq!(compare(&[0, 1], witness(&[0, 0, 0], 1)), Some(LogComparison::Complete));
     assert_eq!(compare(&[0, 1], witness(&[0, 0, 0], 2)), Some(LogComparison::LacksCommitted));
     assert_eq!(compare(&[0], FollowerFetch { broker_id: THIRD, ..witness(&[0], 0) }), None);
+}
+
+/// Elects a leader with these records, of which its follower has the first `fetched`.
+fn inherit(epochs: &[i32], fetched: usize) -> (Leader, MemoryLog) {
+    let log = MemoryLog::with_epochs(epochs);
+    let (mut leader, _) = Leader::new(ME, SETTINGS, metadata(&[ME, WITNESS], &[]), &log, Offset(0), 0);
+    leader.on_fetch(&witness(&epochs[..fetched], 0), &log, 0).unwrap();
+    (leader, log)
+}
+
+#[test]
+fn a_restored_later_epoch_does_not_replace_records_that_were_committed_after_it() {
+    let (leader, _) = inherit(&[0, 0, 0], 2);
+    assert_eq!((leader.high_watermark(), leader.proposal()), (Offset(0), None));
+    let (mut leader, log) = inherit(&[0, 0, 0], 3);
+    let proposal = leader.proposal().unwrap().clone();
+    assert_eq!(proposal.commit_point, Some(CommitPoint { end: Offset(3), epoch: LeaderEpoch(0) }));
+    assert!(!leader.is_ready());
+    let mut stored = metadata(&[ME, WITNESS], &[]).partition;
+    stored.partition_epoch = stored.partition_epoch.next();
+    stored.commit_point = proposal.commit_point.map(Box::new);
+    assert!(leader.on_isr_result(&proposal, IsrResult::Committed(stored.clone()), &log, 0).became_ready);
+
+    let compare = |own: &[i32]| {
+        let mut restored = Restarted::after_crash(own);
+        restored.metadata.partition.commit_point.clone_from(&stored.commit_point);
+        restored.compare(witness(&[0, 0, 0], 0))
+    };
+    assert_eq!(compare(&[0, 1]), Some(LogComparison::LacksCommitted));
+    assert_eq!(compare(&[0, 0, 0, 8]), Some(LogComparison::Complete));
+}
+
+#[test]
+fn an_ordinary_failover_and_new_records_commit_without_the_controller() {
+    let (leader, _) = inherit(&[0, 8], 2);
+    assert!(leader.is_ready() && leader.proposal().is_none());
+    let (mut leader, mut log) = inherit(&[0, 0], 2);
+    log.append((EPOCH, 0));
+    log.confirm();
+    leader.on_fetch(&witness(&[0, 0, 9], 0), &log, 0).unwrap();
+    assert_eq!(leader.high_watermark(), Offset(3));
 }
 
 #[test]

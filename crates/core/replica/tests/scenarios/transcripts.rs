@@ -395,6 +395,9 @@ impl Scenario {
         let partition = &mut self.metadata.partition;
         partition.isr = proposal.new_isr.iter().map(|member| member.broker_id).collect();
         partition.partition_epoch = partition.partition_epoch.next();
+        if let Some(point) = proposal.commit_point {
+            partition.commit_point = Some(Box::new(point));
+        }
         let result = IsrResult::Committed(partition.clone());
         self.send_isr_result(id, result);
     }

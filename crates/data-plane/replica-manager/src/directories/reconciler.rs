@@ -449,6 +449,7 @@ impl DirectoryReconciler {
                 partition: id,
                 leader_epoch: partition.leader_epoch,
                 partition_epoch: partition.partition_epoch,
+                commit_point: None,
                 new_isr: Vec::new(),
             })
         })?;

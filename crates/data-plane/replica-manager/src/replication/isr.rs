@@ -19,9 +19,10 @@ use crate::partition::{Partition, Services};
 /// The maximum size of a request, in bytes. The controllers refuse commands above 2 MiB.
 const REQUEST_BYTES_MAX: usize = 1 << 20;
 
-/// Upper bounds for the JSON of a change without its topic name and members, and of a member.
+/// Upper bounds for the JSON of a change without its topic name and members, and of its parts.
 const CHANGE_BYTES: usize = 180;
 const MEMBER_BYTES: usize = 64;
+const COMMIT_POINT_BYTES: usize = 64;
 
 /// This many changes at once indicate that a broker is rejoining, and that more will follow. Only
 /// this many changes of a request are logged individually.
@@ -137,6 +138,7 @@ impl IsrReporter {
                 leader_epoch: proposal.leader_epoch,
                 partition_epoch: proposal.partition_epoch,
                 new_isr: proposal.new_isr.iter().map(member).collect(),
+                commit_point: proposal.commit_point,
             }
         };
         let changes = batch.iter().map(change).collect();
@@ -153,6 +155,7 @@ pub(super) fn next_batch(queued: &mut impl Iterator<Item = Arc<Partition>>) -> O
     {
         let Some(proposal) = partition.isr_proposal() else { continue };
         bytes += CHANGE_BYTES + partition.name().topic.as_str().len() + proposal.new_isr.len() * MEMBER_BYTES;
+        bytes += proposal.commit_point.map_or(0, |_| COMMIT_POINT_BYTES);
         batch.push((partition, proposal));
     }
     (!batch.is_empty()).then_some(batch)

@@ -117,6 +117,7 @@ impl Controller {
             leader_epoch: proposal.leader_epoch,
             partition_epoch: proposal.partition_epoch,
             new_isr: proposal.new_isr.iter().map(member).collect(),
+            commit_point: proposal.commit_point,
         };
         let command =
             Command::AlterIsr { broker_id: broker.0, broker_epoch: broker.1, changes: vec![change] };
