@@ -25,7 +25,7 @@ use common::{BrokerId, LeaderEpoch, Mutant, Offset, Partition};
 
 use crate::{
     FollowerFetch, IsrMember, IsrProposal, PartitionMetadata, Replica, ReplicaLog, ReplicaSettings, epochs,
-    tier_range::first_readable,
+    tier_range::revives,
 };
 
 /// The records of a log. Two logs of a partition with the same extent have the same history.
@@ -123,8 +123,8 @@ pub enum LogComparison {
     Older,
     /// The follower has committed records that this log lacks.
     LacksCommitted,
-    /// The witness cannot catch up, because its next records are damaged here. They are not
-    /// committed, and may exist nowhere else.
+    /// The witness cannot catch up, because its next records are damaged here. They may exist
+    /// nowhere else, and are not committed if its disk is intact.
     BlockedByDamage,
 }
 
@@ -313,7 +313,7 @@ impl Completeness {
             return Some(LogComparison::LacksCommitted);
         }
         let tier = metadata.partition.tier.as_deref();
-        if first_readable(tier, own.start) < first_readable(tier, fetch.log_start) && log.accepts_records() {
+        if revives(tier, own.start, fetch.log_start) && log.accepts_records() {
             election.log_start = fetch.log_start.min(own.end);
             return None;
         }

@@ -32,14 +32,10 @@ pub struct TierRange {
     pub is_disabled: bool,
 }
 
-/// Returns the first offset that clients can read if a log that starts at `local` leads.
-pub(crate) fn first_readable(pointer: Option<&TierPointer>, local: Offset) -> Offset {
-    match pointer {
-        // With no gap between them, the two parts form one log.
-        Some(pointer) if pointer.has_objects() && local <= pointer.end => pointer.start,
-        Some(pointer) => pointer.start.max(local),
-        None => local,
-    }
+/// Whether a log that begins at `start` shows records that another one, at `other`, has deleted.
+/// With objects, the pointer decides that, and each replica deletes its copies in its own time.
+pub(crate) fn revives(pointer: Option<&TierPointer>, start: Offset, other: Offset) -> bool {
+    start < other && pointer.is_none_or(|pointer| !pointer.has_objects() && pointer.start < other)
 }
 
 impl TierRange {
@@ -61,7 +57,12 @@ impl TierRange {
 
     /// Returns the first offset that clients can read. `local` is the start of the local log.
     pub fn log_start(&self, local: Offset) -> Offset {
-        first_readable(self.pointer.as_ref(), local)
+        match self.pointer {
+            // With no gap between them, the two parts form one log.
+            Some(pointer) if pointer.has_objects() && local <= pointer.end => pointer.start,
+            Some(pointer) => pointer.start.max(local),
+            None => local,
+        }
     }
 
     /// Returns the offset at which the next copy begins. `local` is the start of the local log.

@@ -58,7 +58,7 @@ impl Leader {
     ) -> Option<CommitPoint> {
         let end = self.epoch_start;
         let has_records =
-            |id| self.followers.get(&id).map_or(Some(log.confirmed()), |it| it.log_end) >= Some(end);
+            |id| self.followers.get(&id).map_or_else(|| Some(log.confirmed()), |it| it.log_end) >= Some(end);
         let is_due = !self.is_ready()
             && self.needs_commit_point(end, log)
             && isr.clone().count() >= self.min_insync_replicas()

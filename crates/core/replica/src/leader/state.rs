@@ -5,9 +5,7 @@ use std::collections::BTreeMap;
 use common::{BrokerEpoch, BrokerId, CommitPoint, LeaderEpoch, Offset, PartitionEpoch, TierPointer};
 
 use super::isr::{IsrChange, IsrProposal};
-use crate::{
-    PartitionMetadata, Positions, ReplicaLog, ReplicaSettings, TierStart, tier_range::first_readable,
-};
+use crate::{PartitionMetadata, Positions, ReplicaLog, ReplicaSettings, TierStart, tier_range::revives};
 
 /// The work that the caller has to do after an event.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -229,8 +227,7 @@ impl Leader {
 
     /// Whether an election of `follower` would bring back records that this leader has deleted.
     pub fn would_revive(&self, follower: &FollowerState, log: &impl ReplicaLog) -> bool {
-        let tier = self.tier.as_deref();
-        first_readable(tier, follower.log_start) < first_readable(tier, log.log_start())
+        revives(self.tier.as_deref(), follower.log_start, log.log_start())
     }
 
     /// Updates the high watermark and the ISR proposal after any state change.
