@@ -21,9 +21,11 @@ use tokio::io::ReadBuf;
 
 thread_local! {
     static CURRENT: RefCell<Option<Arc<dyn SimulatedHost>>> = const { RefCell::new(None) };
+    /// Reused, because most reads are much shorter than it.
+    static SCRATCH: RefCell<Vec<u8>> = RefCell::new(vec![0; COPY_BYTES]);
 }
 
-/// The size of the scratch buffer used to read from a simulated socket into a growable buffer.
+/// The size of the scratch buffer used to read from a simulated socket.
 const COPY_BYTES: usize = 8 * 1024;
 
 /// A connection that is being opened.
@@ -126,11 +128,12 @@ impl SimulatedStream {
     }
 
     pub(crate) fn try_read_buf(&self, buffer: &mut impl BufMut) -> io::Result<usize> {
-        let mut bytes = [0; COPY_BYTES];
-        let length = buffer.remaining_mut().min(COPY_BYTES);
-        let read = self.0.try_read(bytes.get_mut(..length).unwrap_or_default())?;
-        buffer.put_slice(bytes.get(..read).unwrap_or_default());
-        Ok(read)
+        SCRATCH.with_borrow_mut(|bytes| {
+            let length = buffer.remaining_mut().min(COPY_BYTES);
+            let read = self.0.try_read(bytes.get_mut(..length).unwrap_or_default())?;
+            buffer.put_slice(bytes.get(..read).unwrap_or_default());
+            Ok(read)
+        })
     }
 
     pub(crate) fn try_write_vectored(&self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
@@ -153,11 +156,8 @@ impl SimulatedStream {
 
     pub(crate) fn poll_read(&self, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         loop {
-            match self.0.try_read(buffer.initialize_unfilled()) {
-                Ok(read) => {
-                    buffer.advance(read);
-                    return Poll::Ready(Ok(()));
-                }
+            match self.try_read_buf(buffer) {
+                Ok(_) => return Poll::Ready(Ok(())),
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => ready!(self.0.poll_readable(cx)),
                 Err(error) => return Poll::Ready(Err(error)),
             }
