@@ -66,6 +66,9 @@ pub struct StoredLog {
     /// The records in object storage below this offset are known to be deleted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tier_start: Option<Offset>,
+    /// Whether the log may have wrong records. It is chosen only if no other log exists.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub inconsistent: bool,
 }
 
 /// The logs of a broker.
@@ -276,8 +279,9 @@ fn outdated_logs(topic: &Topic, logs: &LogsByPartition<'_>) -> Vec<(TopicName, P
         let Some(found) = logs.get(&(topic.topic_id, partition.id)) else { return false };
         // A later epoch shows that the copy's ISR is obsolete.
         let is_current = |(broker, log): &(BrokerId, &StoredLog)| {
-            is_electable(partition, *broker)
-                || log.last_epoch.max(log.leads_in) > Some(partition.leader_epoch)
+            !log.inconsistent
+                && (is_electable(partition, *broker)
+                    || log.last_epoch.max(log.leads_in) > Some(partition.leader_epoch))
         };
         let lacks_committed =
             best_log(partition, found).is_some_and(|(_, log)| log.log_end < committed_end(found));
@@ -312,7 +316,7 @@ fn best_log<'a>(
         let epoch = log.last_epoch.max(elected_in.filter(|_| log.log_end >= committed_end));
         // A replica that was created after all records had been deleted has no epoch.
         let last_epoch = log.last_epoch.filter(|_| log.log_end > deleted_end);
-        (epoch, last_epoch, log.log_end, log.leads_in, elected_in, log.log_start)
+        (!log.inconsistent, epoch, last_epoch, log.log_end, log.leads_in, elected_in, log.log_start)
     })
 }
 

@@ -23,6 +23,7 @@ fn broker(id: i32, logs: &[(i32, i32, i64)]) -> BrokerLogs {
         log_end: Offset(*end),
         leads_in: None,
         tier_start: None,
+        inconsistent: false,
     };
     let logs = logs.iter().map(log).collect();
     BrokerLogs { broker_id: BrokerId(id), host: "localhost".to_owned(), port: 8081, directory_id: None, logs }
@@ -125,6 +126,17 @@ fn an_in_sync_replica_is_preferred_to_one_that_only_seems_as_recent() {
     assert_eq!(elect([(Some(4), 60, 100, 100), (Some(4), 0, 100, 100)]), (1, 0), "3 has missed a trim");
     assert_eq!(elect([(None, 100, 100, 100), (Some(4), 0, 50, 50)]), (1, 0), "all records have expired");
     assert_eq!(elect([(Some(2), 0, 1, 3), (Some(3), 0, 1, 3)]), (1, 0), "3 has uncommitted records");
+}
+
+#[test]
+fn an_inconsistent_log_is_the_last_choice() {
+    let mut brokers = [broker(1, &[(0, 4, 90)]), broker(2, &[(0, 4, 80)])];
+    brokers[0].logs[0].inconsistent = true;
+    let chosen = |brokers| {
+        let recovered = copy().recover(MetadataVersion(9), 0, brokers).unwrap();
+        recovered.state.topic("orders").unwrap().partitions[0].isr[0]
+    };
+    assert_eq!([chosen(&brokers[..]), chosen(&brokers[..1])], [BrokerId(2), BrokerId(1)]);
 }
 
 #[test]

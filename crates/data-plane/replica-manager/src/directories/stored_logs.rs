@@ -74,6 +74,7 @@ fn inspect(
         log_end: inspection.recovery.log_end,
         leads_in: None,
         tier_start: None,
+        inconsistent: inspection.recovery.inconsistency.is_some(),
     })
 }
 
@@ -119,9 +120,8 @@ mod tests {
         let image = Arc::new(MetadataImage::new(ClusterId("test".into())));
         let config = LiveConfig::new(me, BrokerConfig::default(), image);
         let roots = [root.path().to_owned()];
-        let found =
-            stored_logs(&roots, &Partitions::new(PartitionSettings::new(me), config, Arc::new(RealDisk)))
-                .unwrap();
+        let partitions = Partitions::new(PartitionSettings::new(me), config, Arc::new(RealDisk));
+        let found = stored_logs(&roots, &partitions).unwrap();
         assert_eq!(found.unreadable, [""; 0]);
         let positions: Vec<_> =
             found.logs.iter().map(|log| (log.partition.0, log.last_epoch, log.log_end)).collect();
@@ -130,5 +130,9 @@ mod tests {
             [(0, None, Offset(0)), (1, Some(LeaderEpoch(3)), Offset(6)), (2, None, Offset(0))]
         );
         assert!(found.logs.iter().all(|log| log.topic_id == topic_id && log.leads_in.is_none()));
+
+        fs::remove_file(root.path().join("orders-1/checkpoint")).unwrap();
+        let found = stored_logs(&roots, &partitions).unwrap();
+        assert!(found.logs.iter().map(|log| log.inconsistent).eq([false, true, false]));
     }
 }

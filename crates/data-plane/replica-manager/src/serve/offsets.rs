@@ -286,7 +286,7 @@ impl Partition {
     /// Returns the log's position, for metadata recovery. `None` if the log is not open.
     pub fn stored_log(&self) -> Option<StoredLog> {
         let mut state = self.lock();
-        let Running { log, replica, .. } = state.running().ok()?;
+        let Running { log, replica, completeness, .. } = state.running().ok()?;
         let leads_in = match replica {
             Replica::Leader(leader) => Some(leader.leader_epoch()),
             Replica::Follower(_) => None,
@@ -302,6 +302,7 @@ impl Partition {
             log_end: log.log_end(),
             leads_in,
             tier_start: None,
+            inconsistent: !completeness.may_follow(),
         })
     }
 }

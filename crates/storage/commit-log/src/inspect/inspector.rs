@@ -217,6 +217,7 @@ impl RecoveryPreview {
             replayed_bytes: recovered.replayed_bytes,
             indexes_rebuilt: recovered.indexes_rebuilt.clone(),
             damage: recovered.damage.iter().map(Finding::from).collect(),
+            inconsistency: log.inconsistency().map(str::to_owned),
         }
     }
 }

@@ -118,6 +118,9 @@ pub struct RecoveryPreview {
     pub indexes_rebuilt: Vec<Offset>,
     /// Damage to durable records.
     pub damage: Vec<Finding>,
+    /// The reason why the files may be from different times.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub inconsistency: Option<String>,
 }
 
 /// The state derived from the batches.
