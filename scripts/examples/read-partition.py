@@ -94,11 +94,12 @@ def open_checked(path, magic):
 
 def checkpoint(path):
     # In a new log, the file is empty, and all numbers are 0.
-    reader = open_checked(path, b"dmqlog\0\2") if path.stat().st_size else Reader(bytes(65))
+    reader = open_checked(path, b"dmqlog\0\3") if path.stat().st_size else Reader(bytes(69))
     state, log_start, recovery_point = reader.numbers("bqq")
     missing = reader.list_of(lambda: reader.numbers("qq"))
     incarnation, = reader.numbers("I")
-    listed, _cleaned, swap, _unapplied, reason = (reader.take(max(0, *reader.numbers("i"))) for _ in range(5))
+    sections = [reader.take(max(0, *reader.numbers("i"))) for _ in range(6)]
+    listed, _cleaned, swap, _unapplied, reason, _owner = sections
     if reason:
         raise ValueError(f"the log is inconsistent: {reason.decode()}")
     bases = Reader(swap[1:])

@@ -19,13 +19,13 @@ use crate::{
     derived::DerivedState,
     disk::read_exact_at,
     error::DiskError,
+    journal::LogId,
     log::{CleanedOffsets, FileSwap, UnappliedLoss},
     open_files::OpenFiles,
     segment::Segment,
 };
 
-const CHECKPOINT_MAGIC: &[u8; 8] = b"dmqlog\0\x02";
-const FORMAT_1_MAGIC: &[u8; 8] = b"dmqlog\0\x01";
+const CHECKPOINT_MAGIC: &[u8; 8] = b"dmqlog\0\x03";
 const SNAPSHOT_MAGIC: &[u8; 8] = b"dmqsnp\0\x01";
 
 pub(crate) const CHECKPOINT_NAME: &str = "checkpoint";
@@ -79,6 +79,8 @@ pub(crate) struct Checkpoint {
     pub(crate) unapplied: Option<Box<UnappliedLoss>>,
     /// See [`Log::inconsistency`](crate::Log::inconsistency).
     pub(crate) inconsistency: Option<Box<str>>,
+    /// The log that these files belong to. `None` if its directory has no id.
+    pub(crate) owner: Option<LogId>,
     /// Whether the file had format 1 when the log was opened.
     pub(crate) is_format_1: bool,
 }
@@ -200,6 +202,7 @@ impl Checkpoint {
             self.swap.as_deref().map(FileSwap::encode),
             self.unapplied.as_deref().map(UnappliedLoss::encode),
             self.inconsistency.as_deref().map(|reason| reason.as_bytes().to_vec()),
+            self.owner.map(|id| id.0.to_be_bytes().to_vec()),
         ] {
             let len = section.as_ref().map_or(-1, |it| i32::try_from(it.len()).unwrap_or(i32::MAX));
             body.extend_from_slice(&len.to_be_bytes());
@@ -210,9 +213,12 @@ impl Checkpoint {
     }
 
     fn decode(bytes: &[u8]) -> Option<Self> {
-        let is_format_1 = bytes.starts_with(FORMAT_1_MAGIC);
-        let magic = if is_format_1 { FORMAT_1_MAGIC } else { CHECKPOINT_MAGIC };
-        let mut reader = Reader::new(unseal(*magic, bytes)?);
+        let magic @ [.., format] = *bytes.first_chunk::<8>()?;
+        if !has_same_name(*CHECKPOINT_MAGIC, &magic) || magic > *CHECKPOINT_MAGIC {
+            return None;
+        }
+        let is_format_1 = format == 1;
+        let mut reader = Reader::new(unseal(magic, bytes)?);
         let state = match reader.take()? {
             [0] => State::Open,
             [1] => State::Clean,
@@ -237,6 +243,11 @@ impl Checkpoint {
             read_section(&mut reader, &mut found.swap, |it| FileSwap::decode(it).map(Box::new))?;
             read_section(&mut reader, &mut found.unapplied, |it| UnappliedLoss::decode(it).map(Box::new))?;
             read_section(&mut reader, &mut found.inconsistency, |it| str::from_utf8(it).ok().map(Box::from))?;
+        }
+        if format >= 3 {
+            read_section(&mut reader, &mut found.owner, |it| {
+                Some(LogId(u128::from_be_bytes(it.try_into().ok()?)))
+            })?;
         }
         found.derived = reader.take_slice(reader.len())?.to_vec();
         Some(found)
@@ -463,13 +474,13 @@ mod tests {
     #[test]
     fn files_of_later_formats_are_not_ignored() {
         let dir = tempfile::tempdir().unwrap();
-        let (magic, body) = (b"dmqlog\0\x03", b"unknown");
+        let (magic, body) = (b"dmqlog\0\x04", b"unknown");
         let crc = crc32c::crc32c(&[&magic[..], &body[..]].concat());
         let path = dir.path().join(CHECKPOINT_NAME);
         std::fs::write(&path, [&magic[..], &crc.to_be_bytes(), &body[..]].concat()).unwrap();
         let files = OpenFiles::new(Arc::new(crate::disk::RealDisk), 8);
         let error = CheckpointFile::read(&files, dir.path()).unwrap_err().to_string();
-        assert!(error.contains("checkpoint") && error.contains("its format is 3"), "{error}");
+        assert!(error.contains("checkpoint") && error.contains("its format is 4"), "{error}");
     }
 
     #[test]
@@ -490,6 +501,7 @@ mod tests {
             })),
             unapplied: Some(Box::new(UnappliedLoss { from: Offset(4), derived: DerivedState::default() })),
             inconsistency: Some("reason".into()),
+            owner: Some(LogId(9)),
             is_format_1: false,
         };
         let bytes = checkpoint.encode();

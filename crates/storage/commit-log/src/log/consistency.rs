@@ -41,6 +41,8 @@ pub(super) enum Inconsistency {
     OtherHistory(Offset),
     #[error("the journal shows a truncation after `checkpoint` was written")]
     TruncatedLater,
+    #[error("`checkpoint` belongs to another log than `partition.metadata`")]
+    OtherLog,
 }
 
 /// The result of [`compare_listing`].

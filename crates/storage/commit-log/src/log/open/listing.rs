@@ -47,6 +47,11 @@ impl LogRecovery {
             Some(derived) => self.derived = derived,
             None => self.replace_checkpoint(&entries, segments.keys().next().copied())?,
         }
+        if let Some(id) = self.replay.link.as_ref().map(|link| link.log) {
+            // An earlier topic with the same name had the same paths, offsets and epochs.
+            let is_foreign = self.checkpoint.owner.replace(id).is_some_and(|owner| owner != id);
+            self.note(is_foreign.then_some(Inconsistency::OtherLog))?;
+        }
         let Checkpoint { unapplied, missing, .. } = &mut self.checkpoint;
         if unapplied.take_if(|it| !it.affects(missing)).is_some() || swap.is_some() {
             self.store_checkpoint()?;

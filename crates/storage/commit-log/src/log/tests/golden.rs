@@ -54,7 +54,11 @@ fn file_formats_are_unchanged() {
     for file in disk.list(Path::new(DIR)).unwrap() {
         let open = disk.open(&Path::new(DIR).join(&file.name)).unwrap();
         let text = to_hex(&read_exact_at(&*open, 0, usize::try_from(file.size).unwrap()).unwrap());
-        let format = if file.name.ends_with(".log") || file.name.ends_with(".snapshot") { 1 } else { 2 };
+        let format = match file.name.split_once('.') {
+            Some((_, "frames")) => 2,
+            Some(_) => 1,
+            None => 3,
+        };
         assert_matches_stored_copy(&golden_dir(format).join(format!("{}.hex", file.name)), &text);
     }
 }
@@ -78,9 +82,10 @@ fn format_of_rare_checkpoint_sections_is_unchanged() {
         swap: Some(Box::new(swap)),
         unapplied: Some(Box::new(UnappliedLoss { from: Offset(12), derived: Default::default() })),
         inconsistency: Some("reason".into()),
+        owner: Some(crate::journal::LogId(7)),
         ..Checkpoint::default()
     };
-    assert_matches_stored_copy(&golden_dir(2).join("checkpoint-sections.hex"), &to_hex(&checkpoint.encode()));
+    assert_matches_stored_copy(&golden_dir(3).join("checkpoint-sections.hex"), &to_hex(&checkpoint.encode()));
 }
 
 fn copy_to(disk: &SimDisk, name: &str, stored: &str) {
@@ -120,6 +125,15 @@ fn log_of_format_1_is_adopted() {
     }
     let (log, _) = open(&disk, options()).unwrap();
     assert_eq!((log.compacted_until(), log.context.checkpoint.current().incarnation), (Offset(12), 4));
+}
+
+#[test]
+fn checkpoint_of_format_2_is_read() {
+    let (disk, model) = closed_log();
+    copy_to(&disk, "checkpoint", "../format-2/checkpoint");
+    let (log, recovered) = open(&disk, options()).unwrap();
+    assert!(recovered.clean);
+    check(&log, &model);
 }
 
 #[test]

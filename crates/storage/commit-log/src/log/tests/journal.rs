@@ -473,3 +473,18 @@ fn a_flipped_bit_in_the_journal_shortens_a_log_only_by_the_last_group() {
     }
     assert!(missing > 20 && shortened > 20, "{missing} {shortened}");
 }
+
+#[test]
+fn files_of_another_log_are_inconsistent() {
+    let mut process = Process::started(0);
+    let mut log = process.logs.remove(0);
+    append(&mut log, &[batch(1)], LeaderEpoch(0)).unwrap();
+    log.close().unwrap();
+    let is_inconsistent_as = |id| {
+        let next = process.successor(None);
+        let (log, _) =
+            Log::open_existing(&dir(0), Arc::clone(&next.files), options(), next.link(id)).unwrap();
+        log.inconsistency().is_some()
+    };
+    assert_eq!([0, LOGS].map(is_inconsistent_as), [false, true]);
+}
