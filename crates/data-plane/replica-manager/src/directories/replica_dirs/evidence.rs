@@ -138,7 +138,8 @@ impl ReplicaDirs {
                     event = "replica.lost", partition = %name,
                     "the only replica had records, but its directory or {PARTITION_METADATA} is missing or \
                      invalid. Restore it, and restart the broker. To continue with the remaining records \
-                     instead, write the lines `version: 0` and `topic_id: {}` to {name}/{PARTITION_METADATA}",
+                     instead, write the lines `version: 0` and `topic_id: {}` to {name}/{PARTITION_METADATA}, \
+                     restart the broker, and run `dmq topic elect --unclean`",
                     topic.topic_id,
                 );
                 lost.insert(id);
