@@ -312,7 +312,7 @@ fn all_metrics(
 fn state_collector(link: &ControllerHandle, image: &SharedImage, data_plane: &DataPlane) -> StateCollector {
     let broker_id = data_plane.services.partitions.services().config().broker_id();
     let clock = data_plane.services.partitions.services().wall_clock().clone();
-    let log_dirs = data_plane.services.partitions.services().log_dirs().clone();
+    let log_dirs = data_plane.services.partitions.log_dirs().clone();
     let directories = data_plane.directories.clone();
     StateCollector::new(broker_id, link.clone(), Arc::clone(image), directories, log_dirs, clock)
 }

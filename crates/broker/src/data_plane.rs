@@ -70,7 +70,7 @@ impl DataPlane {
         let config = LiveConfig::new(settings.broker_id, settings.config.clone(), Arc::clone(image));
         let partitions = Partitions::new(settings.partitions(), config, Arc::clone(&settings.log_disk));
         start_wall_clock(settings, tasks, http, image, data_dirs, &partitions);
-        publish(data_dirs, partitions.services().log_dirs());
+        publish(data_dirs, partitions.log_dirs());
         replica_manager::disk_space::start(tasks, &partitions).await;
         start_tier(settings, tasks, image, &partitions, link, &metadata)?;
         let directories = DirectoryMonitor::default();
@@ -203,7 +203,7 @@ fn start_tier(
     }
     let tier = TieredStorage {
         broker_id: settings.broker_id,
-        partitions: (**partitions).clone(),
+        partitions: partitions.clone(),
         tiers: Arc::clone(partitions.tiers()),
         image: Arc::clone(image),
         link: link.clone(),

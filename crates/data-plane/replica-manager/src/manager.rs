@@ -1,12 +1,16 @@
 //! The replicas of a broker, with the services that work on them.
 
-use std::{ops::Deref, sync::Arc};
+use std::{
+    ops::Deref,
+    sync::{Arc, atomic::AtomicBool},
+};
 
 use commit_log::disk::Disk;
 use metadata_cache::broker_config::LiveConfig;
 
 use crate::{
     cleanup::cleaner::Cleaner,
+    directories::LogDirs,
     maintenance::open_transactions::OpenTransactions,
     partition::{PartitionSettings, PartitionTable, throttle::Quota},
     recovery::status::RecoveryStatus,
@@ -17,6 +21,9 @@ use crate::{
 #[derive(Debug, Clone)]
 pub struct Partitions {
     table: PartitionTable,
+    /// Whether the replicas that were on disk at the start have been added to the table.
+    pub(crate) is_loaded: Arc<AtomicBool>,
+    log_dirs: LogDirs,
     leader_quota: Arc<Quota>,
     recovery: Arc<RecoveryStatus>,
     cleaner: Arc<Cleaner>,
@@ -30,11 +37,18 @@ impl Partitions {
         let table = PartitionTable::new(settings, config, disk);
         Self {
             table,
+            is_loaded: Arc::default(),
+            log_dirs: LogDirs::default(),
             leader_quota,
             recovery: Arc::default(),
             cleaner: Arc::default(),
             open_transactions: Arc::default(),
         }
+    }
+
+    /// Returns the data directories, and the moves of replicas between them.
+    pub fn log_dirs(&self) -> &LogDirs {
+        &self.log_dirs
     }
 
     pub fn cleaner(&self) -> &Arc<Cleaner> {

@@ -61,10 +61,10 @@ impl PartitionReconciler {
     /// Starts the reconciler, the maintenance tasks and the flush threads. `data_dir` is the first
     /// data directory.
     pub fn start(tasks: &Tasks, partitions: &Partitions, image: &SharedImage, data_dir: &Path) {
-        let stored = HighWatermarks::read(data_dir, partitions.services().log_dirs());
+        let stored = HighWatermarks::read(data_dir, partitions.log_dirs());
         let maintenance = MaintenanceTask::start(tasks, partitions, stored.clone());
         let services = Arc::clone(partitions.services());
-        let durability = Durability::start(tasks, &services);
+        let durability = Durability::start(tasks, &services, &partitions.log_dirs().available());
         partitions.cleaner().start(tasks, partitions);
         paced_io::start(tasks, &services);
         scrub::start(tasks, partitions);
@@ -75,7 +75,7 @@ impl PartitionReconciler {
             to_open: VecDeque::new(),
             stored,
             maintenance,
-            closed: clean_stop::take(services.log_dirs()),
+            closed: clean_stop::take(partitions.log_dirs()),
             recovery: RecoveryTask::start(tasks, partitions, Arc::clone(partitions.recovery())),
             services,
             durability,
@@ -105,12 +105,12 @@ impl PartitionReconciler {
         self.maintenance.ended().await;
         self.recovery.ended().await;
         let closed = self.close_all().await;
-        let Self { durability, services, stored, .. } = self;
+        let Self { durability, partitions, stored, .. } = self;
         blocking::run(move || {
             durability.close();
             stored.write_last(closed.iter().map(|(id, it)| (*id, it.high_watermark)).collect());
             let proofs = closed.iter().filter_map(|(id, it)| Some((*id, it.closed_with?)));
-            clean_stop::write(services.log_dirs(), proofs);
+            clean_stop::write(partitions.log_dirs(), proofs);
         })
         .await;
     }

@@ -239,7 +239,7 @@ fn failed_data_dirs(partitions: &Partitions) -> Vec<Check> {
     let failed = |LogDir { path, error }: LogDir| {
         Some(explain::disk::failed_check(&path.display().to_string(), &error?))
     };
-    partitions.services().log_dirs().all().into_iter().filter_map(failed).collect()
+    partitions.log_dirs().all().into_iter().filter_map(failed).collect()
 }
 
 /// Describes damaged logs. Damage does not fail the check, because the broker can still serve

@@ -40,7 +40,7 @@ pub(super) async fn logs(
     let StoredLogs { logs, mut unreadable } =
         found.map_err(|error| ProblemResponse::because(ErrorCode::StorageUnavailable, error.to_string()))?;
     let (link, position) = (context.link.status(), context.image.position());
-    let log_dirs = context.partitions.services().log_dirs().all().into_iter();
+    let log_dirs = context.partitions.log_dirs().all().into_iter();
     unreadable.extend(
         log_dirs.filter_map(|dir| Some(format!("{} is not available: {}", dir.path.display(), dir.error?))),
     );
@@ -95,6 +95,6 @@ pub(super) async fn snapshot(State(context): State<Arc<Context>>) -> Result<Resp
 }
 
 fn data_dirs(context: &Context) -> Vec<PathBuf> {
-    let log_dirs = context.partitions.services().log_dirs().all().into_iter();
+    let log_dirs = context.partitions.log_dirs().all().into_iter();
     log_dirs.filter(|dir| dir.error.is_none()).map(|dir| dir.path).collect()
 }

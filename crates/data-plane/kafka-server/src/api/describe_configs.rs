@@ -141,7 +141,7 @@ fn describe_cluster_setting(setting: &'static Setting, value: &str) -> DescribeC
 fn properties(server: &Server) -> Vec<DescribeConfigsResourceResult> {
     let KafkaSettings { broker_id, security, .. } = &server.settings;
     let names = security.certificate_names.as_deref().unwrap_or(COMMON_NAME).to_owned();
-    let log_dirs = server.partitions.services().log_dirs().all();
+    let log_dirs = server.partitions.log_dirs().all();
     let log_dirs: Vec<String> = log_dirs.iter().map(|dir| dir.path.display().to_string()).collect();
     let (rack, listeners) = server.image.read(|state| {
         let registered = state.broker(*broker_id);

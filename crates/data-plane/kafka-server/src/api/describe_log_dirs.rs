@@ -36,7 +36,7 @@ pub(super) async fn handle(
             .as_ref()
             .is_none_or(|requested| requested.get(topic).is_some_and(|ids| ids.contains(&partition.0)))
     };
-    let dirs = context.server.partitions.services().log_dirs().all();
+    let dirs = context.server.partitions.log_dirs().all();
     let mut disks = Vec::with_capacity(dirs.len());
     for dir in &dirs {
         let disk = DiskSpace::query(&dir.path).await.ok();
@@ -58,7 +58,7 @@ fn topics_in(
     is_requested: impl Fn(&str, PartitionId) -> bool,
 ) -> Topics {
     let partitions = &context.server.partitions;
-    let moves = partitions.services().log_dirs().moves();
+    let moves = partitions.log_dirs().moves();
     let mut topics = Topics::new();
     for partition in partitions.all() {
         let name = partition.name();

@@ -57,7 +57,7 @@ struct FailureCounts(BTreeMap<PathBuf, u32>);
 impl DiskCheck {
     /// Starts the task if the broker has several data directories.
     pub fn start(tasks: &Tasks, partitions: &Partitions) {
-        if partitions.services().log_dirs().all().len() > 1 {
+        if partitions.log_dirs().all().len() > 1 {
             let check = Self {
                 partitions: partitions.clone(),
                 checks: RunningChecks(BTreeMap::new()),
@@ -77,7 +77,7 @@ impl DiskCheck {
     }
 
     async fn check(&mut self) {
-        let log_dirs = self.partitions.services().log_dirs().clone();
+        let log_dirs = self.partitions.log_dirs().clone();
         let partitions = self.partitions.clone();
         let refused: BTreeSet<PathBuf> = blocking::run(move || {
             partitions.active().iter().filter_map(|partition| partition.refused_data_dir()).collect_tree()

@@ -35,7 +35,7 @@ pub struct ReplicaMover {
 
 impl ReplicaMover {
     pub fn start(tasks: &Tasks, partitions: &Partitions) {
-        let log_dirs = partitions.services().log_dirs().clone();
+        let log_dirs = partitions.log_dirs().clone();
         let quota =
             Quota::new(partitions.services().config(), REPLICA_ALTER_LOG_DIRS_IO_MAX_BYTES_PER_SECOND);
         let mover = Self { partitions: partitions.clone(), log_dirs, quota };

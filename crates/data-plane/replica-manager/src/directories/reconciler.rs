@@ -244,7 +244,7 @@ impl DirectoryReconciler {
         let next = async {
             tokio::select! {
                 (changes, _) = self.feed.next() => changes,
-                () = self.partitions.services().log_dirs().changed() => Changes::default(),
+                () = self.partitions.log_dirs().changed() => Changes::default(),
             }
         };
         match due {
@@ -279,7 +279,7 @@ impl DirectoryReconciler {
         self.create(&changes, is_synced, &mut error);
         self.finish_moves();
         self.replay_unused_logs(&changes);
-        self.partitions.services().has_all_partitions.store(self.applied_full_image, Ordering::Relaxed);
+        self.partitions.is_loaded.store(self.applied_full_image, Ordering::Relaxed);
         self.remove_due(&mut error);
         self.schedule_removals(&changes);
         self.failures = if error.is_some() { self.failures.saturating_add(1) } else { 0 };
@@ -324,7 +324,7 @@ impl DirectoryReconciler {
         if !self.image.read(|state| self.is_registered(state)) {
             return;
         }
-        let log_dirs = self.partitions.services().log_dirs().clone();
+        let log_dirs = self.partitions.log_dirs().clone();
         let mut failed = log_dirs.all();
         failed.retain(|dir| dir.error.is_some() && self.dirs.roots().any(|root| **root == *dir.path));
         if failed.is_empty() {
@@ -479,7 +479,7 @@ impl DirectoryReconciler {
 
     /// Switches replicas to their copies in other data directories.
     fn finish_moves(&mut self) {
-        for ((topic_id, id), copy) in self.partitions.services().log_dirs().take_copies() {
+        for ((topic_id, id), copy) in self.partitions.log_dirs().take_copies() {
             let moved = match self.partitions.get_by_id(topic_id, id) {
                 Some(_) if self.missing.contains(&(topic_id, id)) => {
                     Err(io::Error::other("its data directory has failed"))

@@ -17,7 +17,7 @@ const DISK_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Checks the free space of all data directories. Returns the worst result.
 pub async fn check_disks(partitions: &Partitions) -> Check {
-    let dirs = partitions.services().log_dirs().all();
+    let dirs = partitions.log_dirs().all();
     let has_several = dirs.len() > 1;
     let available = dirs.into_iter().filter(|dir| dir.error.is_none());
     let checks = join_all(available.map(|dir| async move {
@@ -33,7 +33,7 @@ pub async fn check_disks(partitions: &Partitions) -> Check {
 /// Returns the free space and the size of the disks of all working data directories, in bytes. A
 /// disk with several directories counts once. `None` if no disk responds.
 pub async fn total_space(partitions: &Partitions) -> Option<(u64, u64)> {
-    let dirs = partitions.services().log_dirs().all();
+    let dirs = partitions.log_dirs().all();
     let available = dirs.into_iter().filter(|dir| dir.error.is_none());
     let queries = available.map(|dir| async move {
         tokio::time::timeout(DISK_TIMEOUT, DiskSpace::query(&dir.path)).await.ok()?.ok()

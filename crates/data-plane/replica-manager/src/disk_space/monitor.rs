@@ -24,7 +24,7 @@ pub async fn start(tasks: &Tasks, partitions: &Partitions) {
     if min_free_bytes == 0 {
         return;
     }
-    let new = services.log_dirs().available().into_iter().map(DiskBudget::new).map(Arc::new);
+    let new = partitions.log_dirs().available().into_iter().map(DiskBudget::new).map(Arc::new);
     for disk in services.disks.all.get_or_init(|| new.collect()) {
         let disk = Arc::clone(disk);
         let monitor = SpaceMonitor { disk, min_free_bytes, is_full: false, has_ballast: false };

@@ -1,7 +1,7 @@
 //! The threads that sync logs. A sync takes milliseconds, so neither the async runtime nor the lock
 //! of a partition may wait for it.
 
-use std::sync::Arc;
+use std::{path::PathBuf, sync::Arc};
 
 use runtime::Tasks;
 
@@ -28,15 +28,15 @@ pub(crate) struct Durability {
 
 impl Durability {
     /// Starts the threads and tasks. This must precede the opening of logs.
-    pub(crate) fn start(tasks: &Tasks, services: &Arc<Services>) -> Self {
+    pub(crate) fn start(tasks: &Tasks, services: &Arc<Services>, data_dirs: &[PathBuf]) -> Self {
         let syncs = &services.syncs;
         drain(tasks, "partition.flush", &syncs.flushes, services.settings.flush_threads, Flush::run_next);
         drain(tasks, "partition.checkpoint", &syncs.checkpoints, CHECKPOINT_THREADS, Checkpoint::run_next);
         let busy = Arc::default();
         drain(tasks, "journal.busy", &busy, BUSY_THREADS, BusyPartition::resume);
         let mut journals = Vec::new();
-        for dir in services.log_dirs().available() {
-            let directory = DirectoryJournal::new(&dir, services.files.shared_disk());
+        for dir in data_dirs {
+            let directory = DirectoryJournal::new(dir, services.files.shared_disk());
             waits::spawn(tasks, "journal.write", &directory.queue, 1, |waits| {
                 JournalWriter::new(Arc::clone(&directory), Arc::clone(&busy), waits).run()
             });

@@ -134,7 +134,7 @@ impl MaintenanceTask {
         ids.extend(self.sweep.advance(|| {
             let mut all = self.partitions.ids();
             // A broker that is still starting has logs that are not in the table yet.
-            if self.services.has_all_partitions.load(Ordering::Relaxed) {
+            if self.partitions.is_loaded.load(Ordering::Relaxed) {
                 let removed: Vec<_> =
                     self.high_watermarks.ids().filter(|id| all.binary_search(id).is_err()).collect();
                 all.extend(removed);

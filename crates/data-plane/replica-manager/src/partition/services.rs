@@ -3,7 +3,7 @@
 use std::{
     collections::BTreeMap,
     path::Path,
-    sync::{Arc, Mutex, MutexGuard, OnceLock, atomic::AtomicBool},
+    sync::{Arc, Mutex, MutexGuard, OnceLock},
     time::Duration,
 };
 
@@ -27,10 +27,7 @@ use super::{
     IntegrityMetrics, Partition, Peers, ProducerPools, activity::Activity, confirmations::Confirmations,
     decompression::Decompression, session::Session, sync_queues::SyncQueues, tier_access::TierAccess,
 };
-use crate::{
-    directories::LogDirs,
-    disk_space::{MIN_FREE_BYTES_DEFAULT, disks::Disks},
-};
+use crate::disk_space::{MIN_FREE_BYTES_DEFAULT, disks::Disks};
 
 /// Settings that apply to all partitions on a broker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -84,13 +81,10 @@ pub struct Services {
     pub(crate) repairs: PartitionQueue,
     /// Partitions whose log start can move before the next retention check.
     pub(crate) deletions: PartitionQueue,
-    /// Whether the replicas that were on disk at the start have been added to the table.
-    pub(crate) has_all_partitions: AtomicBool,
     pub(crate) activity: Activity,
     pub(crate) tier: TierAccess,
     pub(crate) integrity: IntegrityMetrics,
     pub(crate) confirmations: Confirmations,
-    log_dirs: LogDirs,
     pub(crate) disks: Arc<Disks>,
     pub(crate) session: Session,
     /// Unset until replication has started.
@@ -130,12 +124,10 @@ impl Services {
             role_changes: RoleChanges::default(),
             repairs: PartitionQueue::default(),
             deletions: PartitionQueue::default(),
-            has_all_partitions: AtomicBool::new(false),
             activity: Activity::default(),
             tier: TierAccess::default(),
             integrity: IntegrityMetrics::default(),
             confirmations: Confirmations::default(),
-            log_dirs: LogDirs::default(),
             disks: Arc::default(),
             session: Session::new(clock),
             peers: OnceLock::new(),
@@ -196,11 +188,6 @@ impl Services {
     /// Returns the queue of partitions with missing records.
     pub fn repairs(&self) -> &PartitionQueue {
         &self.repairs
-    }
-
-    /// Returns the data directories, and the moves of replicas between them.
-    pub fn log_dirs(&self) -> &LogDirs {
-        &self.log_dirs
     }
 
     /// Returns the metrics of scrubbing and repair.

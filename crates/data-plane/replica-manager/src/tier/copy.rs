@@ -17,7 +17,7 @@ use super::{
     source::{LocalSource, TierPlan},
     tiers::{TierProgress, Tiers},
 };
-use crate::partition::{Partition, PartitionTable};
+use crate::{Partitions, partition::Partition};
 
 /// The number of partitions whose records are copied at the same time.
 const COPIES_MAX: usize = 4;
@@ -40,7 +40,7 @@ const RECEIVE_CHECK_INTERVAL: Duration = Duration::from_millis(10);
 pub struct TieredStorage {
     pub broker_id: BrokerId,
     /// The replicas of this broker.
-    pub partitions: PartitionTable,
+    pub partitions: Partitions,
     pub tiers: Arc<Tiers>,
     /// The metadata image, which lists the deleted topics.
     pub image: SharedImage,
@@ -65,8 +65,7 @@ impl TieredStorage {
             .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
         let storage = match self.simulated_store.clone() {
             Some(simulated) => simulated.into(),
-            None => ObjectStorage::open(url, variables)?
-                .next_to(&self.partitions.services().log_dirs().available()),
+            None => ObjectStorage::open(url, variables)?.next_to(&self.partitions.log_dirs().available()),
         };
         let reader = TierReader::new(storage, tasks, cache_bytes);
         if self.partitions.services().tier.reader.set(reader).is_err() {

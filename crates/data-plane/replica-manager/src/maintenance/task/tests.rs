@@ -42,7 +42,7 @@ fn idle_broker_with(disk: &SimDisk, count: i32) -> MaintenanceTask {
         partitions.add(&image, &topic, &desired.config, id, dir.clone(), commit_log::LogFiles::Unknown);
         partitions.get_by_id(topic.topic_id, id).unwrap().open(&dir, Default::default());
     }
-    let stored = HighWatermarks::read(Path::new(""), partitions.services().log_dirs());
+    let stored = HighWatermarks::read(Path::new(""), partitions.log_dirs());
     MaintenanceTask::new(&partitions, stored).run_round(false)
 }
 
