@@ -186,6 +186,15 @@ fn a_leader_withdraws_if_its_damage_keeps_a_witness_from_catching_up() {
     assert!(!withdraws(FollowerFetch { broker_id: THIRD, ..witness(&[0, 0], 0) }));
 }
 
+#[test]
+fn the_first_leader_of_a_partition_needs_no_witness() {
+    let Restarted { log, mut metadata, mut completeness } = Restarted::after_crash(&[]);
+    assert!(!completeness.may_lead());
+    metadata.partition.leader_epoch = LeaderEpoch(0);
+    completeness.on_metadata(&SETTINGS, metadata, &log, 0);
+    assert!(completeness.may_lead());
+}
+
 fn inconsistent() -> Restarted {
     let mut log = MemoryLog::with_epochs(&[0, 0]);
     log.is_inconsistent = true;
@@ -210,6 +219,9 @@ fn an_inconsistent_log_is_replaced_once_no_broker_counts_on_it() {
     assert_eq!(deletes(&[WITNESS]), [false, false]);
     assert_eq!(deletes(&[WITNESS, THIRD]), [false, true]);
     assert_eq!(deletes(&[WITNESS, ME]), [true, true]);
+    let mut pair = metadata(&[WITNESS], &[]);
+    pair.partition.replicas.pop();
+    assert!(replica.completeness.may_delete_old_copy(&SETTINGS, &pair, true), "no third copy can exist");
 }
 
 #[test]

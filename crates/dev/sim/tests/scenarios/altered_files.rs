@@ -122,3 +122,101 @@ fn a_copy_in_two_passes_revives_no_key() {
         assert_eq!(restart_and_read(&broker, files).await, ["0:ann", "3:joe"]);
     });
 }
+
+/// Appends a record that only the leader has, and stops that broker.
+async fn write_uncommitted_and_stop(cluster: &SimCluster, leader: u16, key: &str) {
+    let records = json!({"acks": "leader", "records": [{"key": key, "value": "x"}]});
+    let broker = BrokerFixture::of(cluster, leader);
+    let written: Value = broker.post("/api/v1/topics/users/records", &records).await.json().unwrap();
+    assert_eq!(written[0]["offset"], 1, "{written}");
+    cluster.stop(leader).await;
+}
+
+/// Leaves all brokers stopped. Broker 102 is eligible, and lacks the uncommitted record of 101.
+async fn leave_uncommitted_record(cluster: &SimCluster) -> BrokerFixture {
+    let broker = start(cluster).await;
+    write(&broker, &["ann"], Some("x")).await;
+    cluster.stop(103).await;
+    cluster.stop(102).await;
+    write_uncommitted_and_stop(cluster, 101, "bob").await;
+    broker
+}
+
+#[test]
+fn bit_rot_in_an_uncommitted_record_does_not_block_the_followers() {
+    scenario(async |cluster| {
+        let broker = leave_uncommitted_record(cluster).await;
+        let mut files = cluster.copy_files(101).await;
+        let segment = files.get_mut(Path::new("users-0/00000000000000000000.log")).unwrap();
+        *segment.bytes.last_mut().unwrap() ^= 1;
+        assert_eq!(restart_and_read(&broker, files).await, ["0:ann"]);
+    });
+}
+
+#[test]
+fn a_restored_record_of_a_later_epoch_replaces_no_committed_one() {
+    scenario(async |cluster| {
+        let broker = leave_uncommitted_record(cluster).await;
+        cluster.start(102).await;
+        cluster.wait_until_ready(102).await;
+        write_uncommitted_and_stop(cluster, 102, "eve").await;
+        let mut earlier = cluster.copy_files(102).await;
+        cluster.start(101).await;
+        cluster.wait_until_ready(101).await;
+        let high_watermarks = Path::new("high-watermarks");
+        let before_commit = cluster.copy_files(101).await.remove(high_watermarks).unwrap();
+        cluster.start(102).await;
+        eventually("the record of 101 is committed", async || read(&broker).await == ["0:ann", "1:bob"])
+            .await;
+        cluster.crash(101).await;
+        cluster.crash(102).await;
+
+        let is_restored =
+            |path: &Path| ["users-0", "journal", "high-watermarks"].iter().any(|it| path.starts_with(it));
+        let mut files = cluster.copy_files(102).await;
+        files.retain(|path, _| !is_restored(path));
+        earlier.retain(|path, _| is_restored(path));
+        files.extend(earlier);
+        cluster.replace_files(102, files).await;
+        // The crash can always precede the next write of this file.
+        let mut intact = cluster.copy_files(101).await;
+        intact.insert(high_watermarks.to_owned(), before_commit);
+        assert_eq!(restart_and_read(&broker, intact).await, ["0:ann", "1:bob"]);
+    });
+}
+
+#[test]
+fn the_log_of_an_earlier_topic_with_the_same_name_is_copied_again() {
+    scenario(async |cluster| {
+        let broker = start(cluster).await;
+        write(&broker, &["old", "old"], Some("x")).await;
+        cluster.stop(101).await;
+        let mut earlier = cluster.copy_files(101).await;
+        earlier.retain(|path, _| path.starts_with("users-0") && !path.ends_with("partition.metadata"));
+        cluster.start(101).await;
+        cluster.wait_until_ready(101).await;
+        cluster.call(api::delete_topic("users")).await;
+        create_topic(cluster, "users", 1, &[101, 102, 103]).await;
+        write(&broker, &["ann", "bob"], Some("x")).await;
+        crash_followers(cluster).await;
+        cluster.stop(101).await;
+        let mut files = cluster.copy_files(101).await;
+        files.extend(earlier);
+        assert_eq!(restart_and_read(&broker, files).await, ["0:ann", "1:bob"]);
+    });
+}
+
+#[test]
+fn a_restored_topic_needs_no_comparison() {
+    scenario(async |cluster| {
+        let broker = start(cluster).await;
+        write(&broker, &["ann"], Some("x")).await;
+        let id = cluster.call(api::topic("users")).await.topic_id;
+        cluster.call(api::delete_topic("users")).await;
+        cluster.call(api::restore_topic(id, &Default::default())).await;
+        assert_eq!(read(&broker).await, ["0:ann"]);
+        cluster.stop(103).await;
+        cluster.stop(101).await;
+        assert_eq!(read(&BrokerFixture::of(cluster, 102)).await, ["0:ann"]);
+    });
+}
