@@ -115,6 +115,7 @@ impl Balancer {
         };
         let moves = plan.into_iter().take(PARTITIONS_PER_STEP).map(|planned| ReassignmentRequest {
             topic_name: planned.topic_name,
+            topic_id: Some(planned.topic_id),
             partition: planned.partition,
             replicas: Some(planned.replicas),
         });
@@ -188,6 +189,7 @@ fn sizes(topics: &[Arc<Topic>], usage: &BTreeMap<BrokerId, DiskUsage>) -> Vec<Pa
         partitions.extend(topic.partitions.iter().map(|partition| {
             PartitionSize {
                 topic_name: topic.topic_name.clone(),
+                topic_id: topic.topic_id,
                 partition: partition.id,
                 replicas: partition.replicas.clone(),
                 bytes: sizes

@@ -17,7 +17,7 @@ use std::{
     ops::Bound,
 };
 
-use common::{BrokerId, CollectTree, PartitionId, TopicName};
+use common::{BrokerId, CollectTree, PartitionId, TopicId, TopicName};
 use serde::Serialize;
 use thiserror::Error;
 
@@ -65,6 +65,7 @@ pub fn usable_bytes(free_bytes: Option<u64>) -> u64 {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PartitionSize {
     pub topic_name: TopicName,
+    pub topic_id: TopicId,
     pub partition: PartitionId,
     /// The replicas after the current move, with the preferred leader first.
     pub replicas: Vec<BrokerId>,
@@ -77,6 +78,9 @@ pub struct PartitionSize {
 #[serde(rename_all = "camelCase")]
 pub struct PlannedMove {
     pub topic_name: TopicName,
+    /// A plan can take hours, in which another topic may take the name.
+    #[serde(skip)]
+    pub topic_id: TopicId,
     pub partition: PartitionId,
     /// The replicas before the move.
     pub from: Vec<BrokerId>,
@@ -588,6 +592,7 @@ impl<'a> Planner<'a> {
             let new = replicas.iter().filter(|id| !partition.replicas.contains(id)).count();
             (replicas != partition.replicas).then(|| PlannedMove {
                 topic_name: partition.topic_name.clone(),
+                topic_id: partition.topic_id,
                 partition: partition.partition,
                 from: partition.replicas.clone(),
                 replicas: replicas.to_vec(),

@@ -458,6 +458,9 @@ pub struct IsrMember {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ReplicaMove {
     pub topic_name: TopicName,
+    /// If this is set, a later topic with the same name is not changed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub topic_id: Option<TopicId>,
     pub partition: PartitionId,
     /// The new replicas, with the preferred leader first. `None` cancels the current move.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -108,6 +108,7 @@ impl Operator {
             let selected = topic.partitions.iter().filter(|partition| is_selected(partition));
             reassignments.extend(selected.map(|partition| ReassignmentRequest {
                 topic_name: topic.topic_name.clone(),
+                topic_id: None,
                 partition: partition.id,
                 replicas: target(),
             }));

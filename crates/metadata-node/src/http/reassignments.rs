@@ -38,6 +38,7 @@ pub(super) async fn post(
     check_distinct(&request)?;
     let moves = request.reassignments.into_iter().map(|reassignment| ReplicaMove {
         topic_name: reassignment.topic_name,
+        topic_id: reassignment.topic_id,
         partition: reassignment.partition,
         replicas: reassignment.replicas,
     });

@@ -23,6 +23,9 @@ pub struct ReassignRequest {
 pub struct ReassignmentRequest {
     /// Name of the topic.
     pub topic_name: TopicName,
+    /// If this is set, a later topic with the same name is not changed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub topic_id: Option<TopicId>,
     /// Partition id.
     pub partition: PartitionId,
     /// The new replicas, preferred leader first. `null` or absent cancels the current reassignment.

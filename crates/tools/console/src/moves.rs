@@ -206,6 +206,7 @@ pub(crate) async fn cancel(
     for batch in read_moves(&user).await?.chunks(REASSIGNMENTS_PER_COMMAND_MAX) {
         let cancellation = |it: &ReassignmentInfo| ReassignmentRequest {
             topic_name: it.topic_name.clone(),
+            topic_id: None,
             partition: it.partition,
             replicas: None,
         };

@@ -77,6 +77,7 @@ impl Batches<'_> {
     async fn start(&self, batch: &[PlannedMove]) -> Result<BTreeSet<PartitionKey>, MoveError> {
         let reassignments = batch.iter().map(|planned| ReassignmentRequest {
             topic_name: planned.topic_name.clone(),
+            topic_id: Some(planned.topic_id),
             partition: planned.partition,
             replicas: Some(planned.replicas.clone()),
         });

@@ -66,6 +66,7 @@ impl ClusterSnapshot {
                 }
                 partitions.push(PartitionSize {
                     topic_name,
+                    topic_id: topic.topic_id,
                     partition: id,
                     replicas: final_replicas(partition).to_vec(),
                     bytes: bytes.unwrap_or_default(),
@@ -252,12 +253,14 @@ mod tests {
         let (topic_name, ids) = (TopicName::new("orders").unwrap(), [1, 2, 3].map(BrokerId));
         let partitions = [(0, 100), (1, 10)].map(|(id, bytes)| PartitionSize {
             topic_name: topic_name.clone(),
+            topic_id: common::TopicId(Default::default()),
             partition: PartitionId(id),
             replicas: ids[..2].to_vec(),
             bytes,
         });
         let moved = PlannedMove {
             topic_name,
+            topic_id: common::TopicId(Default::default()),
             partition: PartitionId(0),
             from: ids[..2].to_vec(),
             replicas: vec![ids[2], ids[1]],

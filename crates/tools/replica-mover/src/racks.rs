@@ -42,6 +42,7 @@ mod tests {
         let brokers: Vec<BrokerCapacity> = (1..).zip(racks).map(broker).collect();
         let partition = PartitionSize {
             topic_name: TopicName::new("orders").unwrap(),
+            topic_id: common::TopicId(Default::default()),
             partition: PartitionId(0),
             replicas: (1..=replicas).map(BrokerId).collect(),
             bytes: 0,

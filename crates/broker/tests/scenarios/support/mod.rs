@@ -165,7 +165,7 @@ impl Quorum {
         let name = TopicName::new(topic).unwrap();
         let target: Vec<BrokerId> = replicas.iter().copied().map(BrokerId).collect();
         let (topic_name, partition) = (name.clone(), PartitionId(0));
-        let replica_move = ReplicaMove { topic_name, partition, replicas: Some(target) };
+        let replica_move = ReplicaMove { topic_name, topic_id: None, partition, replicas: Some(target) };
         let partition_state =
             match self.apply(Command::ReassignPartitions { moves: vec![replica_move] }).result.unwrap() {
                 CommandOutcome::Reassignments { mut results } => results.remove(0).result.unwrap(),

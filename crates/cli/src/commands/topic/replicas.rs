@@ -218,7 +218,7 @@ fn request(name: PartitionName, replicas: Option<Vec<BrokerId>>) -> Result<Reass
             "`{topic}` is a topic; name one of its partitions, as in {topic}:0"
         )));
     };
-    Ok(ReassignmentRequest { topic_name: topic, partition, replicas })
+    Ok(ReassignmentRequest { topic_name: topic, topic_id: None, partition, replicas })
 }
 
 async fn reassign(

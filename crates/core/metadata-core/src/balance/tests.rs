@@ -22,6 +22,7 @@ fn brokers(racks: &[(i32, Option<&str>)]) -> Vec<BrokerCapacity> {
 fn partitions(described: &[(u64, &[i32])]) -> Vec<PartitionSize> {
     let partition = |(id, (bytes, replicas)): (i32, &(u64, &[i32]))| PartitionSize {
         topic_name: TopicName::new("orders").unwrap(),
+        topic_id: common::TopicId(Default::default()),
         partition: PartitionId(id),
         replicas: replicas.iter().map(|id| BrokerId(*id)).collect(),
         bytes: *bytes,

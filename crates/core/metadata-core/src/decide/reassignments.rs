@@ -7,7 +7,11 @@ use common::{
     limits::{REASSIGNMENTS_PER_COMMAND_MAX, REPLICATION_FACTOR_MAX},
 };
 
-use super::{Decision, check_limit, partitions::Changes, topics::describe_cordon};
+use super::{
+    Decision, check_limit,
+    partitions::Changes,
+    topics::{check_id, describe_cordon},
+};
 use crate::{
     CommandOutcome, Rejection, State,
     command::ReplicaMove,
@@ -34,7 +38,8 @@ fn reassign_one(
     requested: &ReplicaMove,
     changed: &mut Changes,
 ) -> Result<Partition, Rejection> {
-    let ReplicaMove { topic_name, partition: id, replicas } = requested;
+    let ReplicaMove { topic_name, topic_id, partition: id, replicas } = requested;
+    check_id(state, topic_name, *topic_id)?;
     let (topic, current) = changed.current(state, topic_name, *id)?;
     let rules = ElectionRules::of(state, topic);
     let after = match replicas {

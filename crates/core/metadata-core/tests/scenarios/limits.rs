@@ -116,7 +116,7 @@ fn elements_of_one_command_are_limited() {
     let elect = Command::ElectUncleanLeaders { partitions };
     assert_eq!(value_and_limit(apply(&mut state, elect)), (10_001, 10_000));
 
-    let cancel = ReplicaMove { topic_name, partition: PartitionId(0), replicas: None };
+    let cancel = ReplicaMove { topic_name, topic_id: None, partition: PartitionId(0), replicas: None };
     let reassign = Command::ReassignPartitions { moves: vec![cancel; REASSIGNMENTS_PER_COMMAND_MAX + 1] };
     assert_eq!(value_and_limit(apply(&mut state, reassign)), (10_001, 10_000));
 
@@ -342,7 +342,7 @@ fn users_share_the_replicas_of_each_broker() {
     cluster.set_capacity(1, usize::MAX, 10_000);
     cluster.set_capacity(2, usize::MAX, 0);
     let replicas = Some(vec![BrokerId(2)]);
-    let moves = vec![ReplicaMove { topic_name, partition: PartitionId(0), replicas }];
+    let moves = vec![ReplicaMove { topic_name, topic_id: None, partition: PartitionId(0), replicas }];
     cluster.send("admin", Command::ReassignPartitions { moves }).unwrap();
     assert_eq!(value_and_limit(Err(cluster.create("eve", 2).unwrap_err())), (2, 1));
     cluster.restart();

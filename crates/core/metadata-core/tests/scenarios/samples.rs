@@ -399,7 +399,8 @@ pub(crate) fn commands() -> Vec<Sample<Command>> {
             IsrMember { broker_id: BrokerId(102), broker_epoch: BrokerEpoch(18) },
         ],
     };
-    let replica_move = |replicas| ReplicaMove { topic_name: name(), partition: PartitionId(1), replicas };
+    let replica_move =
+        |replicas| ReplicaMove { topic_name: name(), topic_id: None, partition: PartitionId(1), replicas };
     let configs = [("retention.ms".to_owned(), "86400000".to_owned())].into();
     let assignments = Some(vec![ids(&[101, 102, 103]), ids(&[102, 103, 101])]);
     let settings =

@@ -417,8 +417,12 @@ impl Step {
         if self.hostile == 0 {
             target.push(self.broker_id());
         }
-        let replica_move =
-            |partition, replicas| ReplicaMove { topic_name: name.clone(), partition, replicas };
+        let replica_move = |partition, replicas| ReplicaMove {
+            topic_name: name.clone(),
+            topic_id: None,
+            partition,
+            replicas,
+        };
         let start = replica_move(PartitionId(partition), Some(target));
         let cancel = replica_move(PartitionId(i32::from(self.number / 4 % 3)), None);
         let cancels = self.seed.is_multiple_of(3);

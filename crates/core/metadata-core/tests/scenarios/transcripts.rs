@@ -457,7 +457,12 @@ fn ids(list: &str) -> Vec<BrokerId> {
 fn replica_move(word: &str) -> ReplicaMove {
     let (partition, replicas) = word.split_once('=').unwrap();
     let (topic_name, partition) = topic_partition(partition);
-    ReplicaMove { topic_name, partition, replicas: (replicas != "cancel").then(|| ids(replicas)) }
+    ReplicaMove {
+        topic_name,
+        topic_id: None,
+        partition,
+        replicas: (replicas != "cancel").then(|| ids(replicas)),
+    }
 }
 
 /// Parses `orders-0`.

@@ -112,7 +112,7 @@ fn parse_reassignment(
             return Err(Refusal::new(ErrorCode::INVALID_REPLICATION_FACTOR, message));
         }
     }
-    Ok(ReassignmentRequest { topic_name, partition: id, replicas })
+    Ok(ReassignmentRequest { topic_name, topic_id: None, partition: id, replicas })
 }
 
 /// Returns the replica count that the partition will have once any reassignment in progress

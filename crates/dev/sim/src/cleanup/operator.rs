@@ -135,6 +135,7 @@ impl CheckedTopic<'_> {
         replicas.sort_by_key(|replica| *replica != leader);
         let order = ReassignmentRequest {
             topic_name: topic_name.clone(),
+            topic_id: None,
             partition: PARTITION,
             replicas: Some(replicas),
         };

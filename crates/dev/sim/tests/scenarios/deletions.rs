@@ -1,7 +1,11 @@
 //! Deletions of topics and records while a broker or a client has outdated metadata.
 
-use common::{BrokerId, BrokerStatus, Offset, PartitionId, TopicId};
-use http_api::{AlterTopicRequest, backups::ImportQuery};
+use common::{BrokerId, BrokerStatus, Offset, PartitionId, TopicId, TopicName};
+use http_api::{
+    AlterTopicRequest,
+    backups::ImportQuery,
+    reassignments::{ReassignRequest, ReassignmentRequest},
+};
 use kafka_wire::{
     ErrorCode,
     messages::{
@@ -72,6 +76,16 @@ fn requests_with_an_id_do_not_affect_a_later_topic_with_the_same_name() {
             let request = AlterTopicRequest { topic_id, num_partitions: Some(2), ..Default::default() };
             let altered = api::alter_topic("orders", &request).send(&http, &cluster.url(1)).await;
             assert_eq!(altered.is_ok(), id == new);
+            let reassignments = vec![ReassignmentRequest {
+                topic_name: TopicName::new("orders").unwrap(),
+                topic_id,
+                partition: PartitionId(0),
+                replicas: Some(vec![BrokerId(101)]),
+            }];
+            let moved = cluster
+                .call(api::reassign_partitions(&ReassignRequest { reassignments, dry_run: false }))
+                .await;
+            assert_eq!(moved.results[0].problem.is_none(), id == new);
             let query = ImportQuery { topic_id, ..Default::default() };
             let import = api::import_records("orders", PartitionId(0), &query, bytes::Bytes::new());
             assert_eq!(import.send(&http, &cluster.url(101)).await.is_ok(), id == new);

@@ -26,6 +26,7 @@ async fn move_topic(cluster: &SimCluster, name: &str, replicas: &[i32]) {
     let partitions = async || cluster.call(api::topic(name)).await.partitions;
     let reassignments = (0..).take(partitions().await.len()).map(|partition| ReassignmentRequest {
         topic_name: TopicName::new(name).unwrap(),
+        topic_id: None,
         partition: PartitionId(partition),
         replicas: Some(replicas.clone()),
     });

@@ -103,6 +103,7 @@ async fn create_without(cluster: &Cluster, absent: BrokerId) {
     client.call(&api::create_topic(&topic(name("moved"), Some(vec![present.clone()])))).await.unwrap();
     let moved = ReassignmentRequest {
         topic_name: TopicName::new(&name("moved")).unwrap(),
+        topic_id: None,
         partition: PartitionId(0),
         replicas: Some(vec![present[0], present[1], absent]),
     };

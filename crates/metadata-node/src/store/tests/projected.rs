@@ -111,8 +111,12 @@ impl Cluster {
     fn reassign(&mut self, name: &str, to: i32) -> AppliedEntry {
         let replicas = vec![BrokerId(103 + to % 2), BrokerId(101 + to % 2)];
         let topic_name = TopicName::new(name).unwrap();
-        let requested =
-            ReplicaMove { topic_name, partition: PartitionId(0), replicas: (to % 3 > 0).then_some(replicas) };
+        let requested = ReplicaMove {
+            topic_name,
+            topic_id: None,
+            partition: PartitionId(0),
+            replicas: (to % 3 > 0).then_some(replicas),
+        };
         self.apply(Command::ReassignPartitions { moves: vec![requested] })
     }
 

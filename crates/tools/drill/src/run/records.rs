@@ -188,6 +188,7 @@ impl DrillRun<'_> {
         let online: Vec<BrokerId> = online.map(|broker| broker.broker_id).collect();
         let reassignments = topic.partitions.iter().map(|partition| ReassignmentRequest {
             topic_name: topic.topic_name.clone(),
+            topic_id: None,
             partition: partition.id,
             replicas: Some(random.choose_multiple(&online, REPLICAS).into_iter().copied().collect()),
         });

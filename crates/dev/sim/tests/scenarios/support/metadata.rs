@@ -57,6 +57,7 @@ pub(crate) async fn add_partitions(cluster: &SimCluster, name: &str, partitions:
 pub(crate) async fn start_reassignment(cluster: &SimCluster, name: &str, replicas: &[i32]) {
     let target = ReassignmentRequest {
         topic_name: TopicName::new(name).unwrap(),
+        topic_id: None,
         partition: PartitionId(0),
         replicas: Some(broker_ids(replicas)),
     };
