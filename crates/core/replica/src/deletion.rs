@@ -4,9 +4,8 @@
 //! A feature that still needs records registers a [`Hold`]. It adds no rule here.
 //!
 //! A client that deletes records or a topic overrides these rules; `deletion.protection` refuses
-//! such requests. Below the limit, `commit-log` selects the segments or the obsolete keys. It keeps
-//! tombstones until all replicas have applied them. [`Completeness`](crate::Completeness) decides
-//! when a whole log is replaced.
+//! such requests. Below the limit, `commit-log` selects the segments or the obsolete keys.
+//! [`Completeness`](crate::Completeness) decides when a whole log is replaced.
 
 use std::{fmt, sync::Arc, time::Duration};
 
@@ -35,6 +34,10 @@ pub enum Deletion {
     Skip { leader_start: Offset },
     /// Any replica removes records whose key has a newer record.
     Compaction { is_backup_running: bool },
+    /// A compaction also removes tombstones, once all other replicas have compacted their logs
+    /// beyond them. It is not enough that they have received them: a new replica could copy the old
+    /// value from one leader, and continue with another that has removed the tombstone.
+    Tombstones { compacted_on_others: Option<Offset> },
 }
 
 /// The records that exceed the retention limits.
@@ -106,6 +109,7 @@ pub enum KeptBecause {
     Paused,
     ReadOnly,
     Backup,
+    OtherReplicas,
     Held(Arc<str>),
     NotCopied,
     /// A confirmation of the objects would raise the limit to `end`.
@@ -176,6 +180,9 @@ impl DeletionFacts {
                 // A backup ends at a fixed offset, and could miss both records of a key.
                 keep_if(is_backup_running, KeptBecause::Backup)?;
                 self.not_held(committed)
+            }
+            Deletion::Tombstones { compacted_on_others } => {
+                Ok((compacted_on_others.unwrap_or(Offset(0)), KeptBecause::OtherReplicas))
             }
         }
     }
@@ -250,6 +257,7 @@ impl fmt::Display for KeptBecause {
             Self::Paused => "`log.cleanup.paused` is set",
             Self::ReadOnly => "the topic is read-only",
             Self::Backup => "a backup is running",
+            Self::OtherReplicas => "the topic is compacted, and its tombstones wait for another replica",
             Self::Held(description) => description,
             Self::NotCopied => "they are not in object storage yet",
             Self::CopiesUnconfirmed { .. } => "the broker has not found their copies in object storage yet",

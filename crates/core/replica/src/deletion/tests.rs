@@ -161,3 +161,9 @@ fn compaction_waits_for_backups_tiers_and_holds() {
     ];
     check(&local(Deletion::Compaction { is_backup_running: false }), rows);
 }
+
+#[test]
+fn tombstones_wait_for_all_other_replicas() {
+    let limit = |compacted_on_others| deletion_limit(&local(Deletion::Tombstones { compacted_on_others })).0;
+    assert_eq!([limit(None), limit(Some(Offset(20)))], [Offset(0), Offset(20)]);
+}

@@ -1,17 +1,12 @@
 //! Compacts the logs of topics with `cleanup.policy=compact`, one partition at a time. The crate
 //! `commit-log` decides which records to keep; this file decides when to compact.
-//!
-//! Each replica compacts its own log, and each can become the leader. A tombstone is therefore
-//! removed only after all replicas have compacted their logs beyond it. It is not enough that they
-//! have received it: a new replica could copy the old value from one leader, and continue with
-//! another that has removed the tombstone.
 
 use std::{sync::Arc, time::Duration};
 
 use commit_log::{CompactionJob, CompactionOptions, LogError};
 use common::Offset;
 use futures_util::future::join_all;
-use replica::Deletion;
+use replica::{Deletion, deletion_limit};
 use runtime::{StopSignal, TaskKind, Tasks, blocking, budget::memory_limit};
 use settings::{broker_config, topic_config::TopicConfig};
 use tokio::time::{Instant, timeout};
@@ -55,7 +50,7 @@ impl Cleaner {
             let queries = due.iter().cloned().map(|partition| async move {
                 let limit = partition.services.settings.session_timeout;
                 let progress = timeout(limit, compacted_on_other_replicas(&partition)).await;
-                (partition, progress.ok().flatten().unwrap_or(Offset(0)))
+                (partition, progress.ok().flatten())
             });
             let Some(due) = stop.or(join_all(queries)).await else { return };
             let stop = stop.clone();
@@ -101,9 +96,12 @@ impl Cleaner {
 
     /// Compacts the log if that is due. All other replicas are compacted up to `on_others`. Holds
     /// the lock only briefly. Blocks.
-    pub(crate) fn compact(&self, partition: &Arc<Partition>, on_others: Offset, stop: &StopSignal) {
+    pub(crate) fn compact(&self, partition: &Arc<Partition>, on_others: Option<Offset>, stop: &StopSignal) {
         let Some((mut job, planned)) = self.plan_compaction(partition) else { return };
-        job.keep_for_replicas(on_others);
+        let tombstones = Deletion::Tombstones { compacted_on_others: on_others };
+        let Some(facts) = partition.peek().deletion_facts(partition, tombstones) else { return };
+        let (tombstone_limit, _) = deletion_limit(&facts);
+        job.keep_for_replicas(tombstone_limit);
         let (mut read_bytes, mut kept_bytes) = (0, 0);
         while !stop.is_requested() {
             job.limit_output(compaction_bytes_max(partition));
@@ -145,7 +143,7 @@ impl Cleaner {
         let partition = partition.name();
         tracing::info!(
             event = "partition.compacted", %partition, read_bytes, kept_bytes,
-            keeps_tombstones = on_others == Offset(0),
+            keeps_tombstones = tombstone_limit == Offset(0),
             "compacted the log",
         );
     }
@@ -213,7 +211,7 @@ mod tests {
         while partition.flush() {}
         assert!(!partition.checkpoint());
         let before = partition.lock().running().unwrap().log.size_bytes();
-        Cleaner::default().compact(&partition, Offset(i64::MAX), &StopSignal::never());
+        Cleaner::default().compact(&partition, Some(Offset(i64::MAX)), &StopSignal::never());
         let mut state = partition.lock();
         let log = &state.running().unwrap().log;
         assert!(log.size_bytes() * 4 < before, "{} of {before} bytes are left", log.size_bytes());
@@ -234,7 +232,7 @@ mod tests {
         let cleaner = Arc::new(Cleaner::default());
         let shared = Arc::clone(&cleaner);
         disk.interrupt_after(1, move || event(&shared, &other));
-        cleaner.compact(&partition, Offset(i64::MAX), &StopSignal::never());
+        cleaner.compact(&partition, Some(Offset(i64::MAX)), &StopSignal::never());
         assert!(!disk.cancel_interruption());
         assert_eq!(size(), before);
     }

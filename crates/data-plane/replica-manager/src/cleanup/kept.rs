@@ -32,7 +32,11 @@ impl Cleaner {
                 KeptBecause::NotExpired.to_string()
             }
             (_, KeptBecause::Policy) => {
+                let common::Partition { isr, replicas, .. } = &state.desired.metadata.partition;
                 match self.holds().limit(partition.name(), &state.desired, compaction).1 {
+                    KeptBecause::NotCommitted | KeptBecause::HoldsUnknown if isr.len() < replicas.len() => {
+                        KeptBecause::OtherReplicas.to_string()
+                    }
                     KeptBecause::NotCommitted | KeptBecause::HoldsUnknown => KeptBecause::Policy.to_string(),
                     reason => reason.to_string(),
                 }
@@ -71,5 +75,17 @@ mod tests {
         assert!(reason().contains("next retention check"));
         cleaner.run_retention_passes(&partition);
         assert_eq!(reason(), KeptBecause::NotExpired.to_string());
+    }
+
+    #[test]
+    fn a_compacted_topic_names_a_replica_outside_the_isr() {
+        let partition = leader(&SimDisk::new(), &[("cleanup.policy", "compact")]);
+        let batch = BatchBuilder::default().record(0, Some(b"key"), None).build(Offset(0));
+        partition.produce(batch.unwrap().into(), Acks::All).unwrap();
+        flush(&partition);
+        let reason = || Cleaner::default().explain_kept(&partition).unwrap();
+        assert_eq!(reason(), KeptBecause::Policy.to_string());
+        partition.lock().desired.metadata.partition.replicas.push(common::BrokerId(2));
+        assert_eq!(reason(), KeptBecause::OtherReplicas.to_string());
     }
 }

@@ -54,7 +54,7 @@ fn use_partition(topic: &Configs, started: &[&str]) {
     }
     partition.run_periodic(usize::MAX);
     assert!(until_done(&|| Cleaner::default().apply_retention(&partition,)), "retention never ends");
-    Cleaner::default().compact(&partition, Offset(i64::MAX), &StopSignal::never());
+    Cleaner::default().compact(&partition, Some(Offset(i64::MAX)), &StopSignal::never());
     partition.run_periodic(0);
     assert_eq!(partition.storage_error(), None);
     partition.close().unwrap();

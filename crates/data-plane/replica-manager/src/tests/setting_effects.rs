@@ -268,11 +268,11 @@ fn after_compaction(settings: &Configs) -> String {
     produce(b"gone", None);
     (0..40).for_each(|_| produce(b"key", Some(&[7; 100])));
     sync(&partition);
-    Cleaner::default().compact(&partition, Offset(i64::MAX), &StopSignal::never());
+    Cleaner::default().compact(&partition, Some(Offset(i64::MAX)), &StopSignal::never());
     (0..20).for_each(|n: u8| produce(&[n], Some(&[7; 100])));
     (0..12).for_each(|_| produce(b"key", Some(&[7; 100])));
     sync(&partition);
-    Cleaner::default().compact(&partition, Offset(i64::MAX), &StopSignal::never());
+    Cleaner::default().compact(&partition, Some(Offset(i64::MAX)), &StopSignal::never());
     let bytes = read(&partition);
     let mut keys = String::new();
     for batch in Batch::all(&bytes) {

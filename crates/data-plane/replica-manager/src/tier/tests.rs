@@ -488,10 +488,10 @@ async fn a_log_with_copied_records_is_not_compacted() {
     let before = size();
     let mut writer = tier_writer(&partition, testkit::simulated_storage());
     writer.copy(Offset(0), Offset(10), 0).await.unwrap();
-    Cleaner::default().compact(&partition, Offset(i64::MAX), &StopSignal::never());
+    Cleaner::default().compact(&partition, Some(Offset(i64::MAX)), &StopSignal::never());
     assert_eq!(size(), before);
     writer.clear(Offset(0)..Offset(END)).await.unwrap();
-    Cleaner::default().compact(&partition, Offset(i64::MAX), &StopSignal::never());
+    Cleaner::default().compact(&partition, Some(Offset(i64::MAX)), &StopSignal::never());
     assert!(size() < before);
 }
 
