@@ -15,9 +15,13 @@
 //! | behind | lacks committed records, or those that a witness needs | withdraws, and catches up |
 //! | inconsistent | its records may be wrong | withdraws, and copies the log again |
 //!
-//! An unsure replica leads without a proof if it has no witness, if the topic accepts losses, or
-//! after `unsure.replica.wait.ms`. If the last replica withdraws, only an unclean election makes
-//! the partition available again. A replica whose disk fails leaves the ISR in any state.
+//! An unsure replica leads without a proof if it has no witness, if the topic allows unclean
+//! elections or unsynced acknowledgements, or after `unsure.replica.wait.ms`. If the last replica
+//! withdraws, only an unclean election makes the partition available again.
+//!
+//! These rules need an open log. A missing directory is created again, and its empty log is judged
+//! here. Only a sole replica that had records stays closed, so that its files can be restored.
+//! A replica whose disk fails leaves the ISR in any state, unless it is the only member.
 
 use std::ops::Range;
 
