@@ -265,9 +265,8 @@ impl Completeness {
                 LogComparison::LacksCommitted
             }
             (State::Complete, Replica::Leader(leader))
-                if log
-                    .damaged_end()
-                    .is_some_and(|end| (leader.high_watermark()..end).contains(&fetch.fetch_offset))
+                if log.is_damaged(fetch.fetch_offset)
+                    && fetch.fetch_offset >= leader.high_watermark()
                     && self.is_from_witness(metadata, fetch) =>
             {
                 LogComparison::BlockedByDamage

@@ -29,8 +29,8 @@ pub trait ReplicaLog {
     /// Whether the files contradict each other.
     fn is_inconsistent(&self) -> bool;
 
-    /// The offset after the last record that is known to be damaged.
-    fn damaged_end(&self) -> Option<Offset>;
+    /// Whether the record at `offset` is known to be unreadable.
+    fn is_damaged(&self, offset: Offset) -> bool;
 
     /// Whether batches are damaged whose epochs and producers are not known from a checkpoint.
     fn has_unapplied_loss(&self) -> bool;

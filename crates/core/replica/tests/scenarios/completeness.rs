@@ -173,17 +173,18 @@ fn a_high_watermark_applies_only_to_the_records_that_it_was_stored_for() {
 #[test]
 fn a_leader_withdraws_if_its_damage_keeps_a_witness_from_catching_up() {
     let withdraws = |fetch| {
-        let mut replica = Restarted::after_crash(&[0; 4]);
-        replica.log.damaged_end = Some(Offset(3));
+        let mut replica = Restarted::after_crash(&[0; 5]);
+        replica.log.damaged = vec![1, 3];
         replica.completeness.accept(&replica.log);
         let (role, _) = Replica::new(ME, SETTINGS, replica.metadata.clone(), &replica.log, Offset(2), 0);
         replica.completeness.on_fetch(&role, &replica.metadata, &fetch, &replica.log);
         replica.withdraws(None)
     };
-    assert!(withdraws(witness(&[0, 0], 0)));
-    assert!(!withdraws(witness(&[0, 0, 0], 0)), "it can join the ISR and repair the damage");
+    assert!(withdraws(witness(&[0; 3], 0)));
+    assert!(!withdraws(witness(&[0; 2], 0)), "it first copies the intact record");
+    assert!(!withdraws(witness(&[0; 4], 0)), "it can join the ISR and repair the damage");
     assert!(!withdraws(witness(&[0], 0)), "it has lost committed records");
-    assert!(!withdraws(FollowerFetch { broker_id: THIRD, ..witness(&[0, 0], 0) }));
+    assert!(!withdraws(FollowerFetch { broker_id: THIRD, ..witness(&[0; 3], 0) }));
 }
 
 #[test]

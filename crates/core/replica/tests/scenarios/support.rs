@@ -15,7 +15,7 @@ pub(crate) struct MemoryLog {
     /// Whether the disk has failed. The log then accepts and confirms no records.
     pub(crate) disk_failed: bool,
     pub(crate) is_inconsistent: bool,
-    pub(crate) damaged_end: Option<Offset>,
+    pub(crate) damaged: Vec<i64>,
     /// The first offset of an open transaction.
     pub(crate) open_transaction: Option<Offset>,
     epochs: Vec<(LeaderEpoch, Offset)>,
@@ -50,8 +50,8 @@ impl ReplicaLog for MemoryLog {
         self.is_inconsistent
     }
 
-    fn damaged_end(&self) -> Option<Offset> {
-        self.damaged_end
+    fn is_damaged(&self, offset: Offset) -> bool {
+        self.damaged.contains(&offset.0)
     }
 
     fn has_unapplied_loss(&self) -> bool {

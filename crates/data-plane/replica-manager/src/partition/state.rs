@@ -229,8 +229,8 @@ impl ReplicaLog for LogView<'_> {
         self.0.inconsistency().is_some()
     }
 
-    fn damaged_end(&self) -> Option<Offset> {
-        self.0.missing().last().map(|missing| missing.end)
+    fn is_damaged(&self, offset: Offset) -> bool {
+        self.0.missing().iter().any(|missing| missing.contains(&offset))
     }
 
     fn has_unapplied_loss(&self) -> bool {
