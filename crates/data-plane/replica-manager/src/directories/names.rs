@@ -113,7 +113,7 @@ pub(super) fn dir_kind(name: &str) -> DirKind {
 
 /// Returns the text of a [`PARTITION_METADATA`] file, with a new log id for each call.
 pub(super) fn partition_metadata(topic_id: TopicId) -> String {
-    let log_id = LogId(Uuid::new_v4().as_u128()).to_line();
+    let log_id = LogId::new(Uuid::new_v4().as_u128()).to_line();
     format!("{FORMAT_LINE}\n{log_id}{COPY_KEY}{topic_id}\ntopic_id: {topic_id}\n")
 }
 

@@ -158,8 +158,10 @@ mod tests {
         let other = tempfile::tempdir().unwrap();
         let outdated = other.path().join("orders-2");
         fs::rename(&renamed, outdated).unwrap();
-        for name in ["checkpoint", "00000000000000000000.frames"] {
-            fs::remove_file(dirs[2].join(name)).unwrap();
+        for path in fs::read_dir(&dirs[2]).unwrap().map(|entry| entry.unwrap().path()) {
+            if !path.ends_with(segment) && !path.ends_with(PARTITION_METADATA) {
+                fs::remove_file(path).unwrap();
+            }
         }
         let found = ReplicaDirs::open(&[root.path().to_owned(), other.path().to_owned()]).unwrap();
         assert_eq!(found.replicas().map(|(.., dir)| dir).collect::<Vec<_>>(), dirs[2..]);

@@ -26,7 +26,7 @@ const BALLAST_INODES_MAX: u64 = 32;
 
 /// The space that a new replica takes after its directory was created, up to its first record.
 const REPLICA_BYTES: u64 = 16 << 10;
-const REPLICA_INODES: u64 = 2;
+const REPLICA_INODES: u64 = 3;
 
 /// Appends may take only a part of the usable space before the next sample. Indexes, the journal
 /// and other brokers on the same disk grow with them.

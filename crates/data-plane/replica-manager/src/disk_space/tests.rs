@@ -78,7 +78,7 @@ fn inodes_count_like_bytes() {
     assert_eq!(levels, [SpaceLevel::Plenty, SpaceLevel::AlmostFull, SpaceLevel::Full]);
     assert_eq!(verdict(255).allowance(ReserveAccess::None), None);
     assert!(verdict(0).releases_ballast() && !verdict(255).restores_ballast());
-    assert!(fits_new_replicas(DISK, 1_900) && !fits_new_replicas(DISK, 2_000));
+    assert!(fits_new_replicas(DISK, 1_280) && !fits_new_replicas(DISK, 1_300));
     assert_eq!(decide(DiskSpace { total_inodes: 0, free_inodes: 0, ..DISK }).level(), SpaceLevel::Plenty);
 }
 

@@ -281,7 +281,7 @@ impl Disk for ObservedDisk {
         self.disk.rename(from, to)?;
         self.observer.journal.note_file(to);
         // Without bit rot, recovery finds damage only if the broker has lost durable batches.
-        if to.extension() == Some("damaged".as_ref())
+        if to.extension().is_some_and(|it| it == "damaged" || it == "torn")
             && !self.observer.synced.has_bit_rot(self.observer.broker)
             && let Some(partition) = partition_of_segment(from)
         {

@@ -18,7 +18,7 @@ use crate::{
     disk::{Disk, FileEntry, Overlay, ReadOnlyDisk},
     error::{Damage, DiskError, IndexError},
     journal::JournalLink,
-    log::{OLD_SUFFIX, is_small_file},
+    log::{MARK_SUFFIX, OLD_SUFFIX, is_small_file},
     segment::{Segment, file_name, parse_file_name},
 };
 
@@ -191,9 +191,11 @@ fn purpose(name: &str) -> &'static str {
     match parse_file_name(name).map_or("", |(_, suffix)| suffix) {
         "snapshot" => "the derived state at this offset",
         "damaged" => "a damaged or outdated segment, kept for analysis; can be deleted",
+        "torn" => "a segment without its `.owner` file, kept for analysis; can be deleted",
         "log.new" | "frames.new" => "a new segment file; the next start installs or removes it",
         _ if is_small_file(name) => "written by release 0.2.0; the next start moves it into the checkpoint",
         _ if name.ends_with(OLD_SUFFIX) => "the old copy of a replica; removed when the new one is complete",
+        _ if name.ends_with(MARK_SUFFIX) => "shows that the segment belongs to this log",
         _ if name == "fenced" => {
             "a write or sync failed; the next start copies records that may not be durable"
         }

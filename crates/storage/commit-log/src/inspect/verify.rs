@@ -91,7 +91,9 @@ impl Inspector {
                 Some("snapshot") if read_snapshot(&self.files, &path)?.is_none() => {
                     Some((FindingKind::Snapshot, "it is damaged"))
                 }
-                Some("damaged" | "log.new" | "frames.new") => Some((FindingKind::Leftover, file.purpose)),
+                Some("damaged" | "torn" | "log.new" | "frames.new") => {
+                    Some((FindingKind::Leftover, file.purpose))
+                }
                 _ if file.name.ends_with(".tmp") => Some((FindingKind::Leftover, file.purpose)),
                 _ if file.name == "fenced" => Some((FindingKind::Fenced, file.purpose)),
                 _ => None,

@@ -26,6 +26,20 @@ const CHECKSUM: Range<usize> = 8..12;
 pub struct LogId(pub u128);
 
 impl LogId {
+    /// The bits that have the version in a UUID. Release 0.2.0 used version 4.
+    const VERSION_MASK: u128 = 0xf << 76;
+    const VERSION: u128 = 8 << 76;
+
+    /// Returns the id of a new log. Ignores four bits of `random`.
+    pub const fn new(random: u128) -> Self {
+        Self((random & !Self::VERSION_MASK) | Self::VERSION)
+    }
+
+    /// Whether all files of the log name it. This holds unless release 0.2.0 created the log.
+    pub(crate) fn has_marks(self) -> bool {
+        self.0 & Self::VERSION_MASK == Self::VERSION
+    }
+
     /// Returns the line for a `partition.metadata` file. A damaged id would hide the log's entries,
     /// so the line has two copies with a checksum each.
     pub fn to_line(self) -> String {

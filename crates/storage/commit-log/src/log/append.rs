@@ -15,7 +15,7 @@ use crate::{
     derived::{Admission, BatchSummary, EpochLink, ProducerError, TransactionVersion},
     error::{DiskError, LogError},
     options::LogOptions,
-    segment::Segment,
+    segment::{OwnerTag, Segment},
 };
 
 /// Records up to this size are copied into the same buffer as their header. Larger ones are written
@@ -367,6 +367,7 @@ impl Log {
             self.write(std::mem::take(staged))?;
             self.roll(self.next_base(header))?;
         }
+        self.mark_new_segment(header)?;
         let is_predictable = self.end_of_segments() == header.base_offset
             && self.derived.epochs.predict(header.base_offset) == Some(header.leader_epoch);
         if !is_predictable || is_compacted(header) {
@@ -377,6 +378,7 @@ impl Log {
         if let Some(active) = self.segments.last_mut() {
             if active.is_empty() {
                 active.link = EpochLink::after(self.derived.epochs.latest());
+                active.owner = self.journal.as_ref().and_then(|journal| OwnerTag::of(journal.link.log));
             }
             active.push(&head, header);
             active.trim_tail(files).map_err(|error| self.context.fence(error))?;

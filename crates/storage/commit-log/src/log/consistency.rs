@@ -41,7 +41,7 @@ pub(super) enum Inconsistency {
     OtherHistory(Offset),
     #[error("the journal shows a truncation after `checkpoint` was written")]
     TruncatedLater,
-    #[error("`checkpoint` belongs to another log than `partition.metadata`")]
+    #[error("some files belong to another log than `partition.metadata`")]
     OtherLog,
 }
 

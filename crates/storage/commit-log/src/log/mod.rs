@@ -11,7 +11,7 @@
 //! - `flush`, `recovery_point`, `clean_mark`: durability.
 //! - `journal_flush`, `deferred_syncs`, `replay`: the log's side of the journal.
 //! - `open`, `salvage`, `read_only`: recovery after a crash.
-//! - `consistency`, `start_over`: files from different times.
+//! - `consistency`, `segment_marks`, `start_over`: files from different times or logs.
 //! - `retention`, `log_start`, `deleted_files`: delete old records.
 //! - `compaction`, `segment_swap`, `file_swap`: replace segments.
 //! - `scrub`, `repair`, `index_rebuild`, `unapplied`: find and repair bit rot.
@@ -41,6 +41,7 @@ mod replay;
 mod retention;
 mod salvage;
 mod scrub;
+mod segment_marks;
 mod segment_swap;
 mod start_over;
 mod state;
@@ -69,6 +70,7 @@ pub use recovery_point::{CheckpointJob, CheckpointResult};
 pub use repair::{FillError, FillJob, FilledRange};
 pub use retention::{AgeCheck, AgeCheckResult, RetentionOptions};
 pub use scrub::{ScrubJob, ScrubResult};
+pub(crate) use segment_marks::MARK_SUFFIX;
 pub use segment_swap::SwapJob;
 pub use state::Log;
 pub use transaction_guards::TransactionGuard;

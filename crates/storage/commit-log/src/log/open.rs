@@ -16,6 +16,7 @@
 pub(super) mod format_1;
 pub(super) mod intact;
 mod listing;
+mod ownership;
 
 use std::{
     collections::BTreeMap,
@@ -41,6 +42,7 @@ use super::{
     replay::Replay,
     retention::SegmentAges,
     salvage,
+    segment_marks::SegmentMark,
     segment_swap::PendingSwap,
     state::{FENCED_NAME, JobContext, mark_fenced},
     tail::Tail,
@@ -107,6 +109,7 @@ pub(super) struct LogRecovery {
     derived: DerivedState,
     segments: Vec<Segment>,
     snapshots: Vec<Offset>,
+    marks: Vec<SegmentMark>,
     report: RecoveryReport,
     /// The log was fenced. Unsynced data may exist only in the page cache, in pages that may be
     /// marked as clean.
@@ -138,7 +141,7 @@ impl Log {
     /// Like [`open`](Self::open), but returns an error if the directory does not exist. A missing
     /// directory means that its disk was removed, and creating an empty log would hide that.
     ///
-    /// A log that has used a journal must be opened with it, unless it was closed cleanly.
+    /// A log that has used a journal must always be opened with it.
     pub fn open_existing(
         dir: &Path,
         files: Arc<OpenFiles>,
@@ -187,6 +190,7 @@ impl LogRecovery {
             derived: DerivedState::default(),
             segments: Vec::new(),
             snapshots: Vec::new(),
+            marks: Vec::new(),
             report: RecoveryReport::default(),
             was_fenced: false,
             has_old_copy: false,
@@ -239,6 +243,7 @@ impl LogRecovery {
             .load(self.checkpoint.recovery_point, (!self.lacks_checkpoint()).then_some(incarnation))?;
         self.note((self.replay.highest_incarnation > incarnation).then_some(Inconsistency::TruncatedLater))?;
         self.was_fenced |= self.replay.link.as_ref().is_some_and(JournalLink::follows_failed_sync);
+        self.check_ownership(segment_files)?;
         for base in self.replay.bases() {
             (self.checkpoint.state, self.report.clean) = (State::Open, false);
             let sizes = segment_files.entry(base).or_default();
@@ -359,12 +364,9 @@ impl LogRecovery {
             self.note(Some(Inconsistency::NotAsListed(base)))?;
         }
         self.note(consistency::judge_frames(&self.checkpoint, &described, next))?;
+        let link = self.check_frames_owner(&described)?;
         if base >= point && base > Offset(0) {
-            self.note(consistency::judge_link(
-                described.stored_link(&self.files)?,
-                self.derived.epochs.latest(),
-                base,
-            ))?;
+            self.note(consistency::judge_link(link, self.derived.epochs.latest(), base))?;
         }
         Ok(described)
     }
@@ -395,6 +397,7 @@ impl LogRecovery {
         self.restore_snapshot(segment.base)?;
         if segment.base >= recovery_point {
             segment.link = EpochLink::after(self.derived.epochs.latest());
+            segment.owner = self.owner_tag();
         }
         if segment.end < recovery_point.min(next.unwrap_or(recovery_point)) {
             self.report.indexes_rebuilt.push(segment.base);
@@ -765,6 +768,7 @@ impl LogRecovery {
                 0
             }),
             snapshots: Snapshots::stored(self.snapshots),
+            marks: self.marks,
             compaction: CompactionState::new(stored.cleaned, end),
             swap: None,
             idle: (end, None),

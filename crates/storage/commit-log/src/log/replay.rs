@@ -98,6 +98,12 @@ impl Replay {
         self.segments.get(&base).map_or(base, |segment| segment.durable_end)
     }
 
+    /// Whether the entries of a segment begin with this batch.
+    pub(super) fn begins_with(&self, base: Offset, batch: &Batch<'_>) -> bool {
+        let first = self.segments.get(&base).and_then(|segment| segment.copies.first());
+        first.is_some_and(|copy| copy.batches.starts_with(batch.bytes()))
+    }
+
     /// Returns the intact batches of a segment, in ascending order.
     pub(super) fn take_copies(&mut self, base: Offset) -> Vec<BatchCopy> {
         self.segments.get_mut(&base).map(|segment| std::mem::take(&mut segment.copies)).unwrap_or_default()

@@ -19,6 +19,7 @@ use super::{
     positions::Positions,
     recovery_point::{RecoveryState, Snapshots},
     retention::SegmentAges,
+    segment_marks::SegmentMark,
     segment_swap::{PendingSwap, SegmentSwap},
     tail::Tail,
     transaction_guards::TransactionGuards,
@@ -71,6 +72,7 @@ pub struct Log {
     pub(super) journal: Option<JournalUse>,
     pub(super) recovery: RecoveryState,
     pub(super) snapshots: Snapshots,
+    pub(super) marks: Vec<SegmentMark>,
     pub(super) compaction: CompactionState,
     /// Segments that are being replaced.
     pub(super) swap: Option<Box<SegmentSwap>>,

@@ -12,10 +12,13 @@
 //!
 //! The entries serve as offset index and time index. Since each batch has an entry, lookups are
 //! exact. The chained checksum protects the header fields that Kafka's CRC does not cover. The
-//! durable size distinguishes bit rot from a torn tail after a crash.
+//! durable size distinguishes bit rot from a torn tail after a crash. It is zero in entry 0,
+//! which can have an [`OwnerTag`] in its place.
 
 use common::Offset;
 use record_batch::binary::Reader;
+
+use crate::journal::LogId;
 
 /// Size of an entry.
 pub(super) const FRAME_BYTES: usize = 32;
@@ -25,6 +28,22 @@ const CHECKED_BYTES: usize = 28;
 /// A salt included in each checksum, so that neither foreign data nor another format version is
 /// accepted as a frame.
 const SALT: &[u8; 8] = b"frame v1";
+
+/// Identifies the log that appended to a segment. Unlike a size, it has its highest bit set.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct OwnerTag(pub(super) u32);
+
+impl OwnerTag {
+    const BIT: u32 = 1 << 31;
+
+    pub(crate) fn of(log: LogId) -> Option<Self> {
+        log.has_marks().then(|| Self(crc32c::crc32c(&log.0.to_be_bytes()) | Self::BIT))
+    }
+
+    pub(super) fn decode(word: u32) -> Option<Self> {
+        (word >= Self::BIT).then_some(Self(word))
+    }
+}
 
 /// See the [module](self).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -69,7 +88,7 @@ impl Frame {
             position: reader.u32().map(|position| if index == 0 { 0 } else { position })?,
             size: reader.u32()?,
             last_delta: reader.u32()?,
-            synced: reader.u32()?,
+            synced: reader.u32().map(|word| if index == 0 && word >= OwnerTag::BIT { 0 } else { word })?,
             max_timestamp_ms: reader.i64()?,
             header_check: reader.u32()?,
         };

@@ -6,7 +6,7 @@ use common::Offset;
 use record_batch::{Batch, HEADER_BYTES};
 
 use super::{
-    Frame, Segment,
+    Frame, OwnerTag, Segment,
     frame::FRAME_BYTES,
     scan::{ScanEnd, Scanner},
     search::PAGE_FRAMES,
@@ -58,6 +58,7 @@ impl Segment {
         let Some(last) = count.checked_sub(1) else { return Ok(cut) };
         let frame = self.frame(files, last)?;
         cut.link = self.link;
+        cut.owner = self.owner;
         cut.stored = count.min(self.stored);
         let in_tail = usize::try_from(count - cut.stored).unwrap_or(0);
         cut.tail = Arc::new(self.tail.iter().take(in_tail).copied().collect());
@@ -165,14 +166,18 @@ impl Segment {
         Ok(valid)
     }
 
-    /// Reads the link in the first frame, which [`Self::load_valid_frames`] has validated.
-    pub(crate) fn stored_link(&self, files: &OpenFiles) -> Result<EpochLink, DiskError> {
-        let mut link = [0; 4];
+    /// Reads the link and the owner in the first frame, which must have been validated.
+    pub(crate) fn stored_origin(
+        &self,
+        files: &OpenFiles,
+    ) -> Result<(EpochLink, Option<OwnerTag>), DiskError> {
+        let mut words = [[0; 4]; 4];
         if self.stored > 0 {
-            let read = self.open_frames(files).and_then(|file| file.read_at(&mut link, 0));
+            let read = self.open_frames(files).and_then(|file| file.read_at(words.as_flattened_mut(), 0));
             read.map_err(DiskError::during("read", &self.frames_path()))?;
         }
-        Ok(EpochLink(u32::from_be_bytes(link)))
+        let [link, .., owner] = words.map(u32::from_be_bytes);
+        Ok((EpochLink(link), OwnerTag::decode(owner)))
     }
 
     /// Reads the frame with this zero-based number.
@@ -246,6 +251,7 @@ impl Segment {
     pub(crate) fn with_rebuilt_index(&self, files: &OpenFiles) -> Result<(Self, ScanEnd), DiskError> {
         let mut segment = Self::empty(Arc::clone(&self.dir), self.base);
         segment.link = self.link;
+        segment.owner = self.owner;
         segment.retired = Arc::clone(&self.retired);
         let file = self.open_log(files)?;
         let end = segment.extend_from_log(file, u64::from(self.size), |_, _| Ok(Ok(())))?;

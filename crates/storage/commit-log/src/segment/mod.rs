@@ -13,7 +13,7 @@ mod search;
 mod view;
 mod writer;
 
-pub(crate) use frame::Frame;
+pub(crate) use frame::{Frame, OwnerTag};
 pub(crate) use scan::{ScanEnd, Scanner};
 pub(crate) use search::Span;
 pub(crate) use view::{Segment, file_name, parse_file_name};

@@ -9,7 +9,7 @@ use std::{
 use common::Offset;
 use record_batch::{BatchHeader, HEADER_BYTES};
 
-use super::frame::{FRAME_BYTES, Frame};
+use super::frame::{FRAME_BYTES, Frame, OwnerTag};
 use crate::{
     checkpoint::ListedSegment, derived::EpochLink, disk::DiskFile, error::DiskError, open_files::OpenFiles,
 };
@@ -52,6 +52,8 @@ pub(crate) struct Segment {
     pub(super) header_check: u32,
     /// The epoch before the segment. The first frame stores it in place of its position.
     pub(crate) link: EpochLink,
+    /// The first frame stores it in place of its durable size.
+    pub(crate) owner: Option<OwnerTag>,
     /// Shared by all snapshots of the same files. See [`Segment::retire`].
     pub(super) retired: Arc<OnceLock<Retired>>,
 }
@@ -77,6 +79,7 @@ impl Segment {
             tail: Arc::default(),
             header_check: 0,
             link: EpochLink::UNKNOWN,
+            owner: None,
             retired: Arc::default(),
         }
     }
@@ -180,7 +183,8 @@ impl Segment {
         let mut bytes = Vec::with_capacity(count * FRAME_BYTES);
         for (index, frame) in (self.stored..).zip(self.tail.iter().take(count)) {
             let position = if index == 0 { self.link.0 } else { frame.position };
-            bytes.extend_from_slice(&Frame { position, ..*frame }.encode(self.base, index));
+            let synced = self.owner.filter(|_| index == 0).map_or(frame.synced, |owner| owner.0);
+            bytes.extend_from_slice(&Frame { position, synced, ..*frame }.encode(self.base, index));
         }
         bytes
     }

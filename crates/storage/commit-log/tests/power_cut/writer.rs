@@ -37,7 +37,7 @@ pub(crate) fn log_dir(data_dir: &Path, index: u32) -> PathBuf {
 }
 
 pub(crate) fn link(journal: &Arc<Journal>, index: u32) -> Option<JournalLink> {
-    Some(JournalLink { journal: Arc::clone(journal), log: LogId(index.into()) })
+    Some(JournalLink { journal: Arc::clone(journal), log: LogId::new(index.into()) })
 }
 
 pub(crate) fn open(journal: &Arc<Journal>, index: u32) -> Result<(Log, RecoveryReport), LogError> {

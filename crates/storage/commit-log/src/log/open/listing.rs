@@ -12,13 +12,14 @@ use crate::{
     log::{
         consistency::{Inconsistency, compare_listing},
         deleted_files::DELETED_SUFFIX,
+        segment_marks::SegmentMark,
         start_over::OLD_SUFFIX,
         state::FENCED_NAME,
     },
     segment::{NEW_SUFFIX, Segment, file_name, parse_file_name},
 };
 
-type SegmentFiles = BTreeMap<Offset, Sizes>;
+pub(super) type SegmentFiles = BTreeMap<Offset, Sizes>;
 
 impl LogRecovery {
     /// Returns the segments of the log. Finishes the changes that the checkpoint has committed.
@@ -43,13 +44,15 @@ impl LogRecovery {
             entries = self.list()?;
         }
         let mut segments = self.sort_files(&entries)?;
+        let has_checkpoint = derived.is_some();
         match derived {
             Some(derived) => self.derived = derived,
             None => self.replace_checkpoint(&entries, segments.keys().next().copied())?,
         }
         if let Some(id) = self.replay.link.as_ref().map(|link| link.log) {
             // An earlier topic with the same name had the same paths, offsets and epochs.
-            let is_foreign = self.checkpoint.owner.replace(id).is_some_and(|owner| owner != id);
+            let owner = self.checkpoint.owner.replace(id);
+            let is_foreign = owner != Some(id) && (owner.is_some() || (has_checkpoint && id.has_marks()));
             self.note(is_foreign.then_some(Inconsistency::OtherLog))?;
         }
         let Checkpoint { unapplied, missing, .. } = &mut self.checkpoint;
@@ -96,7 +99,7 @@ impl LogRecovery {
                 _ if [".tmp", NEW_SUFFIX, DELETED_SUFFIX].iter().any(|end| name.ends_with(end)) => {
                     self.remove(name)?;
                 }
-                _ => {}
+                _ => self.marks.extend(SegmentMark::parse(name)),
             }
         }
         if self.checkpoint.state != State::StartingOver {

@@ -87,7 +87,7 @@ impl Process {
     }
 
     fn link(&self, log: usize) -> Option<JournalLink> {
-        Some(JournalLink { journal: Arc::clone(&self.journal), log: LogId(log as u128) })
+        Some(JournalLink { journal: Arc::clone(&self.journal), log: LogId::new(log as u128) })
     }
 
     fn open(&self, log: usize) -> Result<(Log, RecoveryReport), LogError> {
@@ -111,7 +111,7 @@ impl Process {
             logs.push(log);
         }
         self.logs = logs;
-        self.journal.forget_deleted(&(0..LOGS as u128).map(LogId).collect());
+        self.journal.forget_deleted(&(0..LOGS as u128).map(LogId::new).collect());
         replayed_bytes
     }
 
@@ -313,7 +313,7 @@ fn replay_skips_a_truncated_a_reset_and_a_recreated_log() {
     process.rounds(4);
     process.lose_segments();
     let next = process.successor(None);
-    let other = JournalLink { journal: Arc::clone(&next.journal), log: LogId(99) };
+    let other = JournalLink { journal: Arc::clone(&next.journal), log: LogId::new(99) };
     let (log, _) = Log::open_existing(&dir(0), next.files, options(), Some(other)).unwrap();
     assert_eq!(log.log_end(), Offset(0));
 
@@ -341,7 +341,7 @@ fn entries_stay_until_their_log_is_opened_or_deleted() {
     process.rounds(2);
     let next = process.successor(Some(1));
     next.open(0).unwrap();
-    next.journal.forget_deleted(&[LogId(1), LogId(2)].into());
+    next.journal.forget_deleted(&[LogId::new(1), LogId::new(2)].into());
     next.checkpoint();
     next.successor(Some(2)).recover();
     next.journal.forget_deleted(&BTreeSet::new());
@@ -371,7 +371,7 @@ fn a_failed_sync_of_the_file_system_also_concerns_the_next_checkpoint() {
     process.logs[0].release_memory();
     process.disk.damage(&dir(0).join("00000000000000000000.log"), |bytes| bytes.fill(0)).unwrap();
     process.checkpoint();
-    assert!(process.logs[0].fence().is_some() && process.journal.awaits(LogId(0)));
+    assert!(process.logs[0].fence().is_some() && process.journal.awaits(LogId::new(0)));
 }
 
 #[test]

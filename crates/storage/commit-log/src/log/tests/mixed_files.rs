@@ -25,6 +25,7 @@ use crate::{
     journal::{Group, Journal, JournalLink, JournalOptions, LogId},
 };
 
+const LOG: LogId = LogId::new(1);
 const DIRS: [&str; 2] = ["data/log", "data/journal"];
 
 type Image = BTreeMap<PathBuf, Bytes>;
@@ -53,10 +54,14 @@ fn disk_with(image: &Image) -> SimDisk {
 }
 
 fn open(disk: &SimDisk, known: LogFiles) -> Log {
+    open_as(LOG, disk, known)
+}
+
+fn open_as(log: LogId, disk: &SimDisk, known: LogFiles) -> Log {
     let shared: Arc<dyn Disk> = Arc::new(disk.clone());
     let journal =
         Journal::new(Path::new("data"), Arc::clone(&shared), JournalOptions::within(64 << 10), disk.calls());
-    let link = JournalLink { journal: Arc::new(journal), log: LogId(1) };
+    let link = JournalLink { journal: Arc::new(journal), log };
     let options = LogOptions { segment_bytes: 400, tail_bytes: 0, ..options() };
     Log::open_known(Path::new(DIRS[0]), Arc::new(OpenFiles::new(shared, 64)), options, Some(link), known)
         .unwrap()
@@ -106,11 +111,11 @@ struct History {
 
 impl History {
     /// Returns a history and the final files.
-    fn generate(random: &mut Random, is_closed: bool) -> (Self, Image) {
+    fn generate(id: LogId, random: &mut Random, is_closed: bool) -> (Self, Image) {
         let new = NEW_LOG_FILES.map(|name| (Path::new(DIRS[0]).join(name), Bytes::new())).into();
         let disk = disk_with(&new);
         let (mut log, mut history) =
-            (open(&disk, LogFiles::New), Self { images: vec![new], ..Self::default() });
+            (open_as(id, &disk, LogFiles::New), Self { images: vec![new], ..Self::default() });
         let taken = Arc::new(Mutex::new(Vec::new()));
         for step in 0..10 + random.below(50) {
             let (images, source) = (Arc::clone(&taken), disk.clone());
@@ -123,7 +128,7 @@ impl History {
                 }
                 disk.reboot(random.next_u64());
                 history.images.push(image_of(&disk.fork()));
-                log = open(&disk, LogFiles::Synced);
+                log = open_as(id, &disk, LogFiles::Synced);
                 assert_eq!((log.inconsistency(), log.missing()), (None, &[][..]));
                 history.branch(log.log_end());
             } else {
@@ -262,7 +267,7 @@ fn mixed_files_are_inconsistent_or_belong_together() {
     let (mut consistent, mut inconsistent) = (0, 0);
     for seed in seeds() {
         let mut random = Random::new(seed);
-        let (history, last) = History::generate(&mut random, seed % 3 == 0);
+        let (history, last) = History::generate(LOG, &mut random, seed % 3 == 0);
         for round in 0..25 {
             let mixed = history.mix(&last, &mut random);
             let disk = disk_with(&mixed);
@@ -312,11 +317,65 @@ fn describe(log: &Log, mixed: &Image, history: &History) -> String {
 fn a_copy_in_two_passes_has_the_records_of_the_second() {
     // These seeds leave old files at the very end of the log.
     for seed in seeds().chain([402, 663, 1_060, 1_090]) {
-        let (history, last) = History::generate(&mut Random::new(seed), true);
+        let (history, last) = History::generate(LOG, &mut Random::new(seed), true);
         let expected = content(&open(&disk_with(&last), LogFiles::Unknown));
         for mut copy in history.images.into_iter().step_by(5) {
             copy.extend(last.clone());
             assert_eq!(content(&open(&disk_with(&copy), LogFiles::Unknown)), expected, "seed {seed}");
         }
     }
+}
+
+#[test]
+fn mixed_files_of_an_earlier_log_with_the_same_path_are_never_read() {
+    for seed in seeds() {
+        let mut random = Random::new(seed);
+        let (earlier, _) = History::generate(LogId::new(2), &mut random, false);
+        let (history, _) = History::generate(LOG, &mut random, false);
+        // Logs of the same age have similar offsets and epochs.
+        for (round, (own, other)) in history.images.iter().zip(&earlier.images).enumerate() {
+            let mut mixed = own.clone();
+            mixed.extend(other.clone().into_iter().filter(|_| random.below(2) == 0));
+            let disk = disk_with(&mixed);
+            for known in [LogFiles::Synced, LogFiles::Unknown] {
+                let log = open(&disk, known);
+                assert!(
+                    log.inconsistency().is_some() || history.explains(&log),
+                    "seed {seed}, round {round}, {known:?}: {}",
+                    describe(&log, &mixed, &history)
+                );
+            }
+        }
+    }
+}
+
+#[test]
+fn a_restored_log_recognizes_the_segment_of_its_original() {
+    let [mut restored, original] = [(LOG, 1), (LogId::new(2), 2)].map(|(id, seed)| {
+        let disk = disk_with(&Image::new());
+        let mut log = open_as(id, &disk, LogFiles::Unknown);
+        append(&mut log, &[batch(&mut Random::new(0))], LeaderEpoch(0)).unwrap();
+        append(&mut log, &[batch(&mut Random::new(seed))], LeaderEpoch(1)).unwrap();
+        let job = log.start_flush().unwrap().unwrap();
+        log.complete_flush(job.run()).unwrap();
+        image_of(&disk)
+    });
+    assert_eq!(open(&disk_with(&restored), LogFiles::Unknown).inconsistency(), None);
+    restored.extend(original.into_iter().filter(|(path, _)| !path.ends_with("checkpoint")));
+    let log = open(&disk_with(&restored), LogFiles::Unknown);
+    assert!(log.inconsistency().is_some_and(|reason| reason.contains("another log")));
+}
+
+#[test]
+fn an_empty_checkpoint_costs_no_segment_whose_mark_was_removed() {
+    let disk = disk_with(&Image::new());
+    let mut log = open(&disk, LogFiles::Unknown);
+    for seed in 0..20 {
+        append(&mut log, &[batch(&mut Random::new(seed))], LeaderEpoch(0)).unwrap();
+        log.flush().unwrap();
+    }
+    let mut files = image_of(&disk);
+    assert_eq!(files.keys().filter(|path| path.extension() == Some("owner".as_ref())).count(), 1);
+    files.insert(Path::new(DIRS[0]).join("checkpoint"), Bytes::new());
+    assert_eq!(content(&open(&disk_with(&files), LogFiles::Unknown)), content(&log));
 }
