@@ -169,6 +169,7 @@ fn identify(
         share: Arc::new(server.shares.connect()),
         memory: Arc::default(),
         follower: OnceLock::new(),
+        partition_wait_timed_out: Arc::default(),
         stop: stop.clone(),
     })
 }

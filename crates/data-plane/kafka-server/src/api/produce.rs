@@ -16,6 +16,7 @@
 //!   replica evicts.
 //! - A client that contacted the wrong broker gets the current leader (KIP-951).
 
+mod new_partitions;
 mod schemas;
 mod transactional;
 
@@ -98,12 +99,8 @@ async fn append_all(
     request: &ProduceRequest,
     acks: Option<Acks>,
 ) -> (ProduceResponse, Vec<PendingPartition>) {
-    let by_id = context.version() >= TOPIC_IDS_SINCE;
-    let transactional_id = request.transactional_id.as_deref();
-    let topics = request.topic_data.iter();
-    let topics = topics.map(|topic| TopicRef::new(by_id, &topic.name, topic.topic_id));
-    let topics = check_write_permission(context, transactional_id, topics);
-    let mut begun = match transactional_id {
+    let topics = writable_topics(context, request).await;
+    let mut begun = match request.transactional_id.as_deref() {
         // Boxed, so that non-transactional requests do not reserve memory for this future.
         Some(id) => Box::pin(transactional::begin(context, request, id, &topics)).await,
         None => BTreeMap::new(),
@@ -142,6 +139,28 @@ async fn append_all(
         });
     }
     (response, pending)
+}
+
+/// Checks the permission for each topic, and waits for [`new_partitions`]. A denied topic causes no
+/// wait, whose duration would show whether it exists.
+async fn writable_topics<'a>(
+    context: &RequestContext,
+    request: &'a ProduceRequest,
+) -> Vec<Result<AllowedTopic<'a>, ErrorCode>> {
+    let by_id = context.version() >= TOPIC_IDS_SINCE;
+    let topics = request.topic_data.iter().map(|data| TopicRef::new(by_id, &data.name, data.topic_id));
+    let mut checked = check_write_permission(context, request.transactional_id.as_deref(), topics);
+    for (data, result) in request.topic_data.iter().zip(&mut checked) {
+        let topic = TopicRef::new(by_id, &data.name, data.topic_id);
+        let lacks_name = result.as_ref().is_err_and(|code| *code == ErrorCode::UNKNOWN_TOPIC_ID);
+        if result.is_ok() || lacks_name {
+            new_partitions::wait_until_known(context, topic, data).await;
+        }
+        if lacks_name {
+            *result = context.check_topic(topic);
+        }
+    }
+    checked
 }
 
 /// Waits for the acknowledgements and returns the response.

@@ -28,7 +28,7 @@ use crate::support::{
         Client, batch, fetch_partition, fetch_request, follower_state, produce_batch, produce_request,
         record_values, start,
     },
-    metadata::{PUSH_MS, create_topic},
+    metadata::{PUSH_MS, add_partitions, create_topic},
     without_heartbeats,
 };
 
@@ -378,6 +378,38 @@ fn acks_0_has_no_response_and_an_error_closes_the_connection() {
         );
         client.send(1, 9, &produce_request(0, 99, batch(&["rejected"]))).await;
         assert!(client.is_closed().await);
+    });
+}
+
+#[test]
+fn a_batch_that_arrives_before_its_partition_keeps_its_place() {
+    scenario(async |cluster| {
+        let broker = BrokerFixture::start(cluster, &[]).await;
+        let mut client = Client::new(&broker).await;
+        for partition in [0, 1] {
+            client.send(1, 9, &produce_request(-1, partition, batch(&["first"]))).await;
+            if partition == 0 {
+                create_topic(cluster, "orders", 1, &[101]).await;
+            } else {
+                add_partitions(cluster, "orders", 2).await;
+            }
+            client.send(2, 9, &produce_request(-1, partition, batch(&["second"]))).await;
+            for offset in [0, 1] {
+                let (_, response) = client.receive::<ProduceRequest>(9).await;
+                let result = &response.responses[0].partition_responses[0];
+                assert_eq!((result.error_code, result.base_offset), (ErrorCode::NONE, offset));
+            }
+        }
+        // A partition that never appears delays its connection only once.
+        let started = tokio::time::Instant::now();
+        for _ in 0..3 {
+            let response = client.call(9, &produce_request(-1, 2, batch(&["x"]))).await;
+            assert_eq!(
+                response.responses[0].partition_responses[0].error_code,
+                ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
+            );
+        }
+        assert_eq!(started.elapsed().as_secs(), 1);
     });
 }
 

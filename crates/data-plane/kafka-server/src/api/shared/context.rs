@@ -51,6 +51,8 @@ pub(crate) struct Client {
     pub(crate) memory: Arc<ConnectionMemory>,
     /// Set once a follower has proven its identity. The connection then carries its stream.
     pub(crate) follower: OnceLock<FollowerHandshake>,
+    /// When a Produce request last waited in vain for an unknown partition.
+    pub(crate) partition_wait_timed_out: Arc<Mutex<Option<Instant>>>,
     /// Ends long polls when the broker shuts down.
     pub(crate) stop: StopSignal,
 }
