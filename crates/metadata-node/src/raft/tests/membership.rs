@@ -75,7 +75,8 @@ async fn membership_changes_can_be_repeated() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+// With a second thread, Raft could answer the request during its first poll.
+#[tokio::test]
 async fn interrupted_removal_leaves_no_joint_membership() {
     for size in 2..=5 {
         interrupt_removal(size).await;
