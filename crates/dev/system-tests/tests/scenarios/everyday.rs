@@ -44,6 +44,8 @@ async fn a_refused_write_is_explained_while_it_is_retried() {
         Cluster::start(dmq(), Storage::Sqlite, |spec| (spec.nodes, spec.brokers) = (1, 2)).await;
     let shell = Shell::new(&mut cluster);
     run(&shell, &["topic", "create", "orders", "-r", "2", "-c", "min.insync.replicas=2"]).await;
+    // A log that is first opened after the other replica has left waits for a comparison with it.
+    produce(&shell, "orders", "first\n").await;
     cluster.terminate("broker-102").await;
     eventually("one replica is in sync", DEADLINE, async || {
         let topic = cluster.client().call(&api::topic("orders")).await.map_err(|error| error.to_string())?;
