@@ -82,7 +82,8 @@ impl Balancer {
             }
             let version = self.image.version();
             let known = hashed.filter(|(at, _)| *at == version).map(|(_, hash)| hash);
-            let (hash, checked) = (known.unwrap_or_else(|| self.image.read(hash_replicas)), Instant::now());
+            let hash = known.unwrap_or_else(|| self.image.read(hash_replicas));
+            let checked = Instant::now();
             hashed = Some((version, hash));
             if balanced.is_some_and(|balanced| balanced.are_current(hash, checked)) {
                 continue;

@@ -123,11 +123,13 @@ impl Broker {
         let quorum_id = quorum_file::load(&available).map_err(|error| data_dir_error(&error))?;
         let stamps = data_dirs.stamps.clone();
         let listener = runtime::listen::bind(&settings.listen_host, settings.listen_port).await?;
-        let (port, http) = (advertised_port(&settings, &listener), http_client(&settings));
+        let port = advertised_port(&settings, &listener);
+        let http = http_client(&settings);
         let incarnation_id = IncarnationId(Uuid::new_v4());
         let image = start_image(&settings, tasks, &available, quorum_id, &http);
         let gateway_metrics = GatewayMetrics::default();
-        let (config, key) = (settings.link(), key_file::load(&data_dir.path));
+        let config = settings.link();
+        let key = key_file::load(&data_dir.path);
         let livez = livez(settings.broker_id, incarnation_id, key.public_key());
         let link = ControllerLink::new(config, seed(incarnation_id), ControllerHandle::new(key));
         let handle = link.handle();
@@ -137,8 +139,8 @@ impl Broker {
         let mut data_plane =
             DataPlane::start(&settings, &data_dirs, incarnation_id, tasks, &http, &image, handle).await?;
         let kafka_ports = data_plane.kafka_ports();
-        let (collector, rest) =
-            (state_collector(handle, &image, &data_plane), http_server(&settings, &image));
+        let collector = state_collector(handle, &image, &data_plane);
+        let rest = http_server(&settings, &image);
         let metrics = all_metrics(link.metrics(), &gateway_metrics, &data_plane, &rest, collector);
         let directory = data_dir.id;
         let context = rest_context(
@@ -350,7 +352,8 @@ fn advertised_port(settings: &Settings, listener: &transport::Listener) -> u16 {
 
 /// The server of the REST API.
 fn http_server(settings: &Settings, image: &SharedImage) -> HttpServer {
-    let (id, image) = (settings.broker_id, Arc::clone(image));
+    let id = settings.broker_id;
+    let image = Arc::clone(image);
     let own_address = move || Vec::from_iter(image.read(|state| state.broker(id)?.client_address()));
     HttpServer::new(HttpLimits::within(settings.file_shares.http_connections, memory_limit() / 16))
         .with_schema_registry()

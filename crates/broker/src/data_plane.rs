@@ -104,7 +104,8 @@ impl DataPlane {
         let schemas = start_schemas(settings, tasks, image, &partitions, link, &metadata);
         let services = start_services(settings, tasks, image, partitions, link, metadata)?;
         // `Broker::serve` requests this shutdown only after the wait for the controller's grant.
-        let (id, shutdown) = (settings.broker_id, Shutdown::new());
+        let id = settings.broker_id;
+        let shutdown = Shutdown::new();
         let records = Arc::new(RecordService::new(id, image, &services.partitions, http, &shutdown));
         let jobs = start_jobs(settings, tasks, image, &services, Arc::clone(&records));
         let schema_cache = start_schema_cache(settings, tasks, image, http, &schemas);
@@ -165,7 +166,8 @@ impl DataPlane {
 
 fn start_balancer(tasks: &Tasks, partitions: &Partitions, image: &SharedImage, metadata: &MetadataClient) {
     let config = partitions.services().config().clone();
-    let (broker_id, image) = (config.broker_id(), Arc::clone(image));
+    let broker_id = config.broker_id();
+    let image = Arc::clone(image);
     Balancer { broker_id, image, config, metadata: metadata.clone() }.start(tasks);
 }
 

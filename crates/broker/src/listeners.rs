@@ -114,7 +114,8 @@ fn check(listeners: &[ListenerEntry], mode: SecurityMode) -> Result<(), InvalidL
         return Err(InvalidListeners::TooMany(listeners.len()));
     }
     for (position, listener) in listeners.iter().enumerate() {
-        let (name, protocol) = (listener.name.clone(), listener.protocol);
+        let name = listener.name.clone();
+        let protocol = listener.protocol;
         let mut earlier = listeners.iter().take(position);
         if earlier.clone().any(|other| other.name == name) {
             return Err(InvalidListeners::Duplicate(name));

@@ -65,7 +65,9 @@ impl MirrorHost {
     }
 
     fn start(&mut self, name: String) {
-        let (owner, nodes, http) = (self.owner.clone(), self.nodes.clone(), self.http.clone());
+        let owner = self.owner.clone();
+        let nodes = self.nodes.clone();
+        let http = self.http.clone();
         let mirror = name.clone();
         let copy = move |stop: StopSignal| {
             // The connections belong to the thread, so the broker's client cannot be used.

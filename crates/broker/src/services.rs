@@ -120,7 +120,9 @@ pub(crate) fn start_schemas(
     link: &ControllerHandle,
     metadata: &MetadataClient,
 ) -> Arc<SchemaService> {
-    let (options, link, metadata) = (settings.schemas_topic(), link.clone(), metadata.clone());
+    let options = settings.schemas_topic();
+    let link = link.clone();
+    let metadata = metadata.clone();
     let topic = CoordinatorTopic::new(settings.broker_id, options, Arc::clone(image), link, metadata);
     SchemaService::start(SchemaStore::start(tasks, image, partitions, topic))
 }
@@ -133,7 +135,8 @@ pub(crate) fn start_schema_cache(
     http: &HttpClient,
     schemas: &Arc<SchemaService>,
 ) -> Arc<SchemaCache> {
-    let (broker_id, local) = (settings.broker_id, Arc::clone(schemas));
+    let broker_id = settings.broker_id;
+    let local = Arc::clone(schemas);
     SchemaCache::new(
         Arc::new(ClusterSource { broker_id, local, peers: Peers::new(broker_id, image, http) }),
         tasks,

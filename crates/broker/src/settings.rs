@@ -348,7 +348,8 @@ impl Settings {
 /// Returns the entry of the broker or the default entry, with the advertised host and the rack from
 /// the options.
 fn entry(config: &ClusterConfig, options: &Options) -> Result<BrokerEntry, InvalidSettings> {
-    let (id, path) = (options.id, options.services_file().to_owned());
+    let id = options.id;
+    let path = options.services_file().to_owned();
     let mut broker = match (config.broker(id), &config.broker_defaults) {
         (Some(listed), _) => listed.clone(),
         (None, Some(defaults)) => {

@@ -225,7 +225,8 @@ mod tests {
 
     #[test]
     fn a_proof_with_the_public_key_of_another_broker_is_invalid() {
-        let (victim, attacker) = (BrokerKey::new([1; KEY_BYTES]), BrokerKey::new([2; KEY_BYTES]));
+        let victim = BrokerKey::new([1; KEY_BYTES]);
+        let attacker = BrokerKey::new([2; KEY_BYTES]);
         let forged = BrokerProof { public_key: victim.public_key(), ..attacker.prove_to(LEADER) };
         assert!(!forged.verify(LEADER));
         for key in [[0; KEY_BYTES], [1; KEY_BYTES], [255; KEY_BYTES]] {
@@ -236,7 +237,8 @@ mod tests {
 
     #[test]
     fn only_the_registered_key_is_accepted() {
-        let (victim, attacker) = (BrokerKey::new([1; KEY_BYTES]), BrokerKey::new([2; KEY_BYTES]));
+        let victim = BrokerKey::new([1; KEY_BYTES]);
+        let attacker = BrokerKey::new([2; KEY_BYTES]);
         let verified = VerifiedProofs::new(LEADER);
         let key = victim.public_key();
         for _ in 0..2 {

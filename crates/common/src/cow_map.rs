@@ -220,7 +220,8 @@ mod tests {
             steps in prop::collection::vec((0_u8..4, 0_u16..600, any::<u32>()), 0..1_500),
             clone_at in 0_usize..1_500,
         ) {
-            let (mut map, mut model) = (CowMap::default(), BTreeMap::new());
+            let mut map = CowMap::default();
+            let mut model = BTreeMap::new();
             let mut earlier = (map.clone(), model.clone());
             for (step, (action, key, value)) in steps.into_iter().enumerate() {
                 if step == clone_at {

@@ -204,7 +204,8 @@ mod tests {
 
     #[test]
     fn a_role_includes_only_its_own_processes_in_its_own_cluster() {
-        let (broker, node) = (ClusterMember::Broker(BrokerId(1)), ClusterMember::MetadataNode(NodeId(1)));
+        let broker = ClusterMember::Broker(BrokerId(1));
+        let node = ClusterMember::MetadataNode(NodeId(1));
         let name = |cluster: &str, member| NodeName { cluster_id: ClusterId(cluster.to_owned()), member };
         for (uri, short, own, other) in [
             ("dmq://orders/broker/*", "broker-*", broker, node),

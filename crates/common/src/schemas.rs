@@ -250,7 +250,8 @@ impl fmt::Display for CompatibilityReport {
         }
         for (index, compared) in self.versions.iter().enumerate() {
             let separator = if index == 0 { "" } else { "\n" };
-            let (version, level) = (compared.version, self.level);
+            let version = compared.version;
+            let level = self.level;
             let rule = match compared.direction {
                 Direction::Backward => "new consumers must read old records",
                 Direction::Forward => "old consumers must read new records",

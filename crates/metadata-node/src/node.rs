@@ -239,7 +239,8 @@ async fn run_process(options: Options) -> Result<(), StartError> {
 /// Runs the node on tasks of its own, so that it can restart while the tasks of `process` continue.
 async fn run_until_restart(config: NodeConfig, process: &Tasks) -> Result<Admission, StartError> {
     let tasks = Tasks::new();
-    let (signal, shutdown) = (process.shutdown().clone(), tasks.shutdown().clone());
+    let signal = process.shutdown().clone();
+    let shutdown = tasks.shutdown().clone();
     tasks.spawn(TaskKind::Observer, "node.shutdown", |_stop| async move {
         shutdown.request(signal.requested().await.clone());
     });
@@ -378,7 +379,8 @@ impl Node {
             audit::start(&config.security, &consensus, &authorizer, tasks);
             let kv = KvService::start(consensus.clone(), tasks);
             let api = Api::new(consensus.clone(), store, controller, kv, metrics, authorizer, tasks);
-            let (server, mut pools) = (http_server(&consensus), PoolCollector::default());
+            let server = http_server(&consensus);
+            let mut pools = PoolCollector::default();
             server.report_pools(&mut pools);
             api.report_pools(pools);
             let routes = http::router(api, cold_routes).merge(http_server::livez(tasks, config.livez()));

@@ -37,7 +37,8 @@ impl LinkStateMachine {
     /// Returns the heartbeat that is due, and schedules the next one.
     pub(super) fn begin_heartbeat(&mut self, now: Time) -> Option<Action> {
         let Phase::Following { controller, next_heartbeat, .. } = &mut self.phase else { return None };
-        let (is_leaving, only_if_safe) = (self.leaving.is_some(), self.shutdown_wait.is_some());
+        let is_leaving = self.leaving.is_some();
+        let only_if_safe = self.shutdown_wait.is_some();
         let interval = if is_leaving { LEAVING_HEARTBEAT_INTERVAL } else { self.config.heartbeat_interval };
         // The next heartbeat follows the schedule, so that delays do not accumulate. A long
         // pause does not cause a burst.

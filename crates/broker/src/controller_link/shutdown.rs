@@ -52,7 +52,8 @@ impl LinkStateMachine {
         if let Phase::Following { next_heartbeat, .. } = &mut self.phase {
             *next_heartbeat = now;
         }
-        let (deadline, last_third) = (now + wait, now + wait / 3 * 2);
+        let deadline = now + wait;
+        let last_third = now + wait / 3 * 2;
         self.shutdown_wait = Some(ShutdownWait { deadline, last_third, reason: None, next_log: now });
     }
 

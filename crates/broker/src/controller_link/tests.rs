@@ -471,7 +471,8 @@ fn forged_pushes_do_not_change_the_state() {
 #[test]
 fn many_pushes_cause_few_requests() {
     let mut bench = Bench::following();
-    let (mut searches, mut pulls) = (0, 0);
+    let mut searches = 0;
+    let mut pulls = 0;
     for term in 0..1_000 {
         bench.now += ms(1);
         bench.link.push(&push(UpdateType::ControllerChanged, 66, 2 + term, 11 + term));

@@ -83,7 +83,8 @@ fn repair_disk(dir: &Path) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_moves_to_another_directory_with_its_records() {
-    let (quorum, root) = (Quorum::start(1).await, tempfile::tempdir().unwrap());
+    let quorum = Quorum::start(1).await;
+    let root = tempfile::tempdir().unwrap();
     let broker = BrokerFixture::start_ready(settings(&quorum, root.path())).await;
     quorum.create_topic("orders", 2, &[101]);
     produce_when_possible(&broker, 0, "before").await;
@@ -110,7 +111,8 @@ async fn a_replica_moves_to_another_directory_with_its_records() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_failed_disk_affects_only_its_own_partitions() {
-    let (quorum, root) = (Quorum::start(1).await, tempfile::tempdir().unwrap());
+    let quorum = Quorum::start(1).await;
+    let root = tempfile::tempdir().unwrap();
     let broker = BrokerFixture::start_ready(settings(&quorum, root.path())).await;
     quorum.create_topic("orders", 2, &[101]);
     for partition in 0..2 {
@@ -143,7 +145,8 @@ async fn a_failed_disk_affects_only_its_own_partitions() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn replicas_of_a_failed_disk_are_created_again_on_another_one() {
-    let (quorum, root) = (Quorum::start(1).await, tempfile::tempdir().unwrap());
+    let quorum = Quorum::start(1).await;
+    let root = tempfile::tempdir().unwrap();
     let broker = BrokerFixture::start_ready(settings(&quorum, root.path())).await;
     quorum.register_broker(102);
     quorum.create_topic("copies", 2, &[102, 101]);
@@ -173,7 +176,8 @@ async fn replicas_of_the_first_directory_are_created_again_without_a_restart() {
 
 /// Breaks the disk of a data directory while the broker runs, and repairs it before the next start.
 async fn check_later_failure(failed: &str, other: &str) {
-    let (quorum, root) = (Quorum::start(1).await, tempfile::tempdir().unwrap());
+    let quorum = Quorum::start(1).await;
+    let root = tempfile::tempdir().unwrap();
     let broker = BrokerFixture::start_ready(settings(&quorum, root.path())).await;
     quorum.register_broker(102);
     quorum.create_topic("orders", 2, &[101]);
@@ -209,7 +213,8 @@ async fn check_later_failure(failed: &str, other: &str) {
 /// The other directory had newer records and knew that the first one was outdated.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_first_directory_that_returns_alone_is_an_older_copy() {
-    let (quorum, root) = (Quorum::start(1).await, tempfile::tempdir().unwrap());
+    let quorum = Quorum::start(1).await;
+    let root = tempfile::tempdir().unwrap();
     quorum.state().stores_stamps = true;
     let broker = BrokerFixture::start_ready(settings(&quorum, root.path())).await;
     quorum.register_broker(102);
@@ -243,7 +248,8 @@ async fn a_start_without_the_disk_of_a_deleted_replica_is_reported() {
 
 /// Without the report, the broker with the last copy could be removed.
 async fn check_loss_of_deleted_replica(restarts: bool) {
-    let (quorum, root) = (Quorum::start(1).await, tempfile::tempdir().unwrap());
+    let quorum = Quorum::start(1).await;
+    let root = tempfile::tempdir().unwrap();
     let mut broker = BrokerFixture::start_ready(settings(&quorum, root.path())).await;
     quorum.register_broker(102);
     let topic_id = quorum.create_topic("copies", 2, &[102, 101]);
@@ -273,7 +279,8 @@ async fn check_loss_of_deleted_replica(restarts: bool) {
 /// An empty leader would lose the records of the topic.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restored_topic_waits_for_its_missing_disk() {
-    let (quorum, root) = (Quorum::start(1).await, tempfile::tempdir().unwrap());
+    let quorum = Quorum::start(1).await;
+    let root = tempfile::tempdir().unwrap();
     let broker = BrokerFixture::start_ready(settings(&quorum, root.path())).await;
     let topic_id = quorum.create_topic("orders", 2, &[101]);
     for partition in 0..2 {
@@ -307,7 +314,8 @@ async fn a_restored_topic_waits_for_its_missing_disk() {
 /// As the leader, the broker would assign the offsets of the lost records again.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_broker_with_an_older_copy_of_its_second_disk_does_not_lead() {
-    let (quorum, root) = (Quorum::start(1).await, tempfile::tempdir().unwrap());
+    let quorum = Quorum::start(1).await;
+    let root = tempfile::tempdir().unwrap();
     quorum.state().stores_stamps = true;
     let [second, copy] = ["b", "copy"].map(|name| root.path().join(name));
     let broker = BrokerFixture::start_ready(settings(&quorum, root.path())).await;
@@ -332,7 +340,8 @@ async fn a_broker_with_an_older_copy_of_its_second_disk_does_not_lead() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_disk_that_is_not_mounted_is_reported_to_a_recovery() {
-    let (quorum, root) = (Quorum::start(1).await, tempfile::tempdir().unwrap());
+    let quorum = Quorum::start(1).await;
+    let root = tempfile::tempdir().unwrap();
     BrokerFixture::start_ready(settings(&quorum, root.path())).await.stop().await.unwrap();
     let unreadable = async || {
         let metadata_nodes = vec!["http://127.0.0.1:1".to_owned()];
@@ -353,7 +362,8 @@ async fn a_disk_that_is_not_mounted_is_reported_to_a_recovery() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_sole_replica_without_its_identity_or_directory_is_not_emptied() {
     for fault in ["deleted", "earlier", "vanished"] {
-        let (quorum, root) = (Quorum::start(1).await, tempfile::tempdir().unwrap());
+        let quorum = Quorum::start(1).await;
+        let root = tempfile::tempdir().unwrap();
         let settings = || Settings { more_data_dirs: Vec::new(), ..settings(&quorum, root.path()) };
         let broker = BrokerFixture::start_ready(settings()).await;
         let earlier = quorum.create_topic("orders", 1, &[101]);
@@ -409,7 +419,8 @@ async fn a_sole_replica_without_its_identity_or_directory_is_not_emptied() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_earlier_topic_on_another_disk_does_not_displace_a_replica() {
-    let (quorum, root) = (Quorum::start(1).await, tempfile::tempdir().unwrap());
+    let quorum = Quorum::start(1).await;
+    let root = tempfile::tempdir().unwrap();
     let broker = BrokerFixture::start_ready(settings(&quorum, root.path())).await;
     quorum.create_topic("orders", 2, &[101]);
     for partition in 0..2 {

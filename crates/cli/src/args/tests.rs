@@ -120,7 +120,8 @@ fn the_commands_in_explanations_exist() {
 fn the_documented_flags_match_the_code() {
     let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/configuration.md");
     let text = std::fs::read_to_string(&page).unwrap();
-    let (begin, end) = ("<!-- flags: begin -->\n", "<!-- flags: end -->\n");
+    let begin = "<!-- flags: begin -->\n";
+    let end = "<!-- flags: end -->\n";
     let (before, rest) = text.split_once(begin).expect("the page has the first marker");
     let (table, after) = rest.split_once(end).expect("the page has the second marker");
     let expected = flags();

@@ -240,7 +240,8 @@ impl BackupCommand {
                     foreign_cluster(bootstrap, source_config).await?
                 };
                 let topics: BTreeSet<String> = topics.into_iter().collect();
-                let (key, now_ms) = (storage.key()?, clock::unix_ms());
+                let key = storage.key()?;
+                let now_ms = clock::unix_ms();
                 let options =
                     CreateOptions { topics, key, full, allow_missing_groups: allow_missing, now_ms };
                 let created =
@@ -279,7 +280,8 @@ impl BackupCommand {
                 let manifest = Manifest::load(&storage, &id).await.map_err(failure)?;
                 let verified = verify(&storage, &manifest, key.as_ref(), quick).await.map_err(failure)?;
                 verified.damage.iter().for_each(|damage| say!("{damage}"));
-                let (objects, size) = (count(verified.objects, "object"), text::size(verified.bytes));
+                let objects = count(verified.objects, "object");
+                let size = text::size(verified.bytes);
                 if verified.damage.is_empty() {
                     say!("backup {} is intact: {objects}, {size}", manifest.id);
                     return Ok(());
@@ -292,7 +294,9 @@ impl BackupCommand {
             Self::Restore(args) => args.run(connection).await,
             Self::Expire { storage, keep, force, execution } => {
                 let dry_run = execution.is_dry_run();
-                let (storage, keep_ms, now_ms) = (storage.open()?, clock::as_ms(keep), clock::unix_ms());
+                let storage = storage.open()?;
+                let keep_ms = clock::as_ms(keep);
+                let now_ms = clock::unix_ms();
                 let expired = if dry_run {
                     plan_expiry(&storage, keep_ms, now_ms).await
                 } else {
@@ -335,7 +339,8 @@ impl RestoreArgs {
         };
         let target = own_cluster(connection).await?;
         let manifest = Manifest::load(&storage, &self.id).await.map_err(failure)?;
-        let (time, topics) = (utc(manifest.created_ms), count(manifest.topics.len(), "topic"));
+        let time = utc(manifest.created_ms);
+        let topics = count(manifest.topics.len(), "topic");
         say!("backup {} from {time} UTC contains {topics}", manifest.id);
         let plan = RestorePlan::new(&target, &storage, &manifest, &options).await.map_err(failure)?;
         plan.warnings.iter().for_each(|warning| say!("warning: {warning}"));
@@ -363,7 +368,8 @@ impl RestoreArgs {
                   group reset`"
             );
         }
-        let (topics, groups) = (count(restored.topics, "topic"), count(restored.groups.len(), "group"));
+        let topics = count(restored.topics, "topic");
+        let groups = count(restored.groups.len(), "group");
         let size = text::size(restored.bytes);
         if options.new_name.is_some() && !options.with_offsets && restored.groups.is_empty() {
             say!("restored {topics} with {size} and no offsets of groups; --with-offsets includes them");
@@ -421,7 +427,10 @@ fn report_missing(manifest: &Manifest, allow_missing: bool) -> Result<(), Failur
     for topic in &manifest.topics {
         for partition in &topic.partitions {
             for missing in &partition.missing {
-                let (name, id, start, end) = (&topic.name, partition.partition, missing.start, missing.end);
+                let name = &topic.name;
+                let id = partition.partition;
+                let start = missing.start;
+                let end = missing.end;
                 let reason = &missing.reason;
                 if end == Offset(i64::MAX) {
                     say!("{name}-{id}: offsets from {start} onward are missing: {reason}");

@@ -178,7 +178,8 @@ mod tests {
             password_file: None,
         };
         let settings = |client: ClientKind| BTreeMap::from_iter(client.security_settings(&security));
-        let (java, librdkafka) = (settings(ClientKind::Java), settings(ClientKind::Librdkafka));
+        let java = settings(ClientKind::Java);
+        let librdkafka = settings(ClientKind::Librdkafka);
         assert_eq!(java["security.protocol"], "SASL_SSL");
         assert_eq!(java["ssl.truststore.location"], "/ca/ca.crt");
         assert!(java["sasl.jaas.config"].ends_with(r#"username="ann" password="PASSWORD";"#));

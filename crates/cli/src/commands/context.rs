@@ -64,7 +64,8 @@ impl ContextCommand {
                     check_brokers(connection, given, &registered).await?;
                 }
                 let bootstrap = bootstrap.or_else(|| (!registered.is_empty()).then(|| registered.join(",")));
-                let (nodes, brokers) = (comma_separated(&metadata), or_dash(bootstrap.as_ref()));
+                let nodes = comma_separated(&metadata);
+                let brokers = or_dash(bootstrap.as_ref());
                 let security = ClientSecurity::find(connection)?;
                 let earlier =
                     contexts.contexts.insert(name.clone(), Context { metadata, bootstrap, security });

@@ -445,7 +445,8 @@ async fn copy_permissions(mirror: &Mirror, is_dry_run: bool) -> Result<(), Failu
     if missing.acls.is_empty() && missing.quotas.is_empty() {
         return Ok(());
     }
-    let (acls, quotas) = (count(missing.acls.len(), "ACL"), count(missing.quotas.len(), "quota"));
+    let acls = count(missing.acls.len(), "ACL");
+    let quotas = count(missing.quotas.len(), "quota");
     if is_dry_run {
         say!("{acls} and {quotas} would be copied");
         return Ok(());
@@ -478,7 +479,8 @@ async fn copy_here(name: &str, source: &SourceArgs, controllers: &Controllers) -
 /// Prints the progress of `dmq mirror back` since the previous report.
 fn print_progress(last: &ReturnedRecords, returned: &ReturnedRecords) {
     if (last.records, last.groups) != (returned.records, returned.groups) {
-        let (records, groups) = (count(returned.records, "record"), count(returned.groups, "group"));
+        let records = count(returned.records, "record");
+        let groups = count(returned.groups, "group");
         say!("{records} and the offsets of {groups}");
     }
     for group in returned.skipped_groups.difference(&last.skipped_groups) {
@@ -522,7 +524,9 @@ fn print_problems(status: &MirrorStatus) {
             say!("{}: the copy keeps records that the source deletes: {reason}", topic.topic);
         }
         for missing in &topic.missing {
-            let (id, start, end) = (missing.partition, missing.start, missing.end);
+            let id = missing.partition;
+            let start = missing.start;
+            let end = missing.end;
             say!(
                 "{}-{id}: the source had deleted the offsets from {start} to {end} before they were copied",
                 topic.topic

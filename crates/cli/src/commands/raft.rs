@@ -174,7 +174,8 @@ impl RaftCommand {
     pub(crate) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         match self {
             Self::Status => {
-                let (http, nodes) = (connection.http(), connection.nodes()?);
+                let http = connection.http();
+                let nodes = connection.nodes()?;
                 let deadline = Instant::now() + ELECTION_MAX;
                 let mut view = QuorumView::fetch(&http, &nodes).await;
                 while view.leader().is_none() && view.may_elect() && Instant::now() < deadline {

@@ -63,7 +63,8 @@ pub(super) fn find_advice(words: &[&str]) -> Option<String> {
 ///
 /// Returns `None` for other patterns and for unknown options, which could limit the deletion.
 pub(super) fn advise_to_delete_many(args: &[&str]) -> Option<String> {
-    let (mut own, mut args) = (Vec::new(), args.iter().copied());
+    let mut own = Vec::new();
+    let mut args = args.iter().copied();
     while let Some(arg) = args.next() {
         if is_cluster_option(arg) {
             args.next();
@@ -177,7 +178,8 @@ fn advise_on_alternatives(words: &[&str]) -> Option<String> {
         }
         ["kv", "decr" | "dec" | "decrement", key] => format!("use `dmq kv add {} -1`", shell_word(key)),
         ["allow", user, "read,write" | "produce,consume" | "readwrite" | "read-write" | "rw", topic] => {
-            let (user, topic) = (shell_word(user), shell_word(topic));
+            let user = shell_word(user);
+            let topic = shell_word(topic);
             format!("use `dmq allow {user} produce {topic} && dmq allow {user} consume {topic}`")
         }
         ["client" | "connection-string" | "bootstrap-servers" | "env", ..]

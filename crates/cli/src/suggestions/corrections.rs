@@ -83,7 +83,8 @@ pub(super) fn correct_offset(words: &[&str]) -> Option<String> {
 pub(super) fn correct_format(words: &[&str]) -> Option<String> {
     let ["consume", args @ ..] = words else { return None };
     let is_format = |text: &&str| text.contains('%') && !text.contains('\'');
-    let (mut command, mut has_format) = ("dmq consume".to_owned(), false);
+    let mut command = "dmq consume".to_owned();
+    let mut has_format = false;
     let mut args = args.iter().copied().peekable();
     while let Some(arg) = args.next() {
         let format = match arg {
@@ -197,7 +198,8 @@ fn correct_config(words: &[&str]) -> Option<String> {
         }
     }
     let mut command = format!("dmq {noun} {verb}");
-    let (mut is_corrected, mut previous) = (false, "");
+    let mut is_corrected = false;
+    let mut previous = "";
     for &word in args.iter().filter(|word| verb != "config" || **word != "set") {
         if word.contains('=') && !word.starts_with('-') && !previous.starts_with('-') {
             command += " --config";
@@ -226,7 +228,8 @@ fn correct_input(words: &[&str]) -> Option<String> {
 fn omit_bootstrap(words: &[&str]) -> Option<String> {
     let is_bootstrap = |word: &&str| matches!(*word, "--bootstrap-server" | "--bootstrap" | "-b");
     let option = words.iter().position(is_bootstrap)?;
-    let (before, after) = (words.get(..option)?, words.get(option + 2..)?);
+    let before = words.get(..option)?;
+    let after = words.get(option + 2..)?;
     Some([&["dmq"][..], before, after].concat().join(" "))
 }
 
@@ -281,7 +284,8 @@ fn remove_option<'a>(words: &[&'a str], option: &str) -> Option<(Vec<&'a str>, &
     let value = option_value(words, option)?;
     let at = words.iter().position(|word| word.split('=').next() == Some(option))?;
     let length = if words.get(at)?.contains('=') { 1 } else { 2 };
-    let (before, after) = (words.get(..at)?, words.get(at + length..)?);
+    let before = words.get(..at)?;
+    let after = words.get(at + length..)?;
     Some(([before, after].concat(), value))
 }
 

@@ -114,7 +114,8 @@ const FILTER_OPTIONS: [&str; 6] = ["--filter", "--pattern", "--regex", "--match"
 /// Returns the command that `words` start with, and its name, such as `dmq topic create`.
 pub(super) fn find_subcommand(words: &[impl AsRef<str>]) -> (clap::Command, String) {
     let dmq = CommandLine::command();
-    let (mut command, mut name) = (&dmq, "dmq".to_owned());
+    let mut command = &dmq;
+    let mut name = "dmq".to_owned();
     for word in words {
         let Some(subcommand) = command.find_subcommand(word.as_ref()) else { break };
         command = subcommand;
@@ -132,8 +133,8 @@ pub(super) fn replace_argument(words: &[String], at: usize) -> Option<Vec<String
             && options.split('|').contains(&refused.as_str())
     };
     if let Some((_, length, _)) = NAME_OPTIONS.iter().find(|(starts, _, options)| applies(starts, options)) {
-        let ((start, others), (name, after)) =
-            (before.split_at_checked(*length)?, after.split_at_checked(1)?);
+        let (start, others) = before.split_at_checked(*length)?;
+        let (name, after) = after.split_at_checked(1)?;
         return Some([start, name, others, after].concat());
     }
     let listed = OPTIONS.iter().find(|(starts, options, _)| applies(starts, options));

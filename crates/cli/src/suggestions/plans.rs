@@ -20,7 +20,8 @@ const ADD_EXECUTE: &str = "it only shows its plan; add `--execute` to apply the 
 
 /// Separates names from options and their values. The value of a flag is empty.
 fn split_options<'a>(args: &[&'a str]) -> (Vec<&'a str>, Vec<(&'a str, &'a str)>) {
-    let (mut names, mut options) = (Vec::new(), Vec::new());
+    let mut names = Vec::new();
+    let mut options = Vec::new();
     let mut args = args.iter().copied();
     while let Some(arg) = args.next() {
         if !arg.starts_with('-') {

@@ -67,7 +67,8 @@ fn omit_option(option: &str, words: &[&str]) -> Option<String> {
         words.iter().any(|word| word.contains("group") || word.starts_with("-g") || word.starts_with("-G"));
     let only_reads = (name == "dmq consume" && !commits) || is_overview(&name);
     let at = words.iter().position(|word| word.split('=').next() == Some(option)).filter(|_| only_reads)?;
-    let (before, after) = (words.get(..at)?, words.get(at + 1..)?);
+    let before = words.get(..at)?;
+    let after = words.get(at + 1..)?;
     let has_value = !words.get(at)?.contains('=') && after.first().is_some_and(|it| !it.starts_with('-'));
     let without = |after: &[&str]| correct_options(&[before, after, &["-o", "json"]].concat());
     let command = after.get(usize::from(has_value)..).and_then(without).or_else(|| without(after))?;
@@ -81,7 +82,8 @@ fn is_overview(command: &str) -> bool {
 fn search_options(unknown: &str, words: &[&str]) -> Vec<(usize, String)> {
     let (command, _) = find_subcommand(words);
     let results = command.get_arguments().filter(|arg| !arg.is_hide_set()).filter_map(|arg| {
-        let (long, help) = (arg.get_long()?, arg.get_help()?.to_string());
+        let long = arg.get_long()?;
+        let help = arg.get_help()?.to_string();
         let score = 2 * count_matches(unknown, long) + count_matches(unknown, &help);
         Some((score, format!("see `--{long}`: {help}")))
     });

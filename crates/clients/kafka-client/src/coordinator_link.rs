@@ -109,7 +109,8 @@ impl CoordinatorLink {
 
     /// Returns the connection to the coordinator, or opens one.
     pub(crate) async fn connection(&self) -> Result<Arc<Connection>, ClusterError> {
-        let (cluster, key) = (self.cluster.clone(), self.key.clone());
+        let cluster = self.cluster.clone();
+        let key = self.key.clone();
         let open = async move {
             let (_, address) = find_coordinator(&cluster, &key).await?;
             Ok(Connection::open(&address, &cluster.options().connection).await?)
@@ -163,7 +164,8 @@ fn find_coordinator<'a>(
     Box::pin(async move {
         let request = |versions: &ApiVersions| {
             let version = versions.highest_common::<FindCoordinatorRequest>(i16::MAX);
-            let (mut key, mut coordinator_keys) = (coordinator.id().to_owned(), Vec::new());
+            let mut key = coordinator.id().to_owned();
+            let mut coordinator_keys = Vec::new();
             if version.is_some_and(|version| version >= MULTIPLE_KEYS) {
                 coordinator_keys.push(std::mem::take(&mut key));
             }

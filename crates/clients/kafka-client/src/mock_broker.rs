@@ -47,13 +47,15 @@ impl MockBroker {
         F: Future<Output = MockResponse> + Send + 'static,
     {
         let (listener, address) = listen().await;
-        let (respond, broker) = (Arc::new(respond), address.clone());
+        let respond = Arc::new(respond);
+        let broker = address.clone();
         let mut tasks = JoinSet::new();
         tasks.spawn(async move {
             let mut connections = JoinSet::new();
             loop {
                 let stream = accept(&listener).await;
-                let (respond, broker) = (Arc::clone(&respond), broker.clone());
+                let respond = Arc::clone(&respond);
+                let broker = broker.clone();
                 connections.spawn(serve(stream, move |header, body| {
                     respond(ReceivedRequest { header, body, broker: broker.clone() })
                 }));
@@ -153,7 +155,8 @@ pub(crate) fn metadata(brokers: &[Address], topic: (&str, Uuid), leaders: &[(i32
     let partitions = (0..).zip(leaders).map(|(partition_index, &(leader_id, leader_epoch))| {
         MetadataResponsePartition { partition_index, leader_id, leader_epoch, ..Default::default() }
     });
-    let (name, topic_id) = (Some(topic.0.to_owned()), topic.1);
+    let name = Some(topic.0.to_owned());
+    let topic_id = topic.1;
     let topic =
         MetadataResponseTopic { name, topic_id, partitions: partitions.collect(), ..Default::default() };
     let brokers = (1..).zip(brokers).map(|(node_id, Address { host, port })| MetadataResponseBroker {

@@ -169,7 +169,8 @@ impl Cluster {
             match self.leader(&partition.topic, partition.partition) {
                 Some(leader) => by_leader.entry(leader.broker).or_default().push((partition.clone(), leader)),
                 None => {
-                    let (topic, code) = (partition.topic.clone(), ErrorCode::LEADER_NOT_AVAILABLE);
+                    let topic = partition.topic.clone();
+                    let code = ErrorCode::LEADER_NOT_AVAILABLE;
                     let partition = partition.partition;
                     result = result.and(Err(ClusterError::NoLeader { topic, partition, code }));
                 }

@@ -56,7 +56,8 @@ mod tests {
     #[tokio::test]
     async fn concurrent_callers_share_one_execution() {
         let single_flight = SingleFlight::<WorkResult>::default();
-        let ((done, first_work), (_, second_work)) = (work(), work());
+        let (done, first_work) = work();
+        let (_, second_work) = work();
         let (first, first_started) = single_flight.join(first_work);
         let (second, second_started) = single_flight.join(second_work);
         assert_eq!((first_started, second_started), (true, false));

@@ -395,7 +395,8 @@ pub async fn all_groups<E, F>(
 where
     F: Future<Output = Result<Vec<GroupListEntry>, E>>,
 {
-    let (mut all, mut next) = (Vec::new(), Some(first));
+    let mut all = Vec::new();
+    let mut next = Some(first);
     while let Some(query) = next {
         let page = send(groups(&query)).await?;
         next = query.next(&page);
@@ -422,7 +423,8 @@ pub fn finish_records(id: &str, records: FinishedRecords) -> Call<serde::de::Ign
 /// Resets the offsets of a group that has no members. With `dry_run`, only previews the result.
 /// Only a dry run can be retried, because brokers do not support idempotency keys.
 pub fn reset_group(id: &str, request: &ResetGroupRequest) -> Call<ResetGroupResponse> {
-    let (method, path) = (Method::POST, paths::group_offsets(id));
+    let method = Method::POST;
+    let path = paths::group_offsets(id);
     let call = if request.dry_run { Call::write(method, path) } else { Call::leader(method, path) };
     call.json(request)
 }

@@ -75,7 +75,8 @@ impl ControllerDiscovery {
         let mut best: Option<Controller> = None;
         let mut agreeing = 0;
         let mut rival: Option<Controller> = None;
-        let (mut failures, mut refused_login) = (Vec::new(), None);
+        let mut failures = Vec::new();
+        let mut refused_login = None;
         // The first response resets this timer.
         let mut settled = std::pin::pin!(tokio::time::sleep(NODE_TIMEOUT));
         loop {

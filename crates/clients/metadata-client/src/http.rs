@@ -536,7 +536,8 @@ pub(crate) fn parse_url(url: &str) -> Result<Uri, HttpError> {
 
 /// Converts a hyper error.
 pub(crate) fn classify(error: &legacy::Error, url: &str) -> HttpError {
-    let (url, detail) = (url.to_owned(), root_cause(error));
+    let url = url.to_owned();
+    let detail = root_cause(error);
     if error.is_connect() {
         let refused = io_kind(error) == Some(std::io::ErrorKind::ConnectionRefused);
         return HttpError::Connect { url, refused, detail };

@@ -158,8 +158,9 @@ mod tests {
 
     #[test]
     fn charges_follow_their_size_and_owner_and_end_on_drop() {
-        let (pool, alice, bob) =
-            (Pool::default(), "User:alice".parse().unwrap(), "User:bob".parse().unwrap());
+        let pool = Pool::default();
+        let alice = "User:alice".parse().unwrap();
+        let bob = "User:bob".parse().unwrap();
         let held = || pool.read(|shares| (shares.held(&alice), shares.held(&bob)));
         let mut charge = pool.try_charge(&alice, Class::Ordinary, 1_000, 1_600).unwrap();
         assert!(!charge.try_resize(Class::Ordinary, 1_200, 1_600));

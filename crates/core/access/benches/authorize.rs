@@ -76,7 +76,9 @@ fn main() {
             });
         }
     }
-    let (acls, user, mut cache) = (acls(100), subject(7), AllowedTopics::default());
+    let acls = acls(100);
+    let user = subject(7);
+    let mut cache = AllowedTopics::default();
     measure("allowed by the cache of a connection", |_| {
         let mut gate = Gate::new(Mode::Enforce, &policy, &acls, &user, &mut cache);
         assert!(gate.check::<Write, _>(Topic(names.get(7).unwrap())).is_ok());

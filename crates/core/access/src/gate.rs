@@ -274,7 +274,8 @@ impl<'a> Gate<'a> {
         &mut self,
         resources: impl IntoIterator<Item = R>,
     ) -> (Vec<Allowed<O, R>>, Vec<R>) {
-        let (mut allowed, mut denied) = (Vec::new(), Vec::new());
+        let mut allowed = Vec::new();
+        let mut denied = Vec::new();
         for resource in resources {
             match self.check(resource) {
                 Ok(resource) => allowed.push(resource),

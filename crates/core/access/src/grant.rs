@@ -173,7 +173,8 @@ impl Grant {
 
     /// Returns the `dmq` command that adds or removes the ACLs.
     pub fn command(&self, is_removal: bool) -> String {
-        let (user, is_denial) = (quoted(&self.user), self.permission == Permission::Deny);
+        let user = quoted(&self.user);
+        let is_denial = self.permission == Permission::Deny;
         let mut words = Vec::new();
         match &self.scope {
             Scope::Activity { activity, topics, group } => {

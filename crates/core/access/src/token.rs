@@ -99,7 +99,9 @@ pub fn generate_password(random: [u8; 16]) -> String {
 }
 
 fn encode(bytes: &[u8]) -> String {
-    let (mut text, mut buffer, mut bits) = (String::new(), 0_u32, 0);
+    let mut text = String::new();
+    let mut buffer = 0_u32;
+    let mut bits = 0;
     let digit = |value: u32| DIGITS.get((value & 31) as usize).map_or('a', |digit| char::from(*digit));
     for byte in bytes {
         buffer = (buffer << 8) | u32::from(*byte);

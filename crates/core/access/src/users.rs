@@ -221,7 +221,8 @@ mod tests {
     #[test]
     fn tokens_end_with_their_user_or_their_time() {
         let mut users = Users::default();
-        let (first, second) = (token(1), token(2));
+        let first = token(1);
+        let second = token(2);
         let tokens = [("ci".to_owned(), first.1), ("backup".to_owned(), second.1)];
         users.set(&name("alice"), User { tokens: tokens.into(), ..User::default() });
         assert_eq!(users.verify_token(&first.0, 999).unwrap().name(), &name("alice"));

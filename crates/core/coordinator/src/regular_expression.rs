@@ -127,7 +127,8 @@ impl<'a> Rewriter<'a> {
     /// Adds the other case of the ASCII letters in a range to its class.
     fn fold_range(&mut self, span: &Span, first: char, last: char) -> Result<(), String> {
         for (lowest, highest) in [('a', 'z'), ('A', 'Z')] {
-            let (first, last) = (first.max(lowest), last.min(highest));
+            let first = first.max(lowest);
+            let last = last.min(highest);
             if self.scope.ignores_case && first <= last {
                 let [first, last] = [first, last].map(|letter| u32::from(letter) ^ 0x20);
                 self.insert(span.end.offset, &format!(r"\x{first:02x}-\x{last:02x}"));

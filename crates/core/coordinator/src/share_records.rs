@@ -106,7 +106,8 @@ mod tests {
 
     #[test]
     fn only_later_partitions_count_as_added() {
-        let (topic_id, name) = (TopicId(Uuid::nil()), TopicName::new("t").unwrap());
+        let topic_id = TopicId(Uuid::nil());
+        let name = TopicName::new("t").unwrap();
         let mut topic = SharedTopic { topic_id, name, partitions: Vec::new(), added: Vec::new() };
         let steps: [(&[i32], &[i32]); 4] =
             [(&[0, 1], &[]), (&[1, 0], &[]), (&[2, 0, 3], &[2, 3]), (&[3], &[2, 3])];

@@ -52,7 +52,8 @@ mod tests {
     #[test]
     fn the_total_is_the_sum_of_all_shares() {
         let total = SharedTotal::default();
-        let (mut one, mut other) = (Share::new(&total), Share::new(&total));
+        let mut one = Share::new(&total);
+        let mut other = Share::new(&total);
         one.resize(15);
         other.resize(5);
         one.resize(3);

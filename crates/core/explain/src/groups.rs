@@ -73,7 +73,8 @@ pub(crate) fn problems(groups: &ObservedGroups, now_ms: u64) -> Vec<Problem> {
         groups.behind.iter().filter_map(|group| problem(group, now_ms)).collect();
     if groups.others > 0 {
         let others = count(groups.others, "more group");
-        let (are, limit) = (are(groups.others), duration(LAG_MS_MAX.unsigned_abs()));
+        let are = are(groups.others);
+        let limit = duration(LAG_MS_MAX.unsigned_abs());
         let text = format!("{others} {are} more than {limit} behind");
         problems.push(Problem::new(ProblemKind::GroupBehind, others, text).with_commands([list()]));
     }

@@ -64,7 +64,8 @@ pub(crate) fn refused_writes_of(image: &ClusterImage, topic: &TopicInfo) -> Opti
     };
     let refusing: Vec<&Partition> = topic.partitions.iter().filter(refuses).collect();
     let worst = refusing.iter().min_by_key(|partition| partition.isr.len())?;
-    let (in_sync, required) = (worst.isr.len(), worst.min_isr(min_insync));
+    let in_sync = worst.isr.len();
+    let required = worst.min_isr(min_insync);
     let name = topic.topic_name.as_str();
     let text = format!(
         "{name}: writes with acks=all are refused in {} ({} in sync, {required} required)",

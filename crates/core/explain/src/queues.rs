@@ -30,7 +30,8 @@ pub fn explain(queue: &QueueInfo, now_ms: u64) -> GroupExplanation {
 
 /// Returns a clause that explains why jobs wait, and suggested commands.
 fn find_cause(queue: &QueueInfo) -> (String, Vec<String>) {
-    let (name, rates) = (shell_word(&queue.name), queue.last_minute);
+    let name = shell_word(&queue.name);
+    let rates = queue.last_minute;
     let show =
         |state: &str, comment: &str| vec![format!("dmq job list {name} --state {state}   # {comment}")];
     let work = vec![format!("dmq job work {name} --concurrency 4 -- COMMAND")];

@@ -75,7 +75,8 @@ pub fn separate_quorums(nodes: &[ObservedNode<'_>]) -> Option<Problem> {
 
 /// Reports a running node that does not help the quorum to survive a failure.
 fn without_vote(node: &ObservedNode<'_>, status: &RaftStatus, leader: &RaftStatus) -> Option<Problem> {
-    let (name, id) = (node.name(), status.node_id);
+    let name = node.name();
+    let id = status.node_id;
     let problem =
         |text: &str| Problem::new(ProblemKind::MetadataNodeNotVoter, &name, format!("{name} {text}"));
     let add = |url: &str| [format!("dmq raft members add {id} {}", shell_word(url))];
@@ -176,7 +177,8 @@ fn lost_database(node: &ObservedNode<'_>, id: NodeId, is_quorum_lost: bool) -> P
 }
 
 pub(crate) fn impaired(node: &ObservedNode<'_>) -> Option<Problem> {
-    let (name, problem) = (node.name(), node.problem()?);
+    let name = node.name();
+    let problem = node.problem()?;
     let text = format!("{name}: {problem}");
     let problem = Problem::new(ProblemKind::MetadataNodeImpaired, name, text);
     Some(problem.with_commands([show_readiness(node.url)]))

@@ -84,7 +84,8 @@ fn check_node(
     let statuses = nodes.iter().filter_map(|node| node.response.ok());
     let remaining = statuses.filter(works).filter(|status| status.node_id != id).count();
     let needed = voters.len() / 2 + 1;
-    let (total, are) = (count(voters.len(), "metadata node"), are(needed));
+    let total = count(voters.len(), "metadata node");
+    let are = are(needed);
     if remaining < needed {
         return check(false, format!("only {remaining} of {total} would remain, and {needed} {are} needed"));
     }

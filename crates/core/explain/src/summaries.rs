@@ -22,7 +22,8 @@ pub struct Summary {
 pub fn quorum_summary(cluster: &ClusterObservation<'_>, stops: &[StopCheck]) -> Summary {
     let (text, consequence) = match controller(cluster.nodes) {
         Some(leader) => {
-            let (id, term) = (leader.node_id, leader.current_term.0);
+            let id = leader.node_id;
+            let term = leader.current_term.0;
             (format!("Node {id} is the controller in term {term}."), "")
         }
         None if crate::problems(cluster).iter().any(|it| AFFECT_CLIENTS.contains(&it.kind)) => {

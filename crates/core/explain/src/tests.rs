@@ -368,7 +368,8 @@ fn leaders_of_separate_quorums_are_an_error() {
 fn an_offline_broker_reports_why_it_is_refused() {
     let mut cluster = TestCluster::healthy();
     cluster.stop_broker(103);
-    let (name, detail) = ("registration".to_owned(), "refused".to_owned());
+    let name = "registration".to_owned();
+    let detail = "refused".to_owned();
     let checks = vec![http_api::Check { name, ok: false, detail, degraded: false }];
     cluster.readiness.insert(BrokerId(103), Ok(Readiness { ready: false, checks }));
     assert_eq!(cluster.texts(), ["broker 103 is OFFLINE, but its process is running: refused"]);
@@ -704,7 +705,8 @@ fn the_explanation_of_a_topic_has_only_its_own_problems() {
     let explain = |cluster: &TestCluster, index: usize| {
         cluster.observe(|it| Explanation::of_topic(it.image, &it.image.topics[index]))
     };
-    let (orders, logs) = (explain(&cluster, 0), explain(&cluster, 1));
+    let orders = explain(&cluster, 0);
+    let logs = explain(&cluster, 1);
     assert!(orders.healthy && !logs.healthy);
     assert_eq!(orders.text, "orders has 1 partition, and all replicas are in sync");
     assert_eq!(kinds_in(&logs), [ProblemKind::WritesRefused, ProblemKind::UnderReplicated]);

@@ -372,7 +372,8 @@ impl<'a> Planner<'a> {
 
     /// Adds a new replica to the load of its broker, and marks the partition as changed.
     fn count_new_replica(&mut self, index: usize, to: BrokerId, reason: MoveReason) {
-        let (added, bytes) = (self.load_of_replica(index), self.bytes(index));
+        let added = self.load_of_replica(index);
+        let bytes = self.bytes(index);
         self.topic_replicas.add(index, to, 1);
         if let Some(broker) = self.brokers.get_mut(&to) {
             broker.load.replicas += added.replicas;
@@ -464,7 +465,8 @@ impl<'a> Planner<'a> {
         from: BrokerId,
         to: BrokerId,
     ) -> Option<(i128, usize)> {
-        let (high, low) = (self.load(from), self.load(to));
+        let high = self.load(from);
+        let low = self.load(to);
         let is_useful = |(bytes, _): &&(i128, usize)| self.benefit(*bytes, high, low) > 0;
         let is_possible = |(_, index): &&(i128, usize)| {
             self.can_hold(*index, to)

@@ -157,7 +157,8 @@ fn compare_records(
     differences: &mut Differences,
 ) -> serde_json::Result<()> {
     let value = |record: Option<&Record>| record.map_or(Ok(Value::Null), value_of);
-    let (before, after) = (value(before)?, value(after)?);
+    let before = value(before)?;
+    let after = value(after)?;
     if key.member.is_some() {
         differences.add(&key.subject, key.path, &before, &after);
     } else {
@@ -175,15 +176,19 @@ fn compare(subject: &str, path: &str, before: &Value, after: &Value, differences
         (Value::Object(before), Value::Object(after)) => {
             let names: BTreeSet<&String> = before.keys().chain(after.keys()).collect_tree();
             for name in names {
-                let (before, after) = (before.get(name), after.get(name));
-                let (before, after) = (before.unwrap_or(&Value::Null), after.unwrap_or(&Value::Null));
+                let before = before.get(name);
+                let after = after.get(name);
+                let before = before.unwrap_or(&Value::Null);
+                let after = after.unwrap_or(&Value::Null);
                 compare(subject, &inner(name), before, after, differences);
             }
         }
         (Value::Array(before), Value::Array(after)) if before.iter().chain(after).any(Value::is_object) => {
             for index in 0..before.len().max(after.len()) {
-                let (before, after) = (before.get(index), after.get(index));
-                let (before, after) = (before.unwrap_or(&Value::Null), after.unwrap_or(&Value::Null));
+                let before = before.get(index);
+                let after = after.get(index);
+                let before = before.unwrap_or(&Value::Null);
+                let after = after.unwrap_or(&Value::Null);
                 compare(subject, &inner(&index.to_string()), before, after, differences);
             }
         }

@@ -148,7 +148,8 @@ fn partition_without_tier(topic_id: TopicId, partition: &Partition) -> u64 {
         .word(partition.replicas.len() as u64);
     let replicas = partition.replicas.iter().chain(&partition.isr);
     let settled = replicas.fold(start, |hash, broker| hash.int(broker.0));
-    let (eligible, moving) = (&partition.eligible_leader_replicas, partition.reassignment.as_deref());
+    let eligible = &partition.eligible_leader_replicas;
+    let moving = partition.reassignment.as_deref();
     if eligible.is_empty() && moving.is_none() {
         return settled.finish();
     }
@@ -201,7 +202,8 @@ fn broker_without_listeners(broker: &Broker) -> u64 {
     let hash = broker.capacity.map_or(hash, |it| {
         hash.word(it.memory_bytes as u64).word(it.replica_bytes as u64).word(it.user_replicas as u64)
     });
-    let (directory, lost) = (broker.directory_id, broker.disk_lost_at);
+    let directory = broker.directory_id;
+    let lost = broker.disk_lost_at;
     if directory.is_none() && lost.is_none() && broker.public_key.is_none() {
         return hash.finish();
     }

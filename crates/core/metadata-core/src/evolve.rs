@@ -132,7 +132,9 @@ impl State {
         self.topics.get(name.as_str()).filter(|topic| topic.topic_id == id)?;
         let topic = self.remove_topic(name)?;
         if let Some(restorable_until_ms) = restorable_until_ms {
-            let (topic, deleted_at, lost_disks) = (Arc::clone(&topic), self.version, Vec::new());
+            let topic = Arc::clone(&topic);
+            let deleted_at = self.version;
+            let lost_disks = Vec::new();
             self.deleted_topics.insert(DeletedTopic { topic, deleted_at, restorable_until_ms, lost_disks });
         }
         Some(topic)

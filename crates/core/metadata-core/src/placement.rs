@@ -271,7 +271,8 @@ mod tests {
             const NAMES: [&str; 5] = ["a", "b", "c", "d", "e"];
             let rack_of = |rack: usize| has_racks.then_some(NAMES[rack]);
             let brokers: Vec<_> = racks.iter().map(|rack| rack_of(*rack)).collect();
-            let (size, factor) = (brokers.len(), factor.min(brokers.len()));
+            let size = brokers.len();
+            let factor = factor.min(brokers.len());
             // At least one broker is live.
             let absent: Vec<i32> = (1..i32::try_from(size).unwrap()).filter(|id| absent >> id & 1 == 1).collect();
             let live = size - absent.len();

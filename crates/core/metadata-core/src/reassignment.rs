@@ -22,7 +22,8 @@ pub(crate) fn start(
     let difference = |ids: &[BrokerId], others: &[BrokerId]| {
         ids.iter().copied().filter(|id| !others.contains(id)).collect::<Vec<_>>()
     };
-    let (adding, removing) = (difference(target, settled), difference(settled, target));
+    let adding = difference(target, settled);
+    let removing = difference(settled, target);
     let replicas = [settled, &adding].concat();
     let reassignment = Reassignment { target: target.to_vec(), adding, removing };
     let reassignment = (target != settled).then(|| Box::new(reassignment));

@@ -237,7 +237,9 @@ impl State {
 
     /// Returns the ACLs, users and quotas as records.
     fn access_records(&self) -> impl Iterator<Item = Record> {
-        let (acls, users, quotas) = (self.access.acls(), self.access.users(), self.access.quotas());
+        let acls = self.access.acls();
+        let users = self.access.users();
+        let quotas = self.access.quotas();
         let acls = acls.iter().map(|acl| Record::Acl { acl: acl.to_binding() });
         let key = Some(users.decoy_key()).filter(|secret| !secret.is_empty());
         let key = key.map(|secret| Record::DecoyKey { secret: secret.clone() });

@@ -29,7 +29,8 @@ impl Positions {
     /// If the positions are out of order. That would mean that the replica's state does not match
     /// its log, so none of its responses would be reliable.
     pub fn of(log: &impl ReplicaLog, high_watermark: Offset) -> Self {
-        let (log_start, log_end) = (log.log_start(), log.log_end());
+        let log_start = log.log_start();
+        let log_end = log.log_end();
         assert!(
             log_start <= high_watermark && high_watermark <= log_end,
             "positions out of order: log start {log_start}, high watermark {high_watermark}, log end {log_end}"

@@ -39,7 +39,8 @@ mod tests {
         let [new, old] = ["new", "old"].map(|name| TopicName::new(name).unwrap());
         let topic_id = TopicId(uuid::Uuid::from_u128(1));
         let created = |topic_name| {
-            let (configs, partitions) = ([].into(), Vec::new());
+            let configs = [].into();
+            let partitions = Vec::new();
             Event::TopicCreated {
                 topic: Arc::new(Topic { topic_name, topic_id, replication_factor: 1, configs, partitions }),
             }

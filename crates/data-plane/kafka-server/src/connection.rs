@@ -98,7 +98,8 @@ async fn serve_requests(
     sessions: watch::Sender<Arc<ClientSession>>,
     stop: &StopSignal,
 ) -> Option<FollowerHandshake> {
-    let (peer, current) = (client.session.peer(), sessions.subscribe());
+    let peer = client.session.peer();
+    let current = sessions.subscribe();
     let (read, write) = stream.split();
     let (queue, responses) = mpsc::channel(server.limits.requests_per_connection_max);
     let memory = Arc::clone(&client.memory);

@@ -147,7 +147,8 @@ struct Acceptor {
 
 impl Acceptor {
     fn start(&self, socket: Socket, peer: SocketAddr, slot: ConnectionSlot) {
-        let (server, name) = (Arc::clone(&self.server), self.name.clone());
+        let server = Arc::clone(&self.server);
+        let name = self.name.clone();
         self.tasks.spawn(TaskKind::Connection, "kafka.connection", move |stop| {
             // Boxed, because the wrapping futures would otherwise each reserve space for this one,
             // and most connections are idle.

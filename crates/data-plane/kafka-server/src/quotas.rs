@@ -103,7 +103,8 @@ pub(crate) struct TimeCharge {
 impl TimeCharge {
     /// Charges the client for the time that threads have spent on the request.
     pub(crate) fn charge(self, spent: Duration) {
-        let (key, units) = (QuotaKey::RequestPercentage, percent_of_a_thread(spent));
+        let key = QuotaKey::RequestPercentage;
+        let units = percent_of_a_thread(spent);
         self.pause.extend(self.server.quotas().charge(key, &self.session, &self.client_id, units));
     }
 }
@@ -132,7 +133,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_connection_pauses_for_the_longest_time() {
-        let (pause, limiter) = (Arc::<ConnectionPause>::default(), QuotaLimiter::new(false));
+        let pause = Arc::<ConnectionPause>::default();
+        let limiter = QuotaLimiter::new(false);
         let entity = QuotaEntity { user: Some(QuotaTarget::Default), ..QuotaEntity::default() };
         let mut quotas = Quotas::default();
         quotas.set(&entity, [(QuotaKey::ProducerByteRate, QuotaValue::new(1.0).unwrap())].into());

@@ -171,7 +171,8 @@ impl SaslExchange {
         let IncomingRequest::Request { header, body } = incoming else {
             return Err("expected a SASL request".to_owned());
         };
-        let (correlation_id, version) = (header.correlation_id, header.version);
+        let correlation_id = header.correlation_id;
+        let version = header.version;
         if header.key == ApiKey::SaslHandshake {
             let request =
                 SaslHandshakeRequest::from_body(&body, version).map_err(|error| error.to_string())?;
@@ -558,7 +559,8 @@ mod tests {
     #[test]
     fn other_requests_wait_for_the_login() {
         let mut sasl = SaslExchange::new(None);
-        let (versions, metadata) = (request(ApiKey::ApiVersions, 0, b""), request(ApiKey::Metadata, 0, b""));
+        let versions = request(ApiKey::ApiVersions, 0, b"");
+        let metadata = request(ApiKey::Metadata, 0, b"");
         assert_eq!(sasl.accepts(&versions, true), Ok(false));
         assert_eq!(sasl.accepts(&metadata, false), Ok(false));
         assert!(sasl.accepts(&metadata, true).is_err() && sasl.accepts(&Bytes::new(), true).is_err());

@@ -188,8 +188,9 @@ impl Server {
 
     /// Adds the pools that Kafka clients use.
     pub fn report_pools(&self, pools: &mut PoolCollector) {
-        let (connections, config, possible) =
-            (self.connections.clone(), self.config.clone(), self.connections_possible());
+        let connections = self.connections.clone();
+        let config = self.config.clone();
+        let possible = self.connections_possible();
         let usage = move || connections.usage(connection_limits(&config, possible).total, CONNECTION_BYTES);
         pools.add("kafka_connections", usage);
         self.fetch_sessions.report_pools(pools);

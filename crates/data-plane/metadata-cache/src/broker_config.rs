@@ -33,7 +33,8 @@ impl BrokerConfig {
         for text in settings {
             let form = || InvalidBrokerConfig::Form(text.to_owned());
             let (name, value) = text.split_once('=').ok_or_else(form)?;
-            let (name, value) = (name.trim(), value.trim());
+            let name = name.trim();
+            let value = value.trim();
             let number = broker_config::setting(name).and_then(|it| it.setting.without_unit(value));
             let value = number.unwrap_or_else(|| value.to_owned());
             match broker_config::validate_one(name, &value)?.update_mode {
@@ -262,7 +263,8 @@ mod tests {
         let mut version = 0;
         let mut apply = |event: Event| {
             let delta = Delta { version: MetadataVersion(version + 1), event: Arc::new(event) };
-            let (from_version, deltas) = (MetadataVersion(version), vec![delta]);
+            let from_version = MetadataVersion(version);
+            let deltas = vec![delta];
             version += 1;
             let set = DeltaSet {
                 from_version,
@@ -353,7 +355,8 @@ mod tests {
         let (before, rest) = text.split_once(&mark("begin")).expect("the page has both markers");
         let (table, after) = rest.split_once(&mark("end")).expect("the page has both markers");
         if std::env::var_os("DMQ_REWRITE").is_some() {
-            let (begin, end) = (mark("begin"), mark("end"));
+            let begin = mark("begin");
+            let end = mark("end");
             std::fs::write(page, format!("{before}{begin}{made}{end}{after}")).unwrap();
             return;
         }

@@ -188,7 +188,8 @@ mod tests {
     #[tokio::test]
     async fn a_slow_subscriber_receives_all_changes_at_once() {
         let feeds = Feeds::default();
-        let (slow, fast) = (feeds.subscribe(), feeds.subscribe());
+        let slow = feeds.subscribe();
+        let fast = feeds.subscribe();
         feeds.publish(&topic("a"), MetadataVersion(1));
         assert_eq!(fast.next().await, (topic("a"), MetadataVersion(1)));
         feeds.publish(&topic("b"), MetadataVersion(2));

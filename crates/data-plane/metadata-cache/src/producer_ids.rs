@@ -70,7 +70,9 @@ impl ProducerIds {
 
     /// Starts the task that gets blocks in advance. It does nothing while enough ids are left.
     pub fn start_prefetch(&self, tasks: &Tasks, image: &SharedImage, incarnation: IncarnationId) {
-        let (ids, image, broker_id) = (self.clone(), Arc::clone(image), self.shared.broker_id);
+        let ids = self.clone();
+        let image = Arc::clone(image);
+        let broker_id = self.shared.broker_id;
         tasks.spawn(TaskKind::Background, "producer-ids.prefetch", move |_stop| async move {
             // The image proves that the broker is registered and accepts this quorum's metadata.
             let registered = image

@@ -92,7 +92,8 @@ impl ReplicasBehind {
 
     /// Removes the replicas that are in sync, or that were deleted or moved to another broker.
     fn update(&mut self, state: &State) -> SyncProgress {
-        let (mut replicas, mut example) = (0, None);
+        let mut replicas = 0;
+        let mut example = None;
         self.partitions.retain(|(topic_id, id)| {
             let Some(topic) = state.topic_by_id(*topic_id) else { return false };
             let partition = usize::try_from(id.0).ok().and_then(|index| topic.partitions.get(index));

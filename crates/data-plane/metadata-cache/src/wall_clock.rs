@@ -287,7 +287,9 @@ impl WallClock {
         data_dir: &Path,
     ) {
         let file = TimeFile::new(data_dir);
-        let (clock, http, nodes) = (self.clone(), http.clone(), nodes.to_vec());
+        let clock = self.clone();
+        let http = http.clone();
+        let nodes = nodes.to_vec();
         tasks.spawn(TaskKind::Background, "wall-clock", move |stop| async move {
             clock.run(&stop, &http, &nodes, &config, &peers, file).await;
         });

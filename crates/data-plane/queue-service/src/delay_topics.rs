@@ -125,7 +125,8 @@ impl FetchedRecords {
 }
 
 pub(crate) fn start_delay_topics(tasks: &Tasks, service: &Arc<QueueService>) {
-    let (own_tasks, service) = (tasks.clone(), Arc::clone(service));
+    let own_tasks = tasks.clone();
+    let service = Arc::clone(service);
     tasks.spawn(TaskKind::Background, "jobs.delay_topics", move |stop| async move {
         let _ = stop.or(supervise(own_tasks, service)).await;
     });
@@ -243,7 +244,8 @@ impl Delivery {
 
     /// Waits until the queue accepts records, and returns how many to read.
     async fn wait_for_room(&self) -> Result<usize, Problem> {
-        let (_admission, name) = (self.admission.lock().await, &self.topic.name);
+        let _admission = self.admission.lock().await;
+        let name = &self.topic.name;
         loop {
             match requests::call(&self.service, name, CountReadable { queue: name.clone() }).await {
                 Err(problem) if problem.code == ErrorCode::Overloaded => sleep(CHECK_INTERVAL).await,
@@ -255,7 +257,8 @@ impl Delivery {
     /// Stores the first position without a read, which a pause or a quota can prevent. Only a
     /// position links the queue to a topic that gets another name.
     async fn store_start(&self, source: SourcePartition) -> Result<Offset, Problem> {
-        let (service, name) = (&self.service, &self.topic.name);
+        let service = &self.service;
+        let name = &self.topic.name;
         let start = self.log_range(source.partition).await?.start;
         let source = Some(SourceRange { partition: source, from: None, to: start });
         let request = EnqueueJobs { queue: name.clone(), creates_queue: false, jobs: Vec::new(), source };
@@ -416,7 +419,8 @@ impl Delivery {
 
     /// Returns the job for the records before `next` that cannot be decoded. It becomes dead.
     async fn unread_job(&self, unread: UnreadRecords, next: Offset, reason: &str) -> Result<NewJob, Problem> {
-        let (UnreadRecords { partition, first }, last) = (unread, next.0 - 1);
+        let UnreadRecords { partition, first } = unread;
+        let last = next.0 - 1;
         let error = Some(format!(
             "offsets {first} to {last} of {}-{partition} are not delivered, and stay in that topic while this job \
              exists; read them with a Kafka client, write them to `{}`, and cancel this job. Cause: {reason}",
@@ -490,9 +494,11 @@ impl Delivery {
     async fn deliver_in_turn(&self, due: &DueRecords<'_>, jobs: &[TakenJob]) -> Result<(), Problem> {
         let bytes: u64 = jobs.iter().map(|job| job.body.size_bytes()).sum();
         let _turn = if bytes > SMALL_BYTES as u64 {
-            let (turns, owner) = (&self.service.delay_turns.deliveries, self.pool_owner());
+            let turns = &self.service.delay_turns.deliveries;
+            let owner = self.pool_owner();
             let Ok(turn) = timeout(MEMORY_PAUSE, turns.take(&owner)).await else {
-                let (queue, others) = (&self.topic.name, OtherJobs::Extend(LEASE_MS));
+                let queue = &self.topic.name;
+                let others = OtherJobs::Extend(LEASE_MS);
                 let request = AckJobs { queue: queue.clone(), lease: LEASE, jobs: Some(Vec::new()), others };
                 return requests::call(&self.service, queue, request).await.map(drop);
             };

@@ -62,7 +62,8 @@ mod tests {
 
     #[test]
     fn idle_partitions_take_few_connections() {
-        let (turns, owner) = (DelayTurns::within(256 << 20), Owner::default());
+        let turns = DelayTurns::within(256 << 20);
+        let owner = Owner::default();
         let waits: Vec<_> = (0..1_000).filter_map(|_| turns.waits.take(&owner).now_or_never()).collect();
         assert_eq!(waits.len(), WAITS_PER_TURN);
     }

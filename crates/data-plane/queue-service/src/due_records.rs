@@ -51,7 +51,8 @@ impl DueRecords<'_> {
         let mut failed: BTreeMap<(Option<i64>, String), Vec<JobId>> = BTreeMap::new();
         let (blocked, ready): (Vec<_>, Vec<_>) = jobs.iter().partition(|job| job.blocked_until_ms.is_some());
         let sequences = self.load(ready).await.into_iter().map(|sequence| self.write_sequence(sequence));
-        let (mut written, mut in_doubt) = (Vec::new(), None);
+        let mut written = Vec::new();
+        let mut in_doubt = None;
         for (id, result) in join_all(sequences).await.into_iter().flatten() {
             match result {
                 Ok(()) => written.push(id),
@@ -72,7 +73,8 @@ impl DueRecords<'_> {
                 blocked.iter().map(|job| job.id.clone()).collect(),
             );
         }
-        let (queue, lease) = (self.queue, self.lease);
+        let queue = self.queue;
+        let lease = self.lease;
         if !written.is_empty() {
             let request =
                 AckJobs { queue: queue.clone(), lease, jobs: Some(written), others: OtherJobs::Keep };
@@ -95,7 +97,8 @@ impl DueRecords<'_> {
         let target = self.service.image.read(|state| state.topic(self.target.as_str()).cloned());
         let records = &self.service.records;
         let is_compacted = target.is_none_or(|target| records.settings_of(&target).cleanup_policy.compact);
-        let (mut sequences, mut first_of_key) = (BTreeMap::<_, Vec<_>>::new(), BTreeMap::new());
+        let mut sequences = BTreeMap::<_, Vec<_>>::new();
+        let mut first_of_key = BTreeMap::new();
         for (job, body) in jobs.into_iter().zip(bodies) {
             let key = job.order_key.filter(|_| is_compacted);
             let first = key.map_or(job.due, |key| *first_of_key.entry(key).or_insert(job.due));
@@ -122,12 +125,14 @@ impl DueRecords<'_> {
     async fn write(&self, job: &TakenJob, body: &[u8]) -> Result<(), Problem> {
         let delayed: DelayedRecord = serde_json::from_slice(body)
             .map_err(|error| Problem::new(ErrorCode::InvalidRecord, error.to_string()))?;
-        let (gateway, target) = (&self.service.records, self.target.as_str());
+        let gateway = &self.service.records;
+        let target = self.target.as_str();
         let (Some(mut record), None) = (delayed.record.clone(), &delayed.error) else {
             return Err(Problem::new(ErrorCode::InvalidRecord, delayed.error.unwrap_or_default()));
         };
         let topic = gateway.topic(target).await?;
-        let (partitions, target_id) = (topic.partitions.len(), topic.topic_id);
+        let partitions = topic.partitions.len();
+        let target_id = topic.topic_id;
         let first = job.partitions.filter(|first| first.target_id == target_id);
         let first = first.unwrap_or(PartitionCounts { delay_topic: 0, target: partitions, target_id });
         record.partition = delayed.partition(first, partitions);

@@ -54,7 +54,8 @@ impl HoldRequests {
     /// Waits for a collection that begins after this call.
     pub async fn collect(&self) {
         self.received.send_modify(|count| *count += 1);
-        let (number, mut served) = (*self.received.borrow(), self.served.subscribe());
+        let number = *self.received.borrow();
+        let mut served = self.served.subscribe();
         let _ = timeout(REQUEST_TIMEOUT, served.wait_for(|served| *served >= number)).await;
     }
 }
@@ -62,7 +63,8 @@ impl HoldRequests {
 /// Makes a new hold known to all brokers. Those that do not respond find it with their next
 /// collection.
 pub async fn announce(service: &QueueService) {
-    let (online, path) = (online_brokers(service), format!("{}?collect=true", paths::STORAGE_HOLDS));
+    let online = online_brokers(service);
+    let path = format!("{}?collect=true", paths::STORAGE_HOLDS);
     tokio::join!(service.hold_requests.collect(), service.records.peers.ask_all::<HoldReport>(online, &path));
 }
 

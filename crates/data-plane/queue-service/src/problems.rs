@@ -84,7 +84,8 @@ where
     if range.contains(&value) {
         return Ok(());
     }
-    let (min, max) = (range.start(), range.end());
+    let min = range.start();
+    let max = range.end();
     Err(invalid(field, format!("`{field}` is {value}; use a value from {min} to {max}")))
 }
 

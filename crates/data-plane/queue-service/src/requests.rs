@@ -74,7 +74,8 @@ pub async fn wait_for_jobs(
     request: TakeJobs,
     deadline: Instant,
 ) -> Result<Vec<TakenJob>, Problem> {
-    let (lease, waits) = (request.lease, request.waits);
+    let lease = request.lease;
+    let waits = request.waits;
     // The take must be in the owner's queue before the request that ends its wait.
     let mut reply = pin!(submit(service, worker, queue, request).await?);
     if waits {

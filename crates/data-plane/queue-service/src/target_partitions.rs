@@ -53,7 +53,8 @@ mod tests {
 
     #[test]
     fn a_partition_gets_less_time_until_a_write_succeeds() {
-        let (target, id) = (TargetPartitions::default(), PartitionId(3));
+        let target = TargetPartitions::default();
+        let id = PartitionId(3);
         let problem = Problem::new(ErrorCode::LeaderUnreachable, "no leader").with("partition", 3);
         target.update(&Err(problem));
         assert_eq!(target.time_limit(id), SHORT_TIME_LIMIT);

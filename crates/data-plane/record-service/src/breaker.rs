@@ -92,7 +92,8 @@ mod tests {
 
     #[test]
     fn failures_of_one_client_do_not_affect_others() {
-        let (breakers, now) = (CircuitBreakers::default(), Instant::now());
+        let breakers = CircuitBreakers::default();
+        let now = Instant::now();
         let [failing, other]: [Owner; 2] = ["User:eve", "User:bob"].map(|user| user.parse().unwrap());
         for _ in 0..FAILURES_MAX {
             breakers.record_failure(BROKER, &failing, now);
@@ -103,7 +104,8 @@ mod tests {
 
     #[test]
     fn requests_are_rejected_after_failures_until_a_test_succeeds() {
-        let (breakers, start) = (CircuitBreakers::default(), Instant::now());
+        let breakers = CircuitBreakers::default();
+        let start = Instant::now();
         for _ in 0..FAILURES_MAX {
             assert!(breakers.admit(BROKER, CLIENT, start).is_ok());
             breakers.record_failure(BROKER, CLIENT, start);
@@ -127,7 +129,8 @@ mod tests {
 
     #[test]
     fn response_resets_the_number_of_failures() {
-        let (breakers, now) = (CircuitBreakers::default(), Instant::now());
+        let breakers = CircuitBreakers::default();
+        let now = Instant::now();
         for _ in 0..10 {
             breakers.record_failure(BROKER, CLIENT, now);
             breakers.record_failure(BROKER, CLIENT, now);

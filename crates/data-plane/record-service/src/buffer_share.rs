@@ -53,7 +53,8 @@ mod tests {
         let [mut stalled, mut other] = ["User:stalled", "User:other"]
             .map(|user| BufferShare::new(budget.account(user.parse().unwrap(), Class::Ordinary)));
         let batches: Vec<_> = std::iter::from_fn(|| stalled.reserve(100).now_or_never()).collect();
-        let (used, held) = (100 * batches.len(), stalled.account.held_bytes());
+        let used = 100 * batches.len();
+        let held = stalled.account.held_bytes();
         assert!(used <= held && held < used + used / 10, "{used} of {held} bytes are used");
         assert!(other.reserve(50_000).now_or_never().is_some());
         drop(batches);

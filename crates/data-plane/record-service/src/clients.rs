@@ -199,7 +199,8 @@ mod tests {
                 .map(|(client, connections)| (client.client_id, connections.plain_count))
                 .collect::<Vec<_>>()
         };
-        let (first, _second) = (connect("checkout"), connect("checkout"));
+        let first = connect("checkout");
+        let _second = connect("checkout");
         let _others = [connect("billing"), connect("dmq-broker-101-gateway")];
         assert_eq!(counts(), [("billing".to_owned(), 1), ("checkout".to_owned(), 2)]);
         drop(first);

@@ -169,7 +169,9 @@ impl<'de> Visitor<'de> for Field<'_> {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut array: A) -> Result<Self::Value, A::Error> {
-        let (wanted, mut position, mut found) = (self.0.parse::<usize>().ok(), 0, None);
+        let wanted = self.0.parse::<usize>().ok();
+        let mut position = 0;
+        let mut found = None;
         while let Some(element) = array.next_element()? {
             if wanted == Some(position) {
                 found = Some(element);

@@ -67,7 +67,8 @@ impl RecordFilter {
     /// Whether a record meets all conditions.
     pub fn selects(&self, record: &Record<'_>) -> bool {
         let has_text = |text: &String| {
-            let (text, value) = (text.as_bytes(), record.value.unwrap_or_default());
+            let text = text.as_bytes();
+            let value = record.value.unwrap_or_default();
             text.is_empty() || value.windows(text.len()).any(|part| part == text)
         };
         self.key.as_ref().is_none_or(|key| record.key == Some(key.as_bytes()))
@@ -208,7 +209,8 @@ pub(crate) fn format_within(
 
 /// Returns an upper bound for the size of a record in JSON, or an error if it is too large.
 pub fn check_size(record: &Record<'_>) -> Result<usize, BatchError> {
-    let (size, limit) = (json_size(record, text_size), fit_json_limit(record, RECORD_JSON_BYTES_MAX));
+    let size = json_size(record, text_size);
+    let limit = fit_json_limit(record, RECORD_JSON_BYTES_MAX);
     if size <= limit {
         Ok(size)
     } else {
@@ -275,8 +277,12 @@ mod tests {
     }
 
     fn page(pieces: &[Bytes], from: i64) -> Result<(usize, i64), (bool, i64)> {
-        let (partition, from, records_max) = (PartitionId(0), Offset(from), 100);
-        let (format, filter, aborted) = (RequestedFormat::Auto, RecordFilter::default(), Vec::new());
+        let partition = PartitionId(0);
+        let from = Offset(from);
+        let records_max = 100;
+        let format = RequestedFormat::Auto;
+        let filter = RecordFilter::default();
+        let aborted = Vec::new();
         let request = PageRequest { partition, from, records_max, format, filter, aborted };
         match convert_page(pieces, &request, &mut None) {
             Ok(page) => Ok((page.records.len(), page.next.0)),
@@ -323,10 +329,14 @@ mod tests {
         }
         let pieces = [Bytes::from(builder.build(Offset(5)).unwrap())];
         let find = |key: Option<&str>, contains: Option<&str>| {
-            let (key, contains) = (key.map(str::to_owned), contains.map(str::to_owned));
+            let key = key.map(str::to_owned);
+            let contains = contains.map(str::to_owned);
             let filter = RecordFilter { key, contains, condition: None };
-            let (partition, from, records_max) = (PartitionId(0), Offset(5), 100);
-            let (format, aborted) = (RequestedFormat::Auto, Vec::new());
+            let partition = PartitionId(0);
+            let from = Offset(5);
+            let records_max = 100;
+            let format = RequestedFormat::Auto;
+            let aborted = Vec::new();
             let request = PageRequest { partition, from, records_max, format, filter, aborted };
             let page = convert_page(&pieces, &request, &mut None).unwrap();
             assert_eq!(page.next, Offset(8));

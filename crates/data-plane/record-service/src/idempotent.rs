@@ -113,7 +113,8 @@ async fn write_within(
     let mut batches: BTreeMap<PartitionId, BatchBuilder> = BTreeMap::new();
     // The partition of each record, and its index in the batch.
     let mut positions = Vec::with_capacity(records.len());
-    let (mut of_records, mut of_outcomes) = (ProblemLimit::default(), ProblemLimit::default());
+    let mut of_records = ProblemLimit::default();
+    let mut of_outcomes = ProblemLimit::default();
     for record in records {
         let position = add_to_batch(topic, record, identity, codec, gateway.wall_clock(), &mut batches);
         positions.push(position.map_err(|problem| of_records.apply(problem)));
@@ -224,7 +225,8 @@ impl<'a> Delivery<'a> {
         partition: PartitionId,
         time_limit: Duration,
     ) -> Self {
-        let (topic, deadline) = (topic.topic_name.as_str(), Instant::now() + time_limit);
+        let topic = topic.topic_name.as_str();
+        let deadline = Instant::now() + time_limit;
         Self { gateway, topic, partition, deadline, in_doubt: false }
     }
 

@@ -109,7 +109,8 @@ pub async fn convert_leased(
 }
 
 fn unreadable(log: &Partition, error: BatchError, next: Offset) -> ConversionError {
-    let (name, reason) = (log.name(), format!("a poll over REST cannot return the record: {error}"));
+    let name = log.name();
+    let reason = format!("a poll over REST cannot return the record: {error}");
     let unreadable = convert::UnreadableRecord { error, next };
     let problem = problems::unreadable_record(&unreadable, name.topic.as_str(), name.partition);
     ConversionError::Unreadable { problem, reason, next }

@@ -66,7 +66,8 @@ pub async fn read_local(
     };
     let threads = replica.services().decompression();
     let deadline = Instant::now() + Duration::from_millis(query.max_wait_ms);
-    let (notify, (owner, _)) = (Arc::new(Notify::new()), current_client());
+    let notify = Arc::new(Notify::new());
+    let (owner, _) = current_client();
     // The watch starts before the first read, so no record is missed.
     let _watch = replica.watch(PartitionEvent::Committed, &notify);
     loop {

@@ -90,7 +90,8 @@ impl Peers {
     ) -> (Vec<(BrokerId, T)>, Vec<BrokerId>) {
         let others = brokers.into_iter().filter(|broker| *broker != self.broker_id);
         let requests = others.map(|broker| async move { (broker, self.ask(broker, path).await) });
-        let (mut responses, mut missing) = (Vec::new(), Vec::new());
+        let mut responses = Vec::new();
+        let mut missing = Vec::new();
         for (broker, response) in join_all(requests).await {
             match response {
                 Some(response) => responses.push((broker, response)),

@@ -77,7 +77,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn all_searches_together_read_50_megabytes_per_second() {
-        let (budget, started) = (SearchBudget::new(), Instant::now());
+        let budget = SearchBudget::new();
+        let started = Instant::now();
         let budget = &budget;
         let searches = (0..10).map(|_| async move {
             for _ in 0..10 {

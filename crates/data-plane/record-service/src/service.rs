@@ -201,7 +201,8 @@ impl RecordService {
     /// available. With a round-robin counter, requests that alternate between topics would use only
     /// some partitions of each.
     pub fn next_partition(&self, topic: &Topic) -> PartitionId {
-        let ((client, _), now) = (current_client(), Instant::now());
+        let (client, _) = current_client();
+        let now = Instant::now();
         let is_available = |id: PartitionId| {
             Self::leader(topic, id).is_ok_and(|leader| self.peers.breakers.would_admit(leader, &client, now))
         };
@@ -266,7 +267,8 @@ impl RecordService {
 
     /// Reserves the memory of a stream for the current client.
     pub fn reserve_stream(&self) -> Result<Charge, Problem> {
-        let ((owner, class), bytes_max) = (current_client(), streams_bytes_max(memory_headroom()));
+        let (owner, class) = current_client();
+        let bytes_max = streams_bytes_max(memory_headroom());
         self.streams.try_charge(&owner, class, STREAM_BYTES, bytes_max).ok_or_else(|| {
             let open = self.streams.read(|shares| shares.held(&owner)) / STREAM_BYTES;
             let detail = format!(

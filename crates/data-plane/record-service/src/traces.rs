@@ -116,7 +116,8 @@ impl Traces {
 
     /// Returns the batches of a topic that were written in the last `period_ms`.
     pub fn recent(&self, topic_id: TopicId, period_ms: u64) -> Vec<RecentBatches> {
-        let (now, started_at_ms) = (self.clock.now_ms(), self.started_at_ms());
+        let now = self.clock.now_ms();
+        let started_at_ms = self.started_at_ms();
         let start = now.saturating_sub(period_ms);
         let arrived_ms = |batch: &StoredBatch| self.clock.ms_at(batch.arrived);
         let recent = self.history.lists().map(|list| {
@@ -153,7 +154,8 @@ mod tests {
     }
 
     fn batch(first: i64, last: i64) -> ProducedBatch {
-        let (base_offset, last_offset) = (Offset(first), Offset(last));
+        let base_offset = Offset(first);
+        let last_offset = Offset(last);
         let appended = AppendedBatch { base_offset, last_offset, log_append_time_ms: -1, duplicate: false };
         ProducedBatch { appended, leader_epoch: LeaderEpoch(3), log_start: Offset(0), ack: None }
     }
@@ -197,7 +199,8 @@ mod tests {
 
     #[test]
     fn old_batches_are_forgotten() {
-        let (traces, writer) = (Traces::default(), writer("checkout"));
+        let traces = Traces::default();
+        let writer = writer("checkout");
         let newest = i64::try_from(traces.history.entries_max()).unwrap();
         for offset in 0..=newest {
             traces.add(&partition(0), &batch(offset, offset), Arc::clone(&writer), Instant::now());

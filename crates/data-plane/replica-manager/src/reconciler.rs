@@ -150,7 +150,8 @@ impl PartitionReconciler {
 
     /// Gives partitions their current desired states.
     async fn assign(&self, partitions: Vec<Arc<Partition>>) {
-        let (image, mut defaults) = (Arc::clone(&self.image), self.services.config.topic_defaults());
+        let image = Arc::clone(&self.image);
+        let mut defaults = self.services.config.topic_defaults();
         let is_short = partitions.len() <= FEW_PARTITIONS;
         let mut assign = move || {
             for of_topic in partitions.chunk_by(|a, b| a.name().topic_id == b.name().topic_id) {

@@ -224,7 +224,8 @@ impl<'a> CoordinatorRequest<'a> {
     }
 
     async fn attempt<'f>(&self, local: &(dyn Fn() -> LocalResponse<'f> + Sync)) -> Result<Response, Problem> {
-        let (context, resource) = (self.context, self.resource);
+        let context = self.context;
+        let resource = self.resource;
         check_metadata(context)?;
         let topic = resource.topic(context);
         if topic.partitions().is_none() {
@@ -374,7 +375,8 @@ pub(crate) fn relay(response: OpenResponse) -> Response {
 
 /// Like [`relay`], but cuts the response off when `end` completes.
 pub(crate) fn relay_until(response: OpenResponse, end: BoxFuture<'static, ()>) -> Response {
-    let (status, received) = (response.status, response.headers.clone());
+    let status = response.status;
+    let received = response.headers.clone();
     // An error closes the client's connection. Otherwise the client would not notice that the body
     // is incomplete.
     let chunks = stream::try_unfold((response, end), |(mut response, mut end)| async move {

@@ -132,7 +132,9 @@ fn controller(link: &LinkStatus) -> Check {
     let reason = link.error.as_deref().unwrap_or("no controller has been found yet");
     match &link.controller {
         Some(controller) => {
-            let (id, url, term) = (controller.id, transport::client_url(&controller.url), link.term);
+            let id = controller.id;
+            let url = transport::client_url(&controller.url);
+            let term = link.term;
             check("controller", true, format!("node {id} at {url}, term {term}"))
         }
         None => check("controller", false, format!("searching for the controller: {reason}")),
@@ -278,7 +280,8 @@ fn groups(groups: &Groups) -> Check {
 /// Checks the transaction coordinator. The check passes even if a long-running transaction blocks
 /// some consumers, because the broker can still serve others.
 fn transactions(transactions: &Transactions, partitions: &Partitions) -> Check {
-    let (coordinated, errors) = (transactions.coordinated(), transactions.load_errors());
+    let coordinated = transactions.coordinated();
+    let errors = transactions.load_errors();
     let check = coordinators("transactions", TRANSACTION_STATE_TOPIC, coordinated, &errors);
     let late = |partition: &Arc<Partition>| {
         Some((partition.name().to_string(), partitions.open_transactions().late(partition)?))

@@ -106,7 +106,8 @@ impl KvGateway {
         let known = if is_read { None } else { self.controller() };
         let start = known.unwrap_or_else(|| self.next.fetch_add(1, Ordering::Relaxed) % count);
         let mut order: Vec<usize> = (start..self.nodes.len()).chain(0..start).collect();
-        let ((client, _), now) = (current_client(), Instant::now());
+        let (client, _) = current_client();
+        let now = Instant::now();
         order.sort_by_cached_key(|node| !self.breakers.would_admit(*node, &client, now));
         order
     }

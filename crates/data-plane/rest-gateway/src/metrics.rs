@@ -131,7 +131,8 @@ impl<S: Service<Request, Response = Response, Future: Send + 'static>> Service<R
     }
 
     fn call(&mut self, request: Request) -> Self::Future {
-        let (started, requests) = (Instant::now(), self.metrics.requests.clone());
+        let started = Instant::now();
+        let requests = self.metrics.requests.clone();
         let template =
             request.extensions().get::<MatchedPath>().map_or(NO_PATH, MatchedPath::as_str).to_owned();
         let method = METHODS.into_iter().find(|known| request.method() == *known).unwrap_or(OTHER);

@@ -39,7 +39,8 @@ pub(super) async fn logs(
     let found = blocking::run(move || stored_logs(&roots, &partitions)).await;
     let StoredLogs { logs, mut unreadable } =
         found.map_err(|error| ProblemResponse::because(ErrorCode::StorageUnavailable, error.to_string()))?;
-    let (link, position) = (context.link.status(), context.image.position());
+    let link = context.link.status();
+    let position = context.image.position();
     let log_dirs = context.partitions.log_dirs().all().into_iter();
     unreadable.extend(
         log_dirs.filter_map(|dir| Some(format!("{} is not available: {}", dir.path.display(), dir.error?))),

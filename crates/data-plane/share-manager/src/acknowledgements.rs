@@ -91,7 +91,8 @@ fn ranges(batches: Vec<RequestedBatch>) -> Option<Vec<AcknowledgedRange>> {
             return None;
         }
         for (offset, kind) in (first..=last).zip(kinds) {
-            let (offset, kind) = (Offset(offset), AcknowledgeKind::from_number(kind)?);
+            let offset = Offset(offset);
+            let kind = AcknowledgeKind::from_number(kind)?;
             match ranges.last_mut() {
                 Some(before) if before.kind == kind && before.last + 1 == offset => before.last = offset,
                 _ => ranges.push(AcknowledgedRange { first: offset, last: offset, kind }),
@@ -109,8 +110,9 @@ mod tests {
     fn equal_kinds_become_one_range() {
         let converted = ranges(vec![(0, 9, vec![1]), (10, 13, vec![1, 2, 2, 3])]).unwrap();
         let converted: Vec<_> = converted.iter().map(|it| (it.first.0, it.last.0, it.kind)).collect();
-        let (accept, release, reject) =
-            (AcknowledgeKind::Accept, AcknowledgeKind::Release, AcknowledgeKind::Reject);
+        let accept = AcknowledgeKind::Accept;
+        let release = AcknowledgeKind::Release;
+        let reject = AcknowledgeKind::Reject;
         assert_eq!(converted, [(0, 10, accept), (11, 12, release), (13, 13, reject)]);
     }
 

@@ -20,11 +20,9 @@ impl Collector for ShareGroupCollector {
         let help = "Share group records whose dead letters have not been written yet";
         let metric = encoder.encode_descriptor("dmq_dead_letters_waiting", help, None, MetricType::Gauge)?;
         ConstGauge::new(dead).encode(metric)?;
-        let (name, help) = (
-            "dmq_share_records_in_progress",
-            "Records that are held by share group members or are waiting for their dead letters \
-             to be written",
-        );
+        let name = "dmq_share_records_in_progress";
+        let help = "Records that are held by share group members or are waiting for their dead letters \
+             to be written";
         let metric = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
         ConstGauge::new(in_progress).encode(metric)
     }

@@ -312,7 +312,8 @@ impl GroupPartition {
         owner: &Owner,
         ranges: &[AcknowledgedRange],
     ) -> Result<Option<oneshot::Receiver<StoreResult>>, AcknowledgeError> {
-        let (config, now_ms) = (self.settings().share, self.services.now_ms());
+        let config = self.settings().share;
+        let now_ms = self.services.now_ms();
         let mut state = self.lock();
         state.touch(now_ms);
         let Some(write) = state.records.acknowledge(owner, ranges, &config, now_ms)? else {
@@ -425,7 +426,8 @@ impl GroupPartition {
         let mut failures = 0;
         while self.is_current() {
             let (write, deadline_ms) = {
-                let (config, now_ms) = (self.settings().share, self.services.now_ms());
+                let config = self.settings().share;
+                let now_ms = self.services.now_ms();
                 let mut state = self.lock();
                 state.records.tick(&config, now_ms);
                 let write = state.records.take_write().map(|write| (write, state.leader_data.to_bytes()));
@@ -488,7 +490,8 @@ impl GroupPartition {
                 "cannot store the share partition state: {code}",
             );
         }
-        let (config, now_ms) = (self.settings().share, self.services.now_ms());
+        let config = self.settings().share;
+        let now_ms = self.services.now_ms();
         let waiting = {
             let mut state = self.lock();
             let State { records, stores, reasons, .. } = &mut *state;
@@ -513,7 +516,8 @@ impl GroupPartition {
     /// Sends a write to the owner of the state. Retries while ownership is changing, because not
     /// all consumers send their acknowledgements again.
     async fn write_until_owned(&self, request: WriteState) -> StoreResult {
-        let (deadline, mut failures) = (Instant::now() + OWNER_TIMEOUT, 0);
+        let deadline = Instant::now() + OWNER_TIMEOUT;
+        let mut failures = 0;
         loop {
             let result = self.services.states.write(request.clone()).await;
             if !result.is_err_and(is_owner_changing) || !self.is_current() || Instant::now() >= deadline {

@@ -146,7 +146,8 @@ impl GroupPartitions {
 
     /// Reserves the memory for a state. Idle states make room for it.
     fn charge(&self, reader: &ShareReader, key: &StateKey) -> Result<Charge, ErrorCode> {
-        let (memory, bytes) = (&self.services.memory, STATE_BYTES + key.group_id.len());
+        let memory = &self.services.memory;
+        let bytes = STATE_BYTES + key.group_id.len();
         if memory.room(reader) < bytes {
             self.lock().evict_idle(self.services.now_ms());
         }
@@ -336,7 +337,8 @@ fn reset_after_loss(
         %key,
         "the log ends at offset {end}, but the group has already received later records"
     );
-    let (state_epoch, start) = (stored.state_epoch.saturating_add(1), stored.start.min(Some(end)));
+    let state_epoch = stored.state_epoch.saturating_add(1);
+    let start = stored.start.min(Some(end));
     Ok(Some(InitializeState { key: key.clone(), state_epoch, start }))
 }
 
@@ -408,7 +410,8 @@ mod tests {
 
     #[test]
     fn slots_without_a_state_are_removed() {
-        let (mut slots, mut loading) = (Slots::default(), Vec::new());
+        let mut slots = Slots::default();
+        let mut loading = Vec::new();
         for partition in 0..1_000 {
             let slot = Slot { epoch: LeaderEpoch(1), loaded: Arc::default() };
             if partition < 10 {

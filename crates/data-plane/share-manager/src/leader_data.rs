@@ -65,7 +65,8 @@ mod tests {
     #[test]
     fn a_signature_covers_the_lease_and_its_records_and_survives_a_failover() {
         let range = |first, last| [OffsetRange { first: Offset(first), last: Offset(last) }];
-        let (data, lease) = (LeaderData::load(&[]), Uuid::from_u128(1));
+        let data = LeaderData::load(&[]);
+        let lease = Uuid::from_u128(1);
         let signature = data.sign(lease, &range(0, 4));
         let loaded = LeaderData::load(&data.to_bytes());
         assert!(loaded.is_stored && !data.is_stored);

@@ -238,7 +238,8 @@ impl GroupPartition {
         reply: LeaseReply,
         reason: Option<&str>,
     ) -> (LeaseAcknowledgement, PendingAcknowledgement) {
-        let (config, now_ms) = (self.settings().share, self.services.now_ms());
+        let config = self.settings().share;
+        let now_ms = self.services.now_ms();
         // Without memory, the dead letters get the default reason.
         let reason = reason.filter(|reason| reason.len() <= self.services.memory.room(reader));
         let mut state = self.lock();

@@ -94,7 +94,8 @@ impl ShareManager {
     /// Starts loading the state of a partition, unless it is already loaded. The group then skips
     /// expired records.
     pub fn load(self: &Arc<Self>, group_id: &Arc<str>, partition: Arc<Partition>) {
-        let (groups, group_id) = (Arc::clone(self), Arc::clone(group_id));
+        let groups = Arc::clone(self);
+        let group_id = Arc::clone(group_id);
         self.partitions.tasks.spawn(TaskKind::Background, "share.load", move |_| async move {
             let node = ShareReader::new(None, Class::Administrator);
             // After an error, the next fetch or the next search for dead letters loads the state.

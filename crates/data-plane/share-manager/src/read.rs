@@ -205,7 +205,9 @@ async fn read(
 
 /// Finds the batches. A piece can end between the header and the records of a batch.
 fn parse(read: &ReadRecords) -> Result<Vec<ParsedBatch>, BatchError> {
-    let (mut batches, mut end, mut before) = (Vec::new(), 0_usize, 0_usize);
+    let mut batches = Vec::new();
+    let mut end = 0_usize;
+    let mut before = 0_usize;
     for piece in &read.pieces {
         while let Some(bytes) = piece.get(end.saturating_sub(before)..).filter(|bytes| !bytes.is_empty()) {
             let header = BatchHeader::parse(bytes)?;
@@ -299,7 +301,8 @@ mod tests {
         let range =
             |first, last| AcquiredRange { first: Offset(first), last: Offset(last), delivery_count: 1 };
         let batches = [batch(0, 4), batch(5, 5), batch(6, 9), batch(10, 19)];
-        let (long, other) = (range(1, 8), range(12, 19));
+        let long = range(1, 8);
+        let other = range(12, 19);
         assert_eq!(split(vec![long, other], &batches, 5), [range(1, 5), range(6, 8), other]);
         assert_eq!(split(vec![long, other], &batches, 0), [range(1, 4), range(5, 5), range(6, 8), other]);
         assert_eq!(split(vec![long, other], &batches, i64::MAX), [long, other]);
@@ -307,7 +310,9 @@ mod tests {
 
     #[test]
     fn batches_are_found_in_pieces_of_any_size() {
-        let (one, other, last) = (batch(0, 3), batch(3, 1), batch(4, 2));
+        let one = batch(0, 3);
+        let other = batch(3, 1);
+        let last = batch(4, 2);
         // Large batches are in two pieces, and batches from disk share a piece.
         let pieces = vec![
             one.slice(..HEADER_BYTES),

@@ -197,7 +197,8 @@ impl ShareSessions {
             evict_idle(&mut sessions, &release);
         }
         let session = sessions.get_mut(key).ok_or(ErrorCode::SHARE_SESSION_NOT_FOUND)?;
-        let (bytes, max_bytes) = (key.session_bytes(count), self.memory.max_bytes);
+        let bytes = key.session_bytes(count);
+        let max_bytes = self.memory.max_bytes;
         if count > PARTITIONS_MAX || !session.memory.try_resize(reader.class, bytes, max_bytes) {
             return Err(ErrorCode::SHARE_SESSION_LIMIT_REACHED);
         }
@@ -291,7 +292,8 @@ mod tests {
     const FULL: ErrorCode = ErrorCode::SHARE_SESSION_LIMIT_REACHED;
 
     fn reader(user: &str) -> ShareReader {
-        let (principal, address) = (PrincipalName::of_user(user).unwrap(), [10, 0, 0, 1].into());
+        let principal = PrincipalName::of_user(user).unwrap();
+        let address = [10, 0, 0, 1].into();
         let user = WorkOwner { principal, address, roles: Vec::new(), has_stored_login: true };
         ShareReader::new(Some(user), Class::Ordinary)
     }
@@ -331,7 +333,8 @@ mod tests {
     async fn partitions_count_against_the_share_of_their_user_until_the_session_is_idle() {
         let sessions = sessions();
         let fetch = |user, member_id, count| {
-            let (reader, key) = (reader(user), key_of(user, member_id));
+            let reader = reader(user);
+            let key = key_of(user, member_id);
             let added: Vec<PartitionKey> = (0..count).map(|partition| (Uuid::nil(), partition)).collect();
             sessions.open(&reader, &key, 1, 9, |_| ())?;
             sessions.update(&reader, &key, &added, &[], |_| ()).map(|partitions| partitions.len())

@@ -142,7 +142,8 @@ impl ShareManager {
         deadline: Instant,
         requester: &Requester,
     ) -> Result<(), ErrorCode> {
-        let (states, key) = (&self.share_client, StateKey::new(group_id, topic_id, partition.0));
+        let states = &self.share_client;
+        let key = StateKey::new(group_id, topic_id, partition.0);
         // The first request also creates `__share_group_state`.
         let first = InitializeState { key: key.clone(), state_epoch: 0, start: None };
         match retry_until_owned(deadline, || states.initialize(first.clone(), requester)).await {

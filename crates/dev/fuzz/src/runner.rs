@@ -102,7 +102,8 @@ pub fn replay(target: &Target, input: &[u8], meter: &PeakAlloc) -> Result<u64, B
 
 fn next_input(rng: &mut Rng, corpus: &[Vec<u8>], target: &Target) -> Vec<u8> {
     let mut choose = || rng.choice(corpus).map_or(&[][..], Vec::as_slice);
-    let (mut input, other) = (choose().to_vec(), choose());
+    let mut input = choose().to_vec();
+    let other = choose();
     mutate(rng, &mut input, other, INPUT_BYTES_MAX);
     if rng.bool() {
         (target.repair)(&mut input);
@@ -114,7 +115,8 @@ fn next_input(rng: &mut Rng, corpus: &[Vec<u8>], target: &Target) -> Vec<u8> {
 fn execute(target: &Target, input: &[u8], meter: &PeakAlloc) -> Result<(u64, usize), Box<Failure>> {
     let failure = |reason: String| Box::new(Failure { input: input.to_vec(), reason });
     meter.reset_peak_usage();
-    let (before, started) = (meter.current_usage(), Instant::now());
+    let before = meter.current_usage();
+    let started = Instant::now();
     let result = panic::catch_unwind(AssertUnwindSafe(|| (target.run)(input)));
     let elapsed = started.elapsed();
     let heap_bytes = meter.peak_usage().saturating_sub(before);

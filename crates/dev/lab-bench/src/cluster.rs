@@ -159,7 +159,8 @@ impl BenchCluster {
             Processes::Unmanaged => {}
         }
         let in_sync = wait_for("all replicas are in sync", DEADLINE, async || {
-            let (client, mut behind) = (self.connect(), 0);
+            let client = self.connect();
+            let mut behind = 0;
             for topic in topics {
                 let topic = client.look_up(topic).await.map_err(|error| error.to_string())?;
                 behind += topic.partitions.iter().filter(|one| one.isr.len() < one.replicas.len()).count();

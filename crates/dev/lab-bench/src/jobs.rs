@@ -129,12 +129,16 @@ impl JobsBench {
 
     async fn measure_batches(&self) -> Result<Measurement, DrillError> {
         progress!("measuring jobs in batches");
-        let (mut clients, jobs) = (JoinSet::new(), equal_jobs(JOBS_PER_REQUEST));
+        let mut clients = JoinSet::new();
+        let jobs = equal_jobs(JOBS_PER_REQUEST);
         let begun = Instant::now();
         for _ in 0..CLIENTS {
-            let (mut client, jobs, duration) = (self.connect().await?, jobs.clone(), self.duration);
+            let mut client = self.connect().await?;
+            let jobs = jobs.clone();
+            let duration = self.duration;
             clients.spawn(async move {
-                let (mut latencies_us, mut finished) = (latency_histogram(), 0);
+                let mut latencies_us = latency_histogram();
+                let mut finished = 0;
                 while begun.elapsed() < duration {
                     let round_begun = Instant::now();
                     finished += client.process(&jobs, JOBS_PER_REQUEST).await?;
@@ -152,7 +156,9 @@ impl JobsBench {
 
     async fn measure_single(&self) -> Result<Measurement, DrillError> {
         progress!("measuring single jobs");
-        let (mut client, job, mut latencies_us) = (self.connect().await?, equal_jobs(1), latency_histogram());
+        let mut client = self.connect().await?;
+        let job = equal_jobs(1);
+        let mut latencies_us = latency_histogram();
         let begun = Instant::now();
         while begun.elapsed() < self.duration {
             let job_begun = Instant::now();
@@ -190,7 +196,8 @@ async fn find_owner(client: &MetadataClient, queue: &str) -> Result<Owner, Drill
 async fn join(
     mut clients: JoinSet<Result<(Histogram<u64>, u64), DrillError>>,
 ) -> Result<(Histogram<u64>, u64), DrillError> {
-    let (mut all_us, mut total) = (latency_histogram(), 0);
+    let mut all_us = latency_histogram();
+    let mut total = 0;
     while let Some(joined) = clients.join_next().await {
         let (one_us, count) = joined.map_err(DrillError::failed)??;
         all_us.add(&one_us).expect("all histograms have the same bounds");

@@ -59,10 +59,13 @@ pub fn measure(addresses: &[Address], options: LoginsOptions) -> Measuring<'_> {
         let begun = Instant::now();
         let mut clients = JoinSet::new();
         for address in addresses.iter().cycle().take(options.clients) {
-            let (load, address) = (Arc::clone(&load), address.clone());
+            let load = Arc::clone(&load);
+            let address = address.clone();
             clients.spawn(async move { load.run_client(&address).await }.boxed());
         }
-        let (mut latencies_us, mut refused, mut open) = (latency_histogram(), 0, Vec::new());
+        let mut latencies_us = latency_histogram();
+        let mut refused = 0;
+        let mut open = Vec::new();
         while let Some(client) = clients.join_next().await {
             let client = client.map_err(DrillError::failed)??;
             for latency in client.latencies {
@@ -74,8 +77,8 @@ pub fn measure(addresses: &[Address], options: LoginsOptions) -> Measuring<'_> {
         let per_second = latencies_us.len() as f64 / begun.elapsed().as_secs_f64().max(1e-9);
         drop(open);
         let is_encrypted = transport::installed().is_some_and(|tls| tls.mode() != SecurityMode::Off);
-        let (protocol, mechanism) =
-            (if is_encrypted { "TLS" } else { "plain" }, login.map_or("no login", |_| MECHANISM.name()));
+        let protocol = if is_encrypted { "TLS" } else { "plain" };
+        let mechanism = login.map_or("no login", |_| MECHANISM.name());
         let measurement = Measurement {
             per_second: Some(per_second),
             refused,

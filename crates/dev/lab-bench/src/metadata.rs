@@ -223,7 +223,8 @@ impl MetadataBench {
     }
 
     async fn measure_topic_creation(&self) -> Result<Vec<Measurement>, DrillError> {
-        let (prefix, replication_factor) = (self.prefix.clone(), self.replication_factor);
+        let prefix = self.prefix.clone();
+        let replication_factor = self.replication_factor;
         let request = move |client: usize, n: u64, bytes: &mut Vec<u8>| {
             let body = format!(
                 r#"{{"topicName":"{prefix}-{client}-{n}","numPartitions":1,"replicationFactor":{replication_factor}}}"#
@@ -240,7 +241,8 @@ impl MetadataBench {
         for index in 0..10_000usize.saturating_sub(present).div_ceil(100) {
             self.create_topic(&format!("wide-{index}"), 100).await?;
         }
-        let (mut full_us, mut delta_us) = (latency_histogram(), latency_histogram());
+        let mut full_us = latency_histogram();
+        let mut delta_us = latency_histogram();
         let mut connection = Connection::open(self.leader).await?;
         let mut full_request = Vec::new();
         write_request(&mut full_request, "GET", paths::CLUSTER, "");

@@ -140,7 +140,8 @@ fn record() -> NewRecord<'static> {
 
 /// Begins a round every `interval` for `duration`.
 pub(crate) async fn measure(probe: &mut dyn Probe, interval: Duration, duration: Duration) -> ProbeResults {
-    let (mut results, end) = (ProbeResults::default(), Instant::now() + duration);
+    let mut results = ProbeResults::default();
+    let end = Instant::now() + duration;
     for number in 0.. {
         let begun = Instant::now();
         if begun >= end {
@@ -176,7 +177,8 @@ pub(crate) struct KafkaProbe {
 impl Probe for KafkaProbe {
     fn round(&mut self, number: usize) -> LocalBoxFuture<'_, Result<[Duration; 2], DrillError>> {
         Box::pin(async move {
-            let (partition, begun) = (PartitionId(number as i32 % PARTITIONS), Instant::now());
+            let partition = PartitionId(number as i32 % PARTITIONS);
+            let begun = Instant::now();
             let ack = self.producer.send(KAFKA_TOPIC, Some(partition), &record()).await?.acked().await?;
             let written = Instant::now();
             let next = loop {
@@ -208,7 +210,8 @@ impl RestProbe<'_> {
     ) -> Result<Value, DrillError> {
         let urls = &self.user.broker_urls;
         let url = urls.get(broker % urls.len().max(1)).map_or("", String::as_str);
-        let (headers, body) = (self.user.headers.clone(), body.to_string().into());
+        let headers = self.user.headers.clone();
+        let body = body.to_string().into();
         let request = ForwardRequest::new(method, format!("{url}{path}"), headers, body);
         let response = self.http.read(request, DEADLINE, 1 << 20).await.map_err(DrillError::failed)?;
         if !response.status.is_success() {
@@ -223,7 +226,8 @@ impl Probe for RestProbe<'_> {
     fn round(&mut self, number: usize) -> LocalBoxFuture<'_, Result<[Duration; 2], DrillError>> {
         Box::pin(async move {
             let records = json!({"records": [{"value": 0, "partition": number as i32 % PARTITIONS}]});
-            let (broker, begun) = (number / PARTITIONS as usize, Instant::now());
+            let broker = number / PARTITIONS as usize;
+            let begun = Instant::now();
             self.call(broker, Method::POST, &paths::records(REST_TOPIC), &records).await?;
             let written = Instant::now();
             let poll = json!({"topics": [REST_TOPIC], "maxWaitMs": 10_000});

@@ -85,7 +85,8 @@ pub(crate) async fn wait_until_drained<E, F>(mut count_left: impl FnMut() -> F) 
 where
     F: Future<Output = Result<usize, E>>,
 {
-    let (mut fewest, mut last_progress) = (usize::MAX, Instant::now());
+    let mut fewest = usize::MAX;
+    let mut last_progress = Instant::now();
     loop {
         let left = count_left().await?;
         if left < fewest {
@@ -105,7 +106,8 @@ mod tests {
     /// Returns the duration of a wait, if these amounts are left one after the other. The last one
     /// remains.
     async fn measure_wait(amounts: &[usize]) -> Duration {
-        let (begun, mut checks) = (Instant::now(), 0);
+        let begun = Instant::now();
+        let mut checks = 0;
         let count_left = || {
             let left = amounts[checks.min(amounts.len() - 1)];
             checks += 1;

@@ -46,9 +46,11 @@ impl KeyStoreWorkload {
 }
 
 fn find_violation(history: &KeyHistory) -> Option<String> {
-    let (counter, value) = (history.counter, history.value);
+    let counter = history.counter;
+    let value = history.value;
     if !counter.allows(value) {
-        let (acknowledged, unknown) = (counter.acknowledged, counter.unknown);
+        let acknowledged = counter.acknowledged;
+        let unknown = counter.unknown;
         return Some(format!(
             "the counter is {value} after {acknowledged} acknowledged and {unknown} unknown additions"
         ));

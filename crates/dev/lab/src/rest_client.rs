@@ -53,7 +53,8 @@ impl RestClient {
 
     /// Sends a request, which must be safe to retry.
     pub(crate) async fn call<T: DeserializeOwned>(&self, call: Call<T>) -> Result<T, RestFailure> {
-        let (call, end) = (call.timeout(self.attempt_timeout), Instant::now() + DELIVERY_TIMEOUT);
+        let call = call.timeout(self.attempt_timeout);
+        let end = Instant::now() + DELIVERY_TIMEOUT;
         loop {
             let broker = fastrand::choice(&self.brokers).map_or("", String::as_str);
             let error = match call.send(&self.http, broker).await {

@@ -57,7 +57,8 @@ impl TopicContent {
                 let records = content.0.entry(partition).or_default();
                 let read = fetched.for_each_record(|record: Record<'_>| {
                     if record.offset < end {
-                        let (offset, timestamp_ms) = (record.offset, record.timestamp_ms);
+                        let offset = record.offset;
+                        let timestamp_ms = record.timestamp_ms;
                         let value = record.value.unwrap_or_default().to_vec();
                         records.push(RecordContent { offset, timestamp_ms, value });
                     }
@@ -126,7 +127,9 @@ impl Differences {
             };
             last = copied.offset;
             if is_moved || copied.timestamp_ms != record.timestamp_ms {
-                let (offset, from, to) = (copied.offset, record.timestamp_ms, copied.timestamp_ms);
+                let offset = copied.offset;
+                let from = record.timestamp_ms;
+                let to = copied.timestamp_ms;
                 self.changed
                     .push(format!("{}: the copy has offset {offset}, timestamp {from} -> {to}", name()));
             }

@@ -101,7 +101,8 @@ fn simulated_ms(progress: &Path) -> u64 {
 
 /// Waits for a process to exit. Kills it and returns `false` if `deadline` passes.
 fn wait(child: &mut Child, deadline: Option<Instant>, progress: &Path) -> Result<bool, String> {
-    let (mut checked_ms, mut checked_at) = (0, Instant::now());
+    let mut checked_ms = 0;
+    let mut checked_at = Instant::now();
     let end = |child: &mut Child| {
         let ended = child.kill().and_then(|()| child.wait());
         ended.map_err(|error| format!("cannot end the process: {error}"))

@@ -31,7 +31,8 @@ pub(crate) async fn run(plan: Plan, history: History, synced: SyncedRecords) {
     (1..=plan.writers).for_each(|writer| drop(clients.spawn(client().write(writer))));
     (0..plan.readers).for_each(|_| drop(clients.spawn(client().read())));
     if plan.brokers > 0 {
-        let (pause, rest_writers) = (Duration::from_millis(plan.record_pause_ms), u32::from(plan.rest));
+        let pause = Duration::from_millis(plan.record_pause_ms);
+        let rest_writers = u32::from(plan.rest);
         clients.spawn(records::write_and_read(
             metadata(),
             brokers(),

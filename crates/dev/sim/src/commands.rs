@@ -115,7 +115,8 @@ fn search_and_print(args: &Args, runner: Runner, jobs: usize) -> Result<Vec<Stri
     }
     println!("{writes} writes, {reads} reads, {elections} elections");
     println!("{records} records, {records_during_faults} of them during faults");
-    let (failed, interrupted) = (results.failures.len(), results.interrupted_runs);
+    let failed = results.failures.len();
+    let interrupted = results.interrupted_runs;
     println!("{runs} seeds, {failed} of them failed; {interrupted} runs were interrupted");
     println!("effects: {:?}", results.effects);
     let missing = coverage::missing(&results.reached).into_iter().map(str::to_owned);

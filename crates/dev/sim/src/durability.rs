@@ -63,7 +63,8 @@ impl SyncedRecords {
     /// Records that a broker has synced a batch.
     pub(crate) fn add(&self, broker: u16, partition: PartitionId, header: &BatchHeader) {
         let mut copies = self.lock();
-        let (batch, synced_ms) = ((header.leader_epoch, header.crc), copies.now_ms);
+        let batch = (header.leader_epoch, header.crc);
+        let synced_ms = copies.now_ms;
         let is_altered = copies.altered_brokers.contains(&broker);
         let is_same =
             |copy: &SyncedCopy| copy.broker == broker && copy.batch == batch && copy.truncated_ms.is_none();
@@ -81,7 +82,8 @@ impl SyncedRecords {
         if copies.altered_brokers.contains(&broker) {
             return;
         }
-        let (batch, now_ms) = ((header.leader_epoch, header.crc), copies.now_ms);
+        let batch = (header.leader_epoch, header.crc);
+        let now_ms = copies.now_ms;
         let has_failed = copies.failed_appends.contains(&(broker, partition));
         for offset in offsets(header) {
             let all = copies.by_offset.get_mut(&(partition, offset)).into_iter().flatten();

@@ -98,7 +98,8 @@ impl Plan {
         self.features.insert(Feature::SegmentRot);
         let loses_segment = random.u8(0..3) == 0;
         for number in 0..random.u8(3..=12) {
-            let (at_ms, seed) = (random.u64(7_000..self.duration_ms - 1), random.u32(..));
+            let at_ms = random.u64(7_000..self.duration_ms - 1);
+            let seed = random.u32(..);
             let fault = if loses_segment && number == 0 {
                 Fault::LostSegment { seed, for_ms: duration(random, 100..=2_000) }
             } else {

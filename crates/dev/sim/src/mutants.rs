@@ -19,7 +19,8 @@ const SEEDS_MAX: u64 = 1_000;
 pub(crate) fn test(mutants: &[Mutant], first_seed: u64, jobs: usize) -> Result<(), String> {
     let mut problems = Vec::new();
     for &mutant in mutants {
-        let (runner, without_bug) = (Runner { mutant: Some(mutant), log: None }, Runner::default());
+        let runner = Runner { mutant: Some(mutant), log: None };
+        let without_bug = Runner::default();
         let is_suitable = |plan: &Plan| can_find(plan, mutant);
         match find(first_seed, jobs, is_suitable, |plan| runner.run(plan), |plan| without_bug.run(plan)) {
             Ok(found) => println!("{mutant:?}: {found}"),

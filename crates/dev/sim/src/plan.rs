@@ -195,7 +195,9 @@ impl Plan {
         let fastest_ms = random.u64(1..=3);
         // A snapshot contains all recent requests. With fast clients, frequent snapshots would
         // dominate the run time.
-        let (fast, medium, slow) = ((1, 500), (20, 100), (200, 20));
+        let fast = (1, 500);
+        let medium = (20, 100);
+        let slow = (200, 20);
         // Each request adds to the run time. Many short runs find more bugs than a few long ones.
         let loads = if brokers > 0 { vec![slow] } else { vec![fast, medium, medium, slow, slow, slow] };
         let (pause_ms, few_entries) = random.choice(loads).unwrap_or(slow);
@@ -339,7 +341,8 @@ impl Plan {
         }
         for _ in 0..random.u8(2..=4) {
             let Some(make) = random.choice(TRIGGERED_FAULTS) else { return };
-            let (from_ms, trigger) = (random.u64(6_000..self.duration_ms), Trigger::GenerationWritten);
+            let from_ms = random.u64(6_000..self.duration_ms);
+            let trigger = Trigger::GenerationWritten;
             let fault = make(random, servers);
             self.triggered_faults.push(TriggeredFault { from_ms, trigger, delay_ms: 0, fault });
         }
@@ -369,7 +372,8 @@ impl Plan {
     /// last copy of a record.
     fn lose_data_of_one_broker(&mut self, random: &mut Rng, brokers: &[u16]) {
         let Some(server) = random.choice(brokers).copied() else { return };
-        let (end_ms, for_ms) = (self.duration_ms, duration(random, 1..=3_000));
+        let end_ms = self.duration_ms;
+        let for_ms = duration(random, 1..=3_000);
         let mut add = |at_ms, fault| self.faults.push(PlannedFault { at_ms, server, fault });
         match random.u8(0..8) {
             0 | 1 | 6 | 7 if stream(self.seed, 70).u8(0..3) > 0 => {
@@ -444,7 +448,8 @@ impl Plan {
 
 /// Returns the longest period before `end_ms` in which none of these faults is active.
 pub(crate) fn longest_calm_ms(faults: &[PlannedFault], end_ms: u64) -> u64 {
-    let (mut longest_ms, mut calm_from_ms) = (0, 0);
+    let mut longest_ms = 0;
+    let mut calm_from_ms = 0;
     let disturbs =
         |planned: &&PlannedFault| !planned.fault.is_of_store() && planned.fault != Fault::CopyFiles;
     for PlannedFault { at_ms, fault, .. } in faults.iter().filter(disturbs) {
@@ -517,7 +522,8 @@ mod tests {
             };
             plan.steady_brokers().collect::<Vec<_>>()
         };
-        let (crash, pause) = (Fault::Crash { for_ms: 10 }, Fault::Pause { for_ms: 10 });
+        let crash = Fault::Crash { for_ms: 10 };
+        let pause = Fault::Pause { for_ms: 10 };
         assert_eq!(steady(&[fault(2_000, 1, crash)]), [101, 102, 103]);
         assert_eq!(steady(&[fault(2_000, 1, crash), fault(3_000, 102, pause)]), [101, 103]);
         assert!(steady(&[fault(2_000, 1, pause)]).is_empty());

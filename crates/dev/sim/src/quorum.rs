@@ -39,7 +39,8 @@ pub(crate) async fn replace_node(
         add(&metadata, new).await;
     }
     history.wait_for(Phase::Last).await;
-    let (http, deadline) = (HttpClient::default(), Instant::now() + TIME_LIMIT);
+    let http = HttpClient::default();
+    let deadline = Instant::now() + TIME_LIMIT;
     let mut result = check_members(&http, &voters).await;
     while result.is_err() && Instant::now() < deadline {
         sleep(RETRY_PAUSE).await;

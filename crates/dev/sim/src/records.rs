@@ -43,7 +43,8 @@ pub(crate) async fn write_and_read(
     rest_writers: u32,
 ) {
     create_topic(&metadata, TOPIC).await;
-    let (bootstrap, topic) = (kafka_addresses(&brokers), TOPIC.to_owned());
+    let bootstrap = kafka_addresses(&brokers);
+    let topic = TOPIC.to_owned();
     let load = RecordLoad::LIGHT.with_pause(Some(pause));
     let mut records = RecordWorkload::start(bootstrap, topic, PARTITIONS.into(), load);
     records.add_rest_writers(rest_writers, &brokers.iter().copied().map(url).collect::<Vec<_>>());

@@ -222,7 +222,8 @@ impl<'a> Simulation<'a> {
             };
             // Discard earlier events, which came from the clients or from a killed process.
             Logged::take();
-            let (id, event) = (machine.id, machine.step(self.now_ms));
+            let id = machine.id;
+            let event = machine.step(self.now_ms);
             self.schedule.observe(self.now_ms, id, Logged::take());
             let state = machine.state();
             let event = event.map_err(|message| self.failure(FailureKind::Ended, message))?;
@@ -340,7 +341,8 @@ impl<'a> Simulation<'a> {
     /// Checks that all clients make progress again, that all nodes converge on the same state, and
     /// that nothing acknowledged is missing.
     fn check_recovery(&mut self, during_faults: &Progress) -> Result<(), Failure> {
-        let (writers, has_brokers) = (self.plan.writers, self.plan.brokers > 0);
+        let writers = self.plan.writers;
+        let has_brokers = self.plan.brokers > 0;
         self.wait("the clients made no progress", |simulation| {
             let progress = simulation.history.progress();
             progress.is_complete_since(during_faults, writers) && progress.has_records == has_brokers

@@ -68,7 +68,9 @@ async fn run_process(client: &TopicClient, ledger: &RefCell<Ledger>, process: &s
 /// Sends heartbeats until the member is fenced or wants to leave.
 async fn run_member(client: &TopicClient, ledger: &RefCell<Ledger>, id: &str) -> Result<(), String> {
     let end = Instant::now() + Duration::from_millis(fastrand::u64(1..=MEMBERSHIP_MS));
-    let (mut epoch, mut renewed, mut connection) = (0, Instant::now(), None);
+    let mut epoch = 0;
+    let mut renewed = Instant::now();
+    let mut connection = None;
     while (client.history.has_begun(Phase::Repaired) || Instant::now() < end) && renewed.elapsed() < LEASE {
         let request = heartbeat(id, epoch, &ledger.borrow_mut().member(id).running);
         match timeout(ATTEMPT, Box::pin(send(client, &mut connection, &request))).await {

@@ -118,7 +118,8 @@ mod tests {
 
     #[test]
     fn a_triggered_fault_affects_the_first_server_with_its_event() {
-        let (trigger, fault) = (Trigger::IsrChanged, Fault::Restart);
+        let trigger = Trigger::IsrChanged;
+        let fault = Fault::Restart;
         let later = PlannedFault { at_ms: 300, server: 1, fault };
         let triggered = TriggeredFault { from_ms: 100, trigger, delay_ms: 5, fault };
         let mut schedule = Schedule::new(vec![later], vec![triggered]);

@@ -19,7 +19,8 @@ impl SmallVolume {
     /// # Errors
     /// Returns an error if this machine does not support it. The error contains the reason.
     pub fn mount(directory: &Path, bytes: u64) -> Result<Self, String> {
-        let (image, mount_point) = (directory.join("volume.img"), directory.join("volume"));
+        let image = directory.join("volume.img");
+        let mount_point = directory.join("volume");
         let make = || {
             fs::create_dir(&mount_point)?;
             File::create(&image)?.set_len(bytes)

@@ -111,7 +111,8 @@ impl Workspace {
             metadata.packages.iter().map(|package| (package.id.as_str(), package.name.as_str())).collect();
         let name_of = |id: &str| names.get(id).copied().unwrap_or_default().to_owned();
         let is_used = |from: &str, to: &str| {
-            let (from, to) = (name_of(from), name_of(to));
+            let from = name_of(from);
+            let to = name_of(to);
             !UNUSED_DEPENDENCIES.contains(&(from.as_str(), to.as_str()))
         };
         let edges: BTreeMap<&str, Vec<&str>> = metadata

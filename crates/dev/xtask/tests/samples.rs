@@ -100,7 +100,8 @@ fn users<'a>(compose: &'a Value, volume: &str) -> BTreeSet<&'a str> {
 
 #[test]
 fn every_process_in_production_has_a_container() {
-    let (compose, config) = (yaml(PRODUCTION), services(PRODUCTION_SERVICES));
+    let compose = yaml(PRODUCTION);
+    let config = services(PRODUCTION_SERVICES);
     let nodes = config
         .metadata_nodes
         .iter()
@@ -118,12 +119,14 @@ fn every_process_in_production_has_a_container() {
     assert_eq!(processes.len(), 6);
     for (command, id, url, ports) in processes {
         let address = endpoint(url);
-        let (host, container) = (address.host(), &compose["services"][address.host()]);
+        let host = address.host();
+        let container = &compose["services"][address.host()];
         assert_eq!(strings(&container["command"]), [command, "--id", &id], "{host}");
         assert_eq!(address.port(), ports[0]);
         let published: Vec<String> = ports.iter().map(|port| format!("127.0.0.1:{port}:{port}")).collect();
         assert_eq!(strings(&container["ports"]), published, "{host}");
-        let (environment, tls) = (&container["environment"], format!("{host}-tls"));
+        let environment = &container["environment"];
+        let tls = format!("{host}-tls");
         let files = [
             ("./services.json", environment["DMQ_SERVICES"].as_str().unwrap()),
             (tls.as_str(), config.security.directory.as_str()),
@@ -138,7 +141,8 @@ fn every_process_in_production_has_a_container() {
 
 #[test]
 fn production_is_secure_and_no_server_has_the_keys_of_the_administrator() {
-    let (compose, security) = (yaml(PRODUCTION), services(PRODUCTION_SERVICES).security);
+    let compose = yaml(PRODUCTION);
+    let security = services(PRODUCTION_SERVICES).security;
     assert_eq!((security.mode, security.authorization), (SecurityMode::Required, AuthorizationMode::Enforce));
     assert_eq!(users(&compose, "ca"), ["certificates"].into());
     assert_eq!(users(&compose, "admin-tls"), TASKS.into());
@@ -167,7 +171,8 @@ fn every_container_in_production_has_limits_and_servers_are_restarted() {
 fn every_metadata_node_in_production_has_its_own_database_server() {
     let compose = yaml(PRODUCTION);
     for node in &services(PRODUCTION_SERVICES).metadata_nodes {
-        let (name, server) = (format!("metadata-{}", node.id), format!("postgres-{}", node.id));
+        let name = format!("metadata-{}", node.id);
+        let server = format!("postgres-{}", node.id);
         let (socket, directory) = mounts(&compose["services"][&name])[2];
         assert!(node.database.expose().ends_with(&format!("?host={directory}")), "{name}");
         // The server asks for no password, so no other container must reach it.

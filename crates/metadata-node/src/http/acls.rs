@@ -59,7 +59,8 @@ pub(super) async fn alter(
 ) -> ApiResult<Json<AlterAclsResponse>> {
     let AlterAclsRequest { add, remove, match_all } = request;
     if remove.len() > ACL_FILTERS_PER_REQUEST_MAX {
-        let (value, bound) = (remove.len() as u64, ACL_FILTERS_PER_REQUEST_MAX as u64);
+        let value = remove.len() as u64;
+        let bound = ACL_FILTERS_PER_REQUEST_MAX as u64;
         return Err(
             Rejection::LimitExceeded { what: "filters of one request".to_owned(), value, bound }.into()
         );

@@ -98,7 +98,9 @@ impl Api {
     /// Returns the same node with a different authorizer.
     #[cfg(test)]
     pub(crate) fn with_authorizer(&self, authorizer: Arc<Authorizer>) -> Arc<Self> {
-        let (store, controller, kv) = (self.store.clone(), self.controller.clone(), self.kv.clone());
+        let store = self.store.clone();
+        let controller = self.controller.clone();
+        let kv = self.kv.clone();
         Self::new(
             self.consensus.clone(),
             store,

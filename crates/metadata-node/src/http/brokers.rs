@@ -66,14 +66,16 @@ pub(super) async fn register(
     let public_key = match (sender.authorize_registration(&api, &request, previous.as_ref()).await, &previous)
     {
         (Err(_), Some(Broker { broker_id, broker_epoch, .. })) if !previous_is_gone => {
-            let (broker_id, broker_epoch) = (*broker_id, *broker_epoch);
+            let broker_id = *broker_id;
+            let broker_epoch = *broker_epoch;
             return Err(Rejection::DuplicateBrokerId { broker_id, broker_epoch }.into());
         }
         (key, _) => key?,
     };
     let proposer = proposer.for_broker(request.broker_id);
     assign_quorum_id(&api, &proposer, &request).await?;
-    let (term, controller_info) = (proposer.term(), proposer.controller_info()?);
+    let term = proposer.term();
+    let controller_info = proposer.controller_info()?;
     let command = Command::RegisterBroker {
         broker_id: request.broker_id,
         incarnation_id: request.incarnation_id,

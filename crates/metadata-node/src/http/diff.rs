@@ -54,7 +54,8 @@ pub(super) async fn get(
         None => api.consensus.read(Clone::clone),
     };
     let earlier = past::state_at(&api, &turn, earlier).await?;
-    let (from, to) = (earlier.version(), later.version());
+    let from = earlier.version();
+    let to = later.version();
     if from > to {
         let detail = format!("query: the start version {from} is later than the end version {to}");
         return Err(Problem::new(ErrorCode::InvalidParameter, detail).with("parameter", "from").into());
@@ -101,7 +102,8 @@ async fn authors(
     to: MetadataVersion,
 ) -> ApiResult<BTreeMap<String, (String, u64)>> {
     let before = Some(MetadataVersion(to.0.saturating_add(1)));
-    let (mut since, mut limit) = (from, PAGE_EVENTS);
+    let mut since = from;
+    let mut limit = PAGE_EVENTS;
     let mut authors = BTreeMap::new();
     loop {
         let query = HistoryQuery { since: Some(since), before, limit, ..HistoryQuery::default() };

@@ -58,7 +58,8 @@ pub(super) async fn post(
         return Err(Rejection::StaleBrokerEpoch { broker_id, given, current: broker_epoch }.into());
     }
     let term = proposer.term();
-    let (mut metadata_version, mut shutdown_notice) = (version, None);
+    let mut metadata_version = version;
+    let mut shutdown_notice = None;
     let want_shutdown = request.as_ref().is_some_and(|request| request.want_shutdown);
     let only_if_safe = request.as_ref().is_some_and(|request| request.only_if_safe);
     let is_from_broker = sender.is_broker(&api, broker_id, key);

@@ -57,7 +57,8 @@ impl Moment {
 /// guard of `api.images.past`. Hold it while you use the state, which can be large.
 pub(super) async fn state_at(api: &Api, _turn: &MutexGuard<'_, ()>, moment: Moment) -> ApiResult<State> {
     let mut state = api.consensus.read(Clone::clone);
-    let (mut limit, mut undone) = (PAGE_EVENTS, 0);
+    let mut limit = PAGE_EVENTS;
+    let mut undone = 0;
     let mut before = MetadataVersion(state.version().0.saturating_add(1));
     loop {
         let query = HistoryQuery { before: Some(before), limit, ..HistoryQuery::default() };

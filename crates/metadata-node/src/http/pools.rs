@@ -109,7 +109,8 @@ impl Pools {
         let watches = self.watches.clone();
         collector.add("kv_watches", move || watches.usage(WATCHES_BYTES_MAX));
         let mut add_kv_pool = |name: &'static str, usage: fn(&KeyValueStore) -> PoolUsage| {
-            let (consensus, refusals) = (kv.consensus().clone(), self.refusals.clone());
+            let consensus = kv.consensus().clone();
+            let refusals = self.refusals.clone();
             collector.add(name, move || PoolUsage {
                 refusals: refusals.add(name, 0),
                 ..consensus.read_keys(|store, _| usage(store))
@@ -120,14 +121,16 @@ impl Pools {
         add_kv_pool("kv_idempotency_keys", KeyValueStore::request_usage);
         add_kv_pool("kv_results", KeyValueStore::result_usage);
         for pool in BrokerPool::ALL {
-            let (consensus, refusals) = (kv.consensus().clone(), self.refusals.clone());
+            let consensus = kv.consensus().clone();
+            let refusals = self.refusals.clone();
             collector.add(pool.name(), move || PoolUsage {
                 refusals: refusals.add(pool.name(), 0),
                 ..consensus.read(|state| state.broker_pool_usage(pool))
             });
         }
         for pool in MetadataPool::ALL {
-            let (consensus, refusals) = (kv.consensus().clone(), self.refusals.clone());
+            let consensus = kv.consensus().clone();
+            let refusals = self.refusals.clone();
             collector.add(pool.name(), move || PoolUsage {
                 refusals: refusals.add(pool.name(), 0),
                 ..consensus.read(|state| state.pool_usage(pool))

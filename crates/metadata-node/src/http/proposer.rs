@@ -132,7 +132,8 @@ impl Proposer {
     /// Charges the partitions that the request creates or deletes to the user's quota. Brokers do
     /// this themselves for the requests that they forward.
     pub(crate) fn charge_partitions(&self, partitions: usize) -> ApiResult<()> {
-        let (quotas, key) = (self.api.quotas(), QuotaKey::ControllerMutationRate);
+        let quotas = self.api.quotas();
+        let key = QuotaKey::ControllerMutationRate;
         match &self.author {
             Author::User(client) if partitions > 0 && quotas.limited_keys().contains(key) => quotas
                 .try_charge(key, client, "", partitions as f64)

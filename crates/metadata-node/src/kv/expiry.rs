@@ -94,7 +94,8 @@ async fn expire_during_term(consensus: &Consensus, lane: &Lane, expiry: &Expiry)
     let mut known = Position::restart(consensus, expiry);
     loop {
         let (command, next) = consensus.read_keys(|kv, history| {
-            let (now, mut deadlines) = (expiry.clock.now(), expiry.lock());
+            let now = expiry.clock.now();
+            let mut deadlines = expiry.lock();
             match history.since(known.revision, kv.revision(), "", usize::MAX) {
                 Some(recent) => deadlines.record(now, &recent.changes),
                 None => deadlines.add_keys(now, kv),

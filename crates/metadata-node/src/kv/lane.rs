@@ -118,7 +118,8 @@ struct LaneTask<P> {
 
 impl<P: Fn(Vec<KvWrite>) -> BoxFuture<'static, ()>> LaneTask<P> {
     fn new(queue: mpsc::Receiver<WaitingWrite>, propose: P) -> Self {
-        let (batches, window) = (FuturesUnordered::new(), Window::new(Instant::now()));
+        let batches = FuturesUnordered::new();
+        let window = Window::new(Instant::now());
         Self { queue, next: None, propose, batches, load: Load::default(), window }
     }
 
@@ -154,7 +155,8 @@ impl<P: Fn(Vec<KvWrite>) -> BoxFuture<'static, ()>> LaneTask<P> {
         if self.load.commands + waiting > window && self.load.commands > window / 2 {
             return;
         }
-        let (mut writes, mut batch) = (Vec::new(), Load::default());
+        let mut writes = Vec::new();
+        let mut batch = Load::default();
         let now = Instant::now();
         while let Some(next) = self.next.take().or_else(|| self.queue.try_recv().ok()) {
             if next.write.result.is_closed() {
@@ -298,7 +300,8 @@ mod tests {
         let lane = Lane { queue, memory: Budget::new("test", QUEUE_BYTES_MAX) };
         let propose = |user: &str| {
             let sender = Some(Sender { owner: user.parse().unwrap(), allowance: Allowance::Share });
-            let (author, kv) = (user.to_owned(), large(1));
+            let author = user.to_owned();
+            let kv = large(1);
             let proposal = KvProposal { time_ms: 0, author, principal: None, sender, request_id: None, kv };
             // Without the budget of tokio's scheduler, each write reaches the queue or its wait.
             Box::pin(tokio::task::unconstrained(lane.propose(proposal, Instant::now() + LONG)))

@@ -46,7 +46,8 @@ impl Window {
 
     /// Records the latency of a batch that ran while other commands were waiting for the window.
     pub(super) fn record(&mut self, now: Instant, elapsed: Duration) {
-        let (batches, total) = (self.round.0 + 1, self.round.1.saturating_add(elapsed));
+        let batches = self.round.0 + 1;
+        let total = self.round.1.saturating_add(elapsed);
         self.round = (batches, total);
         if batches < ROUND_BATCHES {
             return;
@@ -74,7 +75,9 @@ mod tests {
     /// size.
     fn batch_sizes(elapsed_us: impl Fn(u64) -> u64) -> Vec<usize> {
         let start = Instant::now();
-        let (mut now, mut window, mut sizes) = (start, Window::new(start), Vec::new());
+        let mut now = start;
+        let mut window = Window::new(start);
+        let mut sizes = Vec::new();
         while now < start + Duration::from_secs(120) {
             let elapsed = Duration::from_micros(elapsed_us(window.commands() as u64));
             now += elapsed;

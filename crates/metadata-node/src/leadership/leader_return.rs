@@ -45,7 +45,8 @@ impl LeaderReturn {
         was_reached: impl Fn(&Broker) -> bool,
         now: Instant,
     ) -> Vec<(TopicName, PartitionId)> {
-        let (waits, logged) = (std::mem::take(&mut self.waits), std::mem::take(&mut self.unreached));
+        let waits = std::mem::take(&mut self.waits);
+        let logged = std::mem::take(&mut self.unreached);
         let mut due = Vec::new();
         for (topic, partition, preferred) in state.partitions_for_preferred_election() {
             let Some(broker) = state.broker(preferred) else { continue };

@@ -128,7 +128,8 @@ impl MetadataPushes {
         };
         let url = format!("{}{}", broker.url(), paths::STORAGE_METADATA);
         let request = HttpRequest::post_json(url, &push).timeout(PUSH_TIMEOUT);
-        let (http, id) = (context.http.clone(), broker.broker_id);
+        let http = context.http.clone();
+        let id = broker.broker_id;
         self.in_flight.push(Box::pin(async move {
             let succeeded = match http.send(request).await {
                 Ok(response) => response.status.is_success(),

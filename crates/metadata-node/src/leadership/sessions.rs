@@ -142,7 +142,8 @@ impl SessionTracker {
     /// Whether a broker has recently become OFFLINE without asking to shut down. Call this under
     /// the read lock of the state.
     pub(super) fn has_recent_failure(&self, state: &State) -> bool {
-        let (inner, now) = (self.lock(), self.clock.now());
+        let inner = self.lock();
+        let now = self.clock.now();
         let silence_max = inner.sessions.session_timeout() * SESSIONS_UNTIL_ABSENT;
         state.brokers().filter(|broker| broker.status == BrokerStatus::Offline).any(|broker| {
             inner.stopping.get(&broker.broker_id) != Some(&broker.broker_epoch)

@@ -370,7 +370,8 @@ fn partitions_return_to_their_preferred_leader_when_it_is_in_sync() {
 fn leadership_returns_only_to_a_process_that_was_reachable_for_the_delay() {
     with_network(async |network| {
         let node = TestNode::leading_with(10 * LONG).await;
-        let (mut old, other) = (FakeBroker::start(101, 0).await, FakeBroker::start(102, 0).await);
+        let mut old = FakeBroker::start(101, 0).await;
+        let other = FakeBroker::start(102, 0).await;
         old.register(&node).await;
         other.register(&node).await;
         old.watched().await;

@@ -52,7 +52,8 @@ impl NodeProbe {
             online.map(|broker| broker.broker_id).collect()
         });
         let under_replicated = self.0.read(|state| state.under_replicated_partitions());
-        let (term, is_leader) = (hint.term.0, hint.is_self);
+        let term = hint.term.0;
+        let is_leader = hint.is_self;
         NodeState { term, is_leader, applied, digest, online_brokers, under_replicated }
     }
 }

@@ -231,7 +231,8 @@ fn decide_to_form(
         return Ok(Decision::Wait("no node in the cluster has responded yet".to_owned()));
     }
     let mismatch = answers.iter().find(|hello| hello.founders != *founders).map(|hello| {
-        let (reporter, theirs) = (hello.node_id, hello.founders.clone());
+        let reporter = hello.node_id;
+        let theirs = hello.founders.clone();
         AdmissionError::OtherFounders { reporter, theirs, ours: founders.clone() }
     });
     let needed = confirmations_needed(voters);
@@ -597,7 +598,8 @@ mod tests {
             committed: MemberStatus::Member { storage_id: Some(storage_id), generation },
             ..hello(2, &founders)
         };
-        let (other, second) = (Uuid::from_u128(100), RaftId(1).successor());
+        let other = Uuid::from_u128(100);
+        let second = RaftId(1).successor();
         let decide = |id, answers: &[Hello]| decide(id, MINE, &founders, answers).unwrap();
         assert_eq!(decide(RaftId(1), &[record(0, other), record(1, MINE)]), Decision::Join(second));
         assert_eq!(decide(second, &[record(1, MINE), record(2, other)]), Decision::LostDatabase);

@@ -219,7 +219,8 @@ impl Consensus {
         let voters: std::collections::BTreeSet<RaftId> = membership.voter_ids().collect_tree();
         // During a replacement, the newer generation of a node overwrites the older one.
         let members = membership.nodes().map(|(id, member)| {
-            let (node_id, url) = (id.node(), member.url.clone());
+            let node_id = id.node();
+            let url = member.url.clone();
             (node_id, RaftMember { node_id, url, voter: voters.contains(id) })
         });
         let members: Vec<RaftMember> = members.collect_tree::<BTreeMap<_, _>>().into_values().collect();

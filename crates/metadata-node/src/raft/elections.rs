@@ -151,7 +151,8 @@ mod tests {
     #[test]
     fn a_failover_is_recorded_once() {
         let log = ElectionLog::new(NodeId(1));
-        let (follower, candidate) = (hint(7, Some(2), false), hint(7, None, false));
+        let follower = hint(7, Some(2), false);
+        let candidate = hint(7, None, false);
         log.record(RaftEventKind::LeaderLost, Term(7), Some(NodeId(2)), Some("refused".to_owned()));
         log.record_leader(&follower, &candidate, false);
         log.record_leader(&candidate, &hint(8, None, false), true);

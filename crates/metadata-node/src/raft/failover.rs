@@ -130,7 +130,8 @@ async fn elect_early(consensus: &Consensus, hint: &LeaderHint, leader: &LeaderAd
         |now: &LeaderHint| now.leader.is_some() && (now.term, &now.leader) != (hint.term, &hint.leader);
     let timers = &consensus.inner.timers;
     let turn = ELECTION_STAGGER * u32::try_from(rank).unwrap_or(u32::MAX).min(8);
-    let (mut term, mut pause) = (hint.term, turn);
+    let mut term = hint.term;
+    let mut pause = turn;
     for _ in 0..ELECTION_ATTEMPTS_MAX {
         if tokio::time::timeout(pause * timers.factor(), hints.wait_for(elected)).await.is_ok() {
             return;

@@ -239,7 +239,8 @@ impl Consensus {
         if id == self.node_id() {
             return Ok(());
         }
-        let (url, recorded) = (member.url.clone(), member.storage_id);
+        let url = member.url.clone();
+        let recorded = member.storage_id;
         let hello = self.inner.peers.client(raft_id, member).hello(HELLO_TIMEOUT).await;
         let reason = match hello {
             Ok(hello) if recorded.is_none_or(|recorded| recorded == hello.storage_id) => return Ok(()),

@@ -168,7 +168,8 @@ impl Consensus {
 impl ConsensusInner {
     /// Checks that a request comes from the process at its sender's address.
     pub(super) async fn verify_sender(&self, header: &Header) -> Result<(), RpcRefusal> {
-        let (id, proof) = (header.from.node(), header.proof.as_ref());
+        let id = header.from.node();
+        let proof = header.proof.as_ref();
         if self.senders.get(id).is_some_and(|sender| sender.accepts(proof)) {
             return Ok(());
         }
@@ -178,7 +179,8 @@ impl ConsensusInner {
 
     /// Fetches the card from the address of `from`, and checks `proof` against it.
     async fn verify_at_address(&self, from: RaftId, proof: Option<&ProcessSecret>) -> bool {
-        let (id, arrived) = (from.node(), Instant::now());
+        let id = from.node();
+        let arrived = Instant::now();
         let mut addresses = self.addresses_of(id);
         if addresses.is_empty() {
             addresses.extend(self.referred_address(id, arrived).await);

@@ -179,7 +179,8 @@ impl Consensus {
         log_bytes: Arc<AtomicU64>,
         tasks: &Tasks,
     ) {
-        let (raft, applied) = (self.inner.raft.clone(), Arc::clone(&self.inner.applied));
+        let raft = self.inner.raft.clone();
+        let applied = Arc::clone(&self.inner.applied);
         tasks.spawn(TaskKind::Background, "raft.log_size", |stop| {
             limit_log_size(raft, applied, log_bytes, stop)
         });

@@ -43,7 +43,8 @@ mod tests {
 
     fn event(time_us: u64, term: u64, kind: RaftEventKind, peer: Option<u64>) -> RaftEvent {
         let reason = (kind == RaftEventKind::LeaderLost).then(|| "refused".to_owned());
-        let (node_id, peer) = (NodeId(1), peer.map(NodeId));
+        let node_id = NodeId(1);
+        let peer = peer.map(NodeId);
         RaftEvent { id: time_us, time_us, node_id, term: Term(term), kind, peer, reason }
     }
 

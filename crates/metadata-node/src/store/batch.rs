@@ -191,7 +191,8 @@ mod tests {
     }
 
     fn taken(edit: &mut LogEdit, last_row: Option<LogPosition>) -> (Vec<String>, DurableState) {
-        let (mut durable, mut steps) = (DurableState { last_row, ..DurableState::default() }, Vec::new());
+        let mut durable = DurableState { last_row, ..DurableState::default() };
+        let mut steps = Vec::new();
         edit.take(&mut durable, &mut steps);
         let texts = steps
             .iter()

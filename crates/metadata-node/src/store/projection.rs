@@ -142,7 +142,8 @@ impl PendingProjection {
         };
         let dropped: Vec<String> = std::mem::take(&mut self.dropped_topics).into_iter().collect();
         push(dropped.is_empty(), Step::DropTopics(dropped));
-        let (mut topics, mut configs) = (Vec::new(), Vec::new());
+        let mut topics = Vec::new();
+        let mut configs = Vec::new();
         for (name, edit) in std::mem::take(&mut self.topics) {
             match edit {
                 TopicEdit::Put(row) => topics.push(row),
@@ -153,7 +154,9 @@ impl PendingProjection {
         push(configs.is_empty(), Step::PutConfigs(configs));
         let partitions: Vec<_> = std::mem::take(&mut self.partitions).into_values().collect();
         push(partitions.is_empty(), Step::PutPartitions(partitions));
-        let (mut gone, mut brokers, mut statuses) = (Vec::new(), Vec::new(), Vec::new());
+        let mut gone = Vec::new();
+        let mut brokers = Vec::new();
+        let mut statuses = Vec::new();
         for (id, edit) in std::mem::take(&mut self.brokers) {
             match edit {
                 BrokerEdit::Put(row) => brokers.push(row),

@@ -135,7 +135,8 @@ impl ClientSession {
 
     /// Returns the session after a login on the same connection.
     pub fn logged_in(&self, login: Login) -> Self {
-        let (principal, roles) = (login.principal().clone(), Arc::clone(login.roles()));
+        let principal = login.principal().clone();
+        let roles = Arc::clone(login.roles());
         Self { principal, roles, has_stored_login: login.is_stored(), login: Some(login), ..self.clone() }
     }
 
@@ -248,7 +249,8 @@ impl ClientSession {
 
     /// Returns the user in the form in which a broker forwards it.
     pub fn to_forwarded_user(&self) -> ForwardedUser {
-        let (principal, address) = (self.principal.name().clone(), self.address);
+        let principal = self.principal.name().clone();
+        let address = self.address;
         ForwardedUser {
             principal,
             address,
@@ -312,7 +314,8 @@ mod tests {
         let direct = session("[::ffff:10.0.0.1]:5000");
         assert_eq!(direct.to_string(), "User:ANONYMOUS at 10.0.0.1");
 
-        let (key, id) = (BrokerKey::new([1; 32]), BrokerId(101));
+        let key = BrokerKey::new([1; 32]);
+        let id = BrokerId(101);
         let proofs = VerifiedProofs::new(Audience::Controllers);
         let broker = proofs.identify(id, &key.public_key(), &key.prove_to(Audience::Controllers)).unwrap();
         let user = ForwardedUser::parse(br#"10.0.0.7 ["Role:staff"] User:alice"#).unwrap();

@@ -125,7 +125,8 @@ impl QuotaLimiter {
     pub fn charge_owner(&self, key: QuotaKey, owner: &WorkOwner, units: f64) {
         let wait = self.charge_user(key, owner, units);
         if !wait.is_zero() {
-            let (now, mut pauses) = (self.started_at.elapsed(), self.owner_pauses());
+            let now = self.started_at.elapsed();
+            let mut pauses = self.owner_pauses();
             pauses.retain(|_, end| *end > now);
             pauses.insert((key, owner.principal.clone()), now.saturating_add(wait));
         }
@@ -231,7 +232,8 @@ pub fn exhausted(key: QuotaKey, wait: Duration) -> Problem {
 
 /// Returns the reason for which background work waits for a quota.
 pub fn owner_throttled(key: QuotaKey, owner: &WorkOwner) -> String {
-    let (user, quota) = (&owner.principal, key.name());
+    let user = &owner.principal;
+    let quota = key.name();
     format!("the owner {user} has exhausted the quota `{quota}`; wait, or raise it with `dmq quota set`")
 }
 
@@ -294,7 +296,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn background_work_waits_for_its_debt_but_not_for_later_requests() {
         let all_users = QuotaEntity { user: Some(QuotaTarget::Default), ..QuotaEntity::default() };
-        let (key, owner) = (QuotaKey::ProducerByteRate, client().work_owner().unwrap());
+        let key = QuotaKey::ProducerByteRate;
+        let owner = client().work_owner().unwrap();
         let limiter = QuotaLimiter::new(true);
         limiter.update(&quotas(&all_users, key));
         limiter.charge_owner(key, &owner, 3.0);

@@ -114,7 +114,8 @@ impl CertificateAuthority {
         directory: &Path,
         valid_for: Duration,
     ) -> Result<Self, CertificateError> {
-        let (certificate, key) = (directory.join(kind.certificate), directory.join(kind.key));
+        let certificate = directory.join(kind.certificate);
+        let key = directory.join(kind.key);
         if certificate.exists() || key.exists() {
             return Self::open_kind(kind, directory);
         }
@@ -171,7 +172,8 @@ impl CertificateAuthority {
         hosts: &[String],
         valid_for: Duration,
     ) -> Result<IssuedCertificate, CertificateError> {
-        let (name, key) = (name.into(), KeyPair::generate()?);
+        let name = name.into();
+        let key = KeyPair::generate()?;
         let mut params = CertificateParams::new(hosts.to_vec())?;
         params.subject_alt_names.push(SanType::URI(name.to_string().try_into()?));
         params.distinguished_name = distinguished_name(&name.holder.to_string());

@@ -168,7 +168,8 @@ mod tests {
 
     #[test]
     fn a_certificate_is_renewed_for_a_new_name_or_before_it_expires() {
-        let (authorities, year) = (Authorities::create(3650 * DAY).unwrap(), 365 * DAY);
+        let authorities = Authorities::create(3650 * DAY).unwrap();
+        let year = 365 * DAY;
         let subject = brokers("dmq://a/broker/*", &["*.dmq.svc", "dmq", "10.0.0.1"]);
         let files = issued(&authorities, &subject, year);
         assert!(authorities.is_current(&subject, &files, year));
@@ -189,7 +190,8 @@ mod tests {
 
     #[test]
     fn stored_authorities_recognize_only_their_own_secrets() {
-        let (created, other) = (Authorities::create(DAY).unwrap(), Authorities::create(DAY).unwrap());
+        let created = Authorities::create(DAY).unwrap();
+        let other = Authorities::create(DAY).unwrap();
         let stored = Authorities::from_files("dmq-ca", &created.to_files()).unwrap();
         let subject = brokers("dmq://a/broker/*", &["dmq"]);
         let files = issued(&created, &subject, DAY);

@@ -65,7 +65,8 @@ async fn check(authorizer: &Arc<Authorizer>, parts: &mut Parts) -> Result<Permis
     let session = identify(authorizer, &session, &mut parts.headers).await?;
     let permissions = authorizer.permissions(&session);
     let template = parts.extensions.get::<MatchedPath>().cloned();
-    let (owner, class) = (session.owner(), permissions.budget_class());
+    let owner = session.owner();
+    let class = permissions.budget_class();
     let is_vital = matches!(owner, Owner::Network(_))
         && template.as_ref().is_some_and(|it| is_vital(it.as_str(), parts, &permissions));
     connections::record_request_with_turns(

@@ -30,7 +30,8 @@ const SHORTAGE_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// The body is larger than `bytes_max`, or incomplete.
 pub async fn read_body(body: Body, bytes_max: usize) -> Result<Bytes, Problem> {
     let length = usize::try_from(body.size_hint().lower()).unwrap_or(usize::MAX);
-    let (mut stream, mut bytes) = (body.into_data_stream(), Vec::with_capacity(length.min(bytes_max)));
+    let mut stream = body.into_data_stream();
+    let mut bytes = Vec::with_capacity(length.min(bytes_max));
     while let Some(chunk) = next_chunk(&mut stream).await? {
         if chunk.len() > bytes_max - bytes.len() {
             return Err(too_large(bytes_max));
@@ -102,7 +103,8 @@ impl BodyReader {
             None => (Self::SMALL_UNKNOWN_BYTES, bytes_max),
         };
         let read = async {
-            let (mut transfer, mut bytes) = (self.transfer(body), Vec::new());
+            let mut transfer = self.transfer(body);
+            let mut bytes = Vec::new();
             while let Some(chunk) = transfer.next_chunk().await? {
                 let size = bytes.len().saturating_add(chunk.len());
                 if size > expected_bytes {
@@ -159,7 +161,8 @@ impl BodyTransfer {
     pub async fn reserve(&mut self, bytes: usize) -> Result<(), Problem> {
         self.reserved = None;
         let memory = timeout(MEMORY_TIMEOUT, self.account.reserve(bytes)).await;
-        let (memory, now) = (memory.map_err(|_| BodyReader::overloaded())?, Instant::now());
+        let memory = memory.map_err(|_| BodyReader::overloaded())?;
+        let now = Instant::now();
         let deadline = now + TRANSFER_TIMEOUT;
         self.reserved = Some(ReservedPart { memory, deadline, progress_at: now, bytes_since_progress: 0 });
         Ok(())
@@ -199,7 +202,8 @@ impl ReservedPart {
             }
             sleep(SHORTAGE_CHECK_INTERVAL).await;
         }
-        let (bytes, seconds) = (self.memory.bytes() / 8, Budget::SHORTAGE_TIMEOUT.as_secs());
+        let bytes = self.memory.bytes() / 8;
+        let seconds = Budget::SHORTAGE_TIMEOUT.as_secs();
         let detail = format!(
             "less than {bytes} bytes of the body arrived in {seconds} s, and other requests wait for its \
              memory; send it faster, or retry later"

@@ -182,7 +182,8 @@ async fn respond(
     request.extensions_mut().insert(Arc::new(session));
     request.extensions_mut().insert(client.name);
     let span = request_span::start(&request);
-    let (method, uri) = (request.method().clone(), request.uri().clone());
+    let method = request.method().clone();
+    let uri = request.uri().clone();
     let call = AssertUnwindSafe(router.call(request)).catch_unwind();
     let result = spans::within(span.as_ref().map(Span::context), call).await;
     let mut response = match result {
@@ -449,7 +450,8 @@ mod tests {
     async fn a_request_that_outlasts_the_idle_timeout_does_not_wake_its_own_task() {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let socket = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
-        let (limits, activity) = (HttpLimits::default(), Arc::new(Activity::default()));
+        let limits = HttpLimits::default();
+        let activity = Arc::new(Activity::default());
         let mut stream = TimeoutStream::new(Stream::Plain(socket), limits, Arc::clone(&activity));
         let _request = ActiveRequest::begin(activity);
         let wakes = Arc::new(WakeCounter::default());

@@ -62,7 +62,8 @@ mod tests {
     #[test]
     fn only_kafka_requests_are_recognized() {
         assert!(is_kafka(&[0, 0, 0, 36, 0, 18, 0, 3, 0, 0, 0, 1]) && is_kafka(&[0, 0, 0, 36]));
-        let (tls, postgres) = ([22, 3, 1, 2, 0, 1, 0, 1], [0, 0, 0, 8, 4, 210, 22, 47]);
+        let tls = [22, 3, 1, 2, 0, 1, 0, 1];
+        let postgres = [0, 0, 0, 8, 4, 210, 22, 47];
         for other in [&b"GET / HTTP/1.1\r\n"[..], &tls, &postgres, &[]] {
             assert!(!is_kafka(other), "{other:?}");
         }

@@ -66,7 +66,8 @@ impl HttpServer {
 
     /// Adds the pools of connections and of responses to the metrics.
     pub fn report_pools(&self, pools: &mut PoolCollector) {
-        let (connections, connections_max) = (self.connections.clone(), self.limits.connections_max);
+        let connections = self.connections.clone();
+        let connections_max = self.limits.connections_max;
         pools.add("http_connections", move || connections.usage(connections_max, CONNECTION_BYTES));
         let responses = self.responses.clone();
         pools.add("http_responses", move || responses.usage());
@@ -82,9 +83,11 @@ impl HttpServer {
         kafka_clients.port = listener.local_addr().map_or(0, |address| address.port());
         let router = router.layer(DefaultBodyLimit::max(limits.body_bytes_max));
         let service = Service { router, hosts, responses, has_schema_registry };
-        let (kafka_clients, connection_tasks) = (Arc::new(kafka_clients), tasks.clone());
+        let kafka_clients = Arc::new(kafka_clients);
+        let connection_tasks = tasks.clone();
         let start = move |socket, peer, slot: ConnectionSlot| {
-            let (service, kafka_clients) = (service.clone(), Arc::clone(&kafka_clients));
+            let service = service.clone();
+            let kafka_clients = Arc::clone(&kafka_clients);
             connection_tasks.spawn(TaskKind::Connection, "http.connection", move |stop| {
                 slot.serve(Box::pin(connection::serve(socket, peer, service, kafka_clients, limits, stop)))
             });

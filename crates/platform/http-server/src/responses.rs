@@ -154,7 +154,8 @@ impl StreamMemory {
             if let Some(pause) = &mut self.pause {
                 ready!(pause.as_mut().poll(cx));
             }
-            let (ResponseMemory { pool, bytes_max }, owner) = (&self.memory, &self.owner);
+            let ResponseMemory { pool, bytes_max } = &self.memory;
+            let owner = &self.owner;
             let has_room = *owner == Owner::Cluster
                 || pool.read(|it| it.held(owner) == 0 || bytes <= it.room(owner, self.class, *bytes_max));
             self.next = has_room.then(|| pool.charge(owner, self.frame_bytes));

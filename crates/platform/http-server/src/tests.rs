@@ -201,7 +201,8 @@ fn request_bodies_have_a_maximum_size_and_a_stall_timeout() {
 #[test]
 fn clients_that_do_not_read_the_response_are_disconnected() {
     with_paused_clock(async {
-        let (tasks, (open, dropped)) = (Tasks::new(), tokio::sync::oneshot::channel::<()>());
+        let tasks = Tasks::new();
+        let (open, dropped) = tokio::sync::oneshot::channel::<()>();
         let open = Arc::new(Mutex::new(Some(open)));
         let flood = async move || {
             let open = open.lock().unwrap().take();
@@ -246,7 +247,8 @@ fn a_connection_above_the_limit_replaces_the_idlest_one() {
 async fn unread_responses_count_against_the_share_of_their_client() {
     let (_tasks, address) =
         server(HttpLimits { unsent_bytes_max: LARGE_BYTES, ..HttpLimits::default() }).await;
-    let (mut unread, mut second) = (Client::connect(address).await, Client::connect(address).await);
+    let mut unread = Client::connect(address).await;
+    let mut second = Client::connect(address).await;
     assert!(unread.get("/large").await.starts_with("HTTP/1.1 200 OK"));
     assert!(second.get("/large").await.starts_with("HTTP/1.1 503"));
     second.read_until("}").await;
@@ -261,7 +263,8 @@ async fn unread_responses_count_against_the_share_of_their_client() {
 #[test]
 fn streams_build_no_frame_while_their_client_has_no_room() {
     with_paused_clock(async {
-        let (tasks, built) = (Tasks::new(), Arc::new(Mutex::new(0)));
+        let tasks = Tasks::new();
+        let built = Arc::new(Mutex::new(0));
         let counter = Arc::clone(&built);
         let stream = async move || {
             let frames = futures_util::stream::once(async move {
@@ -274,7 +277,8 @@ fn streams_build_no_frame_while_their_client_has_no_room() {
         let address = listener.local_addr().unwrap();
         let limits = HttpLimits { unsent_bytes_max: LARGE_BYTES, ..HttpLimits::default() };
         serve(&tasks, listener, Router::new().route("/stream", get(stream)), limits, KnownHosts::default());
-        let (mut unread, mut second) = (Client::connect(address).await, Client::connect(address).await);
+        let mut unread = Client::connect(address).await;
+        let mut second = Client::connect(address).await;
         for client in [&mut unread, &mut second] {
             assert!(client.get("/stream").await.starts_with("HTTP/1.1 200 OK"));
         }

@@ -54,7 +54,8 @@ pub fn in_place<T>(work: impl FnOnce() -> T) -> T {
 /// # Panics
 /// Propagates a panic of `work`.
 pub fn at_low_priority<T: Send>(work: impl FnOnce() -> T + Send) -> T {
-    let (mut work, mut output) = (Some(work), None);
+    let mut work = Some(work);
+    let mut output = None;
     let mut run_once = || output = output.take().or_else(|| work.take().map(|work| work()));
     #[cfg(target_os = "linux")]
     if has_threads() {
@@ -96,7 +97,8 @@ pub fn map_in_parallel<T: Sync, R: Send + Sync>(
     threads: usize,
     read: impl Fn(&T) -> R + Sync,
 ) -> Vec<R> {
-    let (slots, read): (Vec<_>, _) = (items.iter().map(|item| (item, OnceLock::new())).collect(), &read);
+    let slots: Vec<_> = items.iter().map(|item| (item, OnceLock::new())).collect();
+    let read = &read;
     if has_threads() && threads > 1 {
         std::thread::scope(|scope| {
             for part in slots.chunks(slots.len().div_ceil(threads).max(1)) {

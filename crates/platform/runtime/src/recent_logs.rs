@@ -169,7 +169,8 @@ mod tests {
     use super::*;
 
     fn line(time: u64, level: LogLevel, message: &str) -> LogLine {
-        let (target, message) = ("test".to_owned(), message.to_owned());
+        let target = "test".to_owned();
+        let message = message.to_owned();
         LogLine { time, level, target, event: None, message, fields: BTreeMap::new() }
     }
 

@@ -124,7 +124,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn all_users_of_a_process_share_a_clock_that_runs() {
         let tasks = Tasks::new();
-        let (clock, deadline) = (tasks.running_clock(), Duration::from_secs(60));
+        let clock = tasks.running_clock();
+        let deadline = Duration::from_secs(60);
         sleep_until(clock.earliest(deadline)).await;
         assert!(clock.now() >= deadline, "{:?}", clock.now());
         assert!(tasks.running_clock().now() >= deadline);

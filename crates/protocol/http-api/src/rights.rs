@@ -205,7 +205,8 @@ fn is_instance(path: &str, template: &str) -> bool {
         let key = path.strip_prefix(paths::KV_KEYS).and_then(|rest| rest.strip_prefix('/'));
         return key.is_some_and(|key| !key.is_empty() && !key.split('/').any(|it| matches!(it, "." | "..")));
     }
-    let (mut segments, mut expected) = (path.split('/'), template.split('/'));
+    let mut segments = path.split('/');
+    let mut expected = template.split('/');
     loop {
         match (segments.next(), expected.next()) {
             (None, None) => return true,
@@ -298,7 +299,8 @@ mod tests {
     fn the_table_in_docs_matches_the_code() {
         let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/operate/security.md");
         let text = std::fs::read_to_string(page).unwrap();
-        let (begin, end) = ("<!-- rest rights: begin -->\n", "<!-- rest rights: end -->\n");
+        let begin = "<!-- rest rights: begin -->\n";
+        let end = "<!-- rest rights: end -->\n";
         let (before, rest) = text.split_once(begin).expect("the page contains both marks");
         let (table, after) = rest.split_once(end).expect("the page contains both marks");
         if std::env::var_os("DMQ_REWRITE").is_some() {

@@ -96,8 +96,11 @@ static SUPPORTED_APIS: &[SupportedApi] = &[
 
 /// Returns the name and the feature of an API that the broker does not support, for an error.
 pub(crate) fn describe_unsupported(api_key: i16) -> String {
-    let (tokens, metrics, quorum) = ("delegation tokens", "client metrics", "changes of the quorum");
-    let (zookeeper, kraft) = ("clusters with ZooKeeper", "connections to controllers");
+    let tokens = "delegation tokens";
+    let metrics = "client metrics";
+    let quorum = "changes of the quorum";
+    let zookeeper = "clusters with ZooKeeper";
+    let kraft = "connections to controllers";
     let (name, feature) = match api_key {
         4 => ("LeaderAndIsr", zookeeper),
         5 => ("StopReplica", zookeeper),
@@ -202,7 +205,8 @@ mod tests {
     fn the_table_in_docs_matches_the_code() {
         let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/use/kafka-compatibility.md");
         let text = std::fs::read_to_string(page).unwrap();
-        let (begin, end) = ("<!-- registry: begin -->\n", "<!-- registry: end -->\n");
+        let begin = "<!-- registry: begin -->\n";
+        let end = "<!-- registry: end -->\n";
         let (before, rest) = text.split_once(begin).expect("the page contains both marks");
         let (table, after) = rest.split_once(end).expect("the page contains both marks");
         if std::env::var_os("DMQ_REWRITE").is_some() {

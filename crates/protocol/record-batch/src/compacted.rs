@@ -36,7 +36,9 @@ impl CompactedBatchBuilder {
             header.attributes = header.attributes.with_delete_horizon();
             header.base_timestamp_ms = horizon_ms;
         }
-        let (count, max_timestamp_ms, has_new_horizon) = (0, -1, horizon_ms.is_some());
+        let count = 0;
+        let max_timestamp_ms = -1;
+        let has_new_horizon = horizon_ms.is_some();
         Ok(Self { header, codec, records, count, max_timestamp_ms, has_new_horizon, buffer: Vec::new() })
     }
 
@@ -45,7 +47,8 @@ impl CompactedBatchBuilder {
         let written = if self.has_new_horizon {
             let offset_delta = i32::try_from(record.offset - self.header.base_offset).unwrap_or(i32::MAX);
             let timestamp_delta = record.timestamp_ms.saturating_sub(self.header.base_timestamp_ms);
-            let (key, value) = (record.key, record.value);
+            let key = record.key;
+            let value = record.value;
             self.buffer.clear();
             record::encode(
                 &mut self.buffer,
@@ -85,7 +88,9 @@ pub fn encode_without_records(header: &BatchHeader) -> Result<Vec<u8>, BuildErro
 
 /// Encodes an empty batch without a producer that occupies the same offsets.
 pub fn encode_placeholder(header: &BatchHeader) -> Result<Vec<u8>, BuildError> {
-    let (producer_id, producer_epoch, base_sequence) = (-1, -1, -1);
+    let producer_id = -1;
+    let producer_epoch = -1;
+    let base_sequence = -1;
     let attributes = Attributes::default();
     encode_without_records(&BatchHeader { attributes, producer_id, producer_epoch, base_sequence, ..*header })
 }

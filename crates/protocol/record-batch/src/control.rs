@@ -35,14 +35,16 @@ impl ControlRecord {
     /// are ignored.
     pub fn parse(record: &Record<'_>) -> Option<Self> {
         let mut key = Reader::new(record.key?);
-        let (_version, record_type) = (key.i16()?, key.i16()?);
+        let _version = key.i16()?;
+        let record_type = key.i16()?;
         let result = match record_type {
             0 => TransactionResult::Abort,
             1 => TransactionResult::Commit,
             _ => return None,
         };
         let mut value = Reader::new(record.value?);
-        let (_version, coordinator_epoch) = (value.i16()?, value.i32()?);
+        let _version = value.i16()?;
+        let coordinator_epoch = value.i32()?;
         Some(Self { result, coordinator_epoch })
     }
 

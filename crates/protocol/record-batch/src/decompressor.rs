@@ -85,8 +85,12 @@ impl<'a> Decompressor<'a> {
         let decoder: Box<dyn Read + Send + Sync + 'a> = match codec {
             Compression::None => {
                 let window = Window::Whole(compressed);
-                let (start, end, left) = (0, size, 0);
-                let (copy, copy_error, copied) = (None, None, 0);
+                let start = 0;
+                let end = size;
+                let left = 0;
+                let copy = None;
+                let copy_error = None;
+                let copied = 0;
                 let decoder = None;
                 return Ok(Self {
                     codec,

@@ -76,7 +76,8 @@ impl Read for SingleLz4Frame<'_> {
 /// Returns the size of the first frame, or `None` if it is incomplete or a client cannot read it.
 fn lz4_frame_bytes(compressed: &[u8]) -> Option<usize> {
     let mut reader = Reader::new(compressed);
-    let (magic, [flags, block_size]) = (u32::from_le_bytes(reader.take()?), reader.take()?);
+    let magic = u32::from_le_bytes(reader.take()?);
+    let [flags, block_size] = reader.take()?;
     if magic != LZ4_MAGIC || flags & HAS_INDEPENDENT_BLOCKS == 0 {
         return None;
     }
@@ -124,7 +125,8 @@ fn check_lz4_block(block: &[u8], bytes_max: usize) -> Option<()> {
 
 /// Reads the rest of a length that begins in one half of a token.
 fn lz4_length(half: u8, reader: &mut Reader<'_>) -> Option<usize> {
-    let (mut length, mut continues) = (usize::from(half), half == 15);
+    let mut length = usize::from(half);
+    let mut continues = half == 15;
     while continues {
         let [byte] = reader.take()?;
         length = length.checked_add(usize::from(byte))?;

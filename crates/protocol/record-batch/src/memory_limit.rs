@@ -59,7 +59,8 @@ mod tests {
     }
 
     fn count_records(bytes: &[u8]) -> Result<usize, BatchError> {
-        let (mut records, mut count) = (Batch::split_first(bytes)?.0.stream(usize::MAX)?, 0);
+        let mut records = Batch::split_first(bytes)?.0.stream(usize::MAX)?;
+        let mut count = 0;
         while records.next().transpose()?.is_some() {
             count += 1;
         }

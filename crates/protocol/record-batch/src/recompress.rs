@@ -97,7 +97,8 @@ mod tests {
                 assert!(rest.is_empty());
                 after.check_crc().unwrap();
                 assert_eq!(after.header().attributes.compression(), Ok(to));
-                let (old, new) = (before.payload(1 << 20).unwrap(), after.payload(1 << 20).unwrap());
+                let old = before.payload(1 << 20).unwrap();
+                let new = after.payload(1 << 20).unwrap();
                 assert!(old.records().eq(new.records()), "{from} to {to}");
                 assert_eq!(after.header().producer(), before.header().producer());
                 assert_eq!(after.header().max_timestamp_ms, 1_006);

@@ -40,7 +40,9 @@ impl RecordCopy<'_> {
         };
         let truncated = BatchError::InvalidRecord { index: 0, reason: TOO_LONG };
         let layout = open()?.next_layout().unwrap_or(Err(truncated))?;
-        let (mut start, mut count, mut added) = (Vec::new(), Vec::new(), Vec::new());
+        let mut start = Vec::new();
+        let mut count = Vec::new();
+        let mut added = Vec::new();
         put_len(&mut count, layout.header_count + self.added_headers.len());
         put_headers(&mut added, self.added_headers.iter().copied());
         put_len(

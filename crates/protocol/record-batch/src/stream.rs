@@ -225,7 +225,8 @@ impl<'a> RecordStream<'a> {
         let mut body = Body { decompressor: &mut self.decompressor, left: len - head_bytes, index };
         let has_key = body.skip_nullable("its key is longer than the record")?;
         body.skip_nullable("its value is longer than the record")?;
-        let (headers, after_data) = ("its headers are invalid", body.left);
+        let headers = "its headers are invalid";
+        let after_data = body.left;
         let count =
             length(body.varint(headers)?).ok_or(BatchError::InvalidRecord { index, reason: headers })?;
         let layout = Layout {

@@ -214,13 +214,15 @@ pub(super) fn check_records(
         rules.records > RecordCheck::Header && rules.timestamp_type == TimestampType::CreateTime;
     let is_compressed = records.header().attributes.compression()? != Compression::None;
     let mut without_key = Vec::new();
-    let (mut max_timestamp_ms, mut expected_delta) = (-1, 0);
+    let mut max_timestamp_ms = -1;
+    let mut expected_delta = 0;
     while let Some(record) = records.next_outline() {
         let record = record.map_err(InvalidBatch::of_records)?;
         if record.offset_delta != expected_delta {
             return Err(InvalidBatch::Malformed("the offsets of its records have gaps"));
         }
-        let (size, max) = (record.size_bytes, rules.max_decompressed_record_bytes);
+        let size = record.size_bytes;
+        let max = rules.max_decompressed_record_bytes;
         if is_compressed && size > max {
             return Err(InvalidBatch::DecompressedRecordTooLarge { size, max });
         }

@@ -118,7 +118,8 @@ impl<'a> CompactionPause<'a> {
 
     /// Sets the pause duration on all brokers that respond.
     async fn send(&mut self, limit_ms: u64) {
-        let (http, sent) = (&self.controllers.http, Instant::now());
+        let http = &self.controllers.http;
+        let sent = Instant::now();
         let call = api::pause_compaction(&PauseCompactionRequest { id: self.id, limit_ms });
         let requests = self.brokers.iter().map(|broker| call.send_within(http, &broker.url, REQUEST_TIMEOUT));
         let responses = join_all(requests).await;
@@ -188,7 +189,8 @@ mod tests {
 
     #[test]
     fn a_pause_counts_only_without_interruptions() {
-        let (confirmed, failed) = (Some(false), None);
+        let confirmed = Some(false);
+        let failed = None;
         assert!(lasts(&[(0, confirmed), (50, confirmed), (100, confirmed)]));
         assert!(lasts(&[(0, confirmed), (4, failed), (8, failed)]), "the broker has died since");
         assert!(!lasts(&[(0, failed), (4, confirmed)]), "the pause began after the cut");

@@ -212,7 +212,8 @@ struct CurrentObject {
 impl<'a> LogWriter<'a> {
     /// Creates a writer that appends after `objects`.
     async fn new(copy: &PartitionCopy<'a>, mut objects: Vec<ObjectRef>) -> Result<Self, BackupError> {
-        let (TopicPartition { topic, partition }, id) = (&copy.partition, copy.topic_id);
+        let TopicPartition { topic, partition } = &copy.partition;
+        let id = copy.topic_id;
         let topic_directory = if id.is_nil() { topic.clone() } else { id.to_string() };
         let is_continued = !objects.is_empty();
         let last = objects.pop_if(|last| last.bytes < SMALL_BYTES && last.end_offset < copy.range.1);
@@ -271,7 +272,8 @@ impl<'a> LogWriter<'a> {
             self.finish_object().await?;
         }
         let current = self.current.get_or_insert_with(|| {
-            let (first, epoch) = (batch.header().base_offset, batch.header().leader_epoch);
+            let first = batch.header().base_offset;
+            let epoch = batch.header().leader_epoch;
             let name = names::log_object(&self.directory, first, epoch, Uuid::new_v4());
             let builder = LogObjectBuilder::new(first, &self.open);
             CurrentObject { writer: self.storage.writer(&name), builder, name }

@@ -125,7 +125,8 @@ impl Attempts {
         storage: &ObjectStorage,
         options: &CreateOptions,
     ) -> Result<Option<(Cut, Vec<TopicBackup>)>, BackupError> {
-        let (controllers, at_risk) = (source.controllers.as_ref(), self.at_risk.clone());
+        let controllers = source.controllers.as_ref();
+        let at_risk = self.at_risk.clone();
         let needs_pause =
             |topic: &CutTopic| topic.config.cleanup_policy.compact || at_risk.contains(&topic.name);
         let copy_compacted = async {
@@ -133,7 +134,8 @@ impl Attempts {
             let mut previous = if options.full { BTreeMap::new() } else { previous(storage, &cut).await? };
             previous.extend(self.copied.clone());
             let stored = storage.list(OBJECTS).await?.into_iter().map(|it| (it.name, it.bytes)).collect();
-            let (cluster, now_ms) = (&source.cluster, options.now_ms);
+            let cluster = &source.cluster;
+            let now_ms = options.now_ms;
             let copier = PartitionCopier { cluster, storage, previous, stored, now_ms };
             let copied = copier.copy_topics(&cut, &needs_pause).await?;
             Ok((cut, copier, copied))

@@ -190,7 +190,8 @@ impl Source {
         only: &BTreeSet<String>,
         allow_missing_groups: bool,
     ) -> Result<Cut, BackupError> {
-        let (deadline, mut late_cuts) = (Instant::now() + FAILOVER_TIMEOUT, 0);
+        let deadline = Instant::now() + FAILOVER_TIMEOUT;
+        let mut late_cuts = 0;
         loop {
             let result = Box::pin(self.try_cut(only, allow_missing_groups)).await;
             let is_unavailable = match &result {

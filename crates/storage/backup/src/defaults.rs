@@ -168,7 +168,8 @@ async fn describe(cluster: &Cluster, broker: BrokerId) -> Result<InheritedValues
     if !result.error_code.is_none() {
         return Err(ClusterError::Refused { action, code: result.error_code, message: result.error_message });
     }
-    let (mut effective, mut per_broker) = (Configs::new(), Configs::new());
+    let mut effective = Configs::new();
+    let mut per_broker = Configs::new();
     for config in result.configs {
         let Some(value) = config.value else { continue };
         if config.config_source == PER_BROKER_SOURCE {
@@ -257,7 +258,8 @@ mod tests {
 
     #[test]
     fn settings_of_one_broker_take_precedence_over_cluster_wide_ones() {
-        let (short, unlimited) = (configs(&[("retention.ms", "1")]), configs(&[("retention.ms", "-1")]));
+        let short = configs(&[("retention.ms", "1")]);
+        let unlimited = configs(&[("retention.ms", "-1")]);
         let broker =
             InheritedValues { effective: short.clone(), per_broker: short, is_cleanup_paused: false };
         let mut defaults = BrokerDefaults { brokers: vec![broker], unavailable: Vec::new() };

@@ -319,7 +319,8 @@ mod tests {
     #[tokio::test]
     async fn a_replacement_with_the_same_cluster_id_does_not_expire_the_lost_cluster() {
         let storage = ObjectStorage::from(SimulatedStorage::new());
-        let (lost, replacement) = (Uuid::from_u128(1), Uuid::from_u128(2));
+        let lost = Uuid::from_u128(1);
+        let replacement = Uuid::from_u128(2);
         store_with_id(&storage, 1, false, &["a", "b"], lost).await;
         store_with_id(&storage, 2, false, &["a", "b"], lost).await;
         // A client has created its topic again.

@@ -66,7 +66,8 @@ pub(crate) async fn restore(
     }
     // The lost cluster may have issued its first fencing token after the backup.
     let revision = manifest.keys.as_ref().map_or(Revision(0), |keys| keys.revision);
-    let (metadata, age_ms) = (&controllers.metadata, options.now_ms.saturating_sub(manifest.created_ms));
+    let metadata = &controllers.metadata;
+    let age_ms = options.now_ms.saturating_sub(manifest.created_ms);
     metadata.call(&api::kv::raise_revision(unused_revision(revision, age_ms))).await?;
     let Some(StoredKeys { file, .. }) = &manifest.keys else { return Ok(()) };
     if file.encrypted && options.key.is_none() {
@@ -123,7 +124,9 @@ fn batches_by_owner(keys: Vec<KeyInfo>) -> Result<Vec<(Owner, BatchRequest)>, se
 /// Builds the requests that create the keys. A request fails if a client has created one of its
 /// keys in the meantime.
 fn batches(keys: Vec<KeyInfo>) -> Result<Vec<BatchRequest>, serde_json::Error> {
-    let (mut batches, mut batch, mut batch_bytes) = (Vec::new(), BatchRequest::default(), 0);
+    let mut batches = Vec::new();
+    let mut batch = BatchRequest::default();
+    let mut batch_bytes = 0;
     for KeyInfo { key, value, ttl_ms, .. } in keys {
         let bytes = 2 * key.len() + value.get().len();
         if batch.operations.len() == BATCH_OPERATIONS_MAX / 2 || batch_bytes + bytes > BATCH_BYTES_MAX {

@@ -337,7 +337,8 @@ impl StoredFile {
         if let Some(key) = key {
             bytes = key.seal(bytes)?;
         }
-        let (size, crc32c) = (bytes.len() as u64, crc32c::crc32c(&bytes));
+        let size = bytes.len() as u64;
+        let crc32c = crc32c::crc32c(&bytes);
         storage.put(&name, bytes.into()).await?;
         Ok(Self { name, bytes: size, crc32c, encrypted: key.is_some() })
     }

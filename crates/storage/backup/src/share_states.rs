@@ -59,7 +59,8 @@ impl ShareProgress {
             return Ok(Self::default());
         };
         let mut progress = Self { state_partitions: count, records: BTreeMap::new() };
-        let (deadline, mut failures) = (Instant::now() + OWNER_TIMEOUT, 0);
+        let deadline = Instant::now() + OWNER_TIMEOUT;
+        let mut failures = 0;
         loop {
             match list(controllers, count).await {
                 Ok(Some(states)) => {
@@ -104,7 +105,8 @@ impl ShareProgress {
         let lines = self.records.into_iter().filter_map(|((group, topic, partition), records)| {
             let key = TopicPartition::new(records.topic, partition);
             let start = groups.get(&group).and_then(|it| it.get(&key)).map_or(Offset(0), |it| it.offset);
-            let (finished, unfinished) = (records.ranges, records.unfinished);
+            let finished = records.ranges;
+            let unfinished = records.unfinished;
             let is_needed = !unfinished.is_empty() || finished.iter().any(|[_, last]| *last >= start);
             is_needed.then_some(GroupOffset {
                 group,
@@ -132,7 +134,8 @@ async fn list(
         api::share_states().send_within(&controllers.http, &broker.url(), LEADER_TIMEOUT).await
     });
     let mut lists: FuturesUnordered<_> = lists.collect();
-    let (mut covered, mut states) = (BTreeSet::new(), Vec::new());
+    let mut covered = BTreeSet::new();
+    let mut states = Vec::new();
     while covered.len() < state_partitions {
         match lists.next().await {
             Some(Ok(list)) => {

@@ -227,7 +227,8 @@ impl Checkpoint {
             [4] => State::Truncating,
             _ => return None,
         };
-        let (log_start, recovery_point) = (Offset(reader.i64()?), Offset(reader.i64()?));
+        let log_start = Offset(reader.i64()?);
+        let recovery_point = Offset(reader.i64()?);
         let mut missing = Vec::new();
         for _ in 0..reader.u32()? {
             missing.push(Offset(reader.i64()?)..Offset(reader.i64()?));
@@ -386,7 +387,8 @@ pub(crate) fn seal(magic: [u8; 8], body: &[u8]) -> Vec<u8> {
 /// Decodes a file produced by [`seal`]. Returns `None` if it is damaged.
 pub(crate) fn unseal(magic: [u8; 8], bytes: &[u8]) -> Option<&[u8]> {
     let mut reader = Reader::new(bytes);
-    let (found, crc) = (reader.take::<8>()?, reader.u32()?);
+    let found = reader.take::<8>()?;
+    let crc = reader.u32()?;
     let body = reader.take_slice(reader.len())?;
     (found == magic && crc == checksum(magic, body)).then_some(body)
 }
@@ -395,7 +397,8 @@ pub(crate) fn unseal(magic: [u8; 8], bytes: &[u8]) -> Option<&[u8]> {
 /// would look damaged and be replaced.
 fn later_format(magic: [u8; 8], bytes: &[u8]) -> Option<u16> {
     let mut reader = Reader::new(bytes);
-    let (found, crc) = (reader.take::<8>()?, reader.u32()?);
+    let found = reader.take::<8>()?;
+    let crc = reader.u32()?;
     let body = reader.take_slice(reader.len())?;
     let [.., high, low] = found;
     let is_later = has_same_name(magic, &found) && found > magic;
@@ -474,7 +477,8 @@ mod tests {
     #[test]
     fn files_of_later_formats_are_not_ignored() {
         let dir = tempfile::tempdir().unwrap();
-        let (magic, body) = (b"dmqlog\0\x04", b"unknown");
+        let magic = b"dmqlog\0\x04";
+        let body = b"unknown";
         let crc = crc32c::crc32c(&[&magic[..], &body[..]].concat());
         let path = dir.path().join(CHECKPOINT_NAME);
         std::fs::write(&path, [&magic[..], &crc.to_be_bytes(), &body[..]].concat()).unwrap();

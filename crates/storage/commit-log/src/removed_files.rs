@@ -136,7 +136,9 @@ mod tests {
     fn readers_and_hard_links_keep_the_whole_file() {
         let dir = tempfile::tempdir().unwrap();
         let files = OpenFiles::new(Arc::new(RealDisk), 16).with_gradual_removal();
-        let (read, linked, link) = (segment(&dir, "0.log"), segment(&dir, "1.log"), dir.path().join("link"));
+        let read = segment(&dir, "0.log");
+        let linked = segment(&dir, "1.log");
+        let link = dir.path().join("link");
         let reader = File::open(&read).unwrap();
         fs::hard_link(&linked, &link).unwrap();
         files.remove(&read).and_then(|()| files.remove(&linked)).unwrap();

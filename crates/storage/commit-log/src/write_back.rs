@@ -79,7 +79,8 @@ mod tests {
 
     #[test]
     fn each_complete_range_is_queued_once_up_to_a_limit() {
-        let (dir, queue) = (tempfile::tempdir().unwrap(), WriteBackQueue::default());
+        let dir = tempfile::tempdir().unwrap();
+        let queue = WriteBackQueue::default();
         let file = RealDisk.create(&dir.path().join("0.log")).unwrap();
         (0..600).for_each(|batch| queue.add(&file, batch * 1_000..(batch + 1) * 1_000));
         assert_eq!(queue.lock().iter().map(|(_, position)| *position).collect::<Vec<_>>(), [0, STEP_BYTES]);

@@ -61,7 +61,8 @@ fn a_directory_that_failed_comes_last_until_it_is_confirmed() {
 #[test]
 fn a_first_directory_that_failed_comes_last_until_it_is_confirmed() {
     let root = tempfile::tempdir().unwrap();
-    let (first, away) = (root.path().join("a"), root.path().join("away"));
+    let first = root.path().join("a");
+    let away = root.path().join("away");
     let mut dirs = open(root.path(), &["b", "d"]).unwrap();
     dirs.known.confirm_available().unwrap();
     fs::rename(&first, &away).unwrap();
@@ -156,7 +157,8 @@ fn a_failure_that_is_not_stored_has_no_effect() {
     let root = tempfile::tempdir().unwrap();
     let mut dirs = open(root.path(), &["b"]).unwrap();
     dirs.known.confirm_available().unwrap();
-    let (first, away) = (root.path().join("a"), root.path().join("away"));
+    let first = root.path().join("a");
+    let away = root.path().join("away");
     fs::rename(&first, &away).unwrap();
     dirs.known.record_failures(&[root.path().join("b")]).unwrap_err();
     assert!(!dirs.known.has_missing());
@@ -394,7 +396,8 @@ fn records_on_another_device_are_refused() {
     let device = |path: &Path| fs::metadata(path).unwrap().dev();
     let other = ["/dev/shm", "/var/tmp"].into_iter().find(|it| device(it.as_ref()) != device(root.path()));
     let other = tempfile::tempdir_in(other.unwrap()).unwrap();
-    let (root, other) = (root.path(), other.path());
+    let root = root.path();
+    let other = other.path();
     // The data directory itself, links on its device and the links of other programs are valid.
     let data = root.join("a");
     fs::create_dir(root.join("real")).unwrap();

@@ -261,7 +261,8 @@ impl Copier {
             start,
         };
         *self.imports.entry(partition.topic.clone()).or_default() += 1;
-        let (partition, id) = (partition.clone(), copy.id);
+        let partition = partition.clone();
+        let id = copy.id;
         let step = async move {
             let result = StepResult::Imported(bytes, import.run().await);
             FinishedStep { partition, id, result }
@@ -343,7 +344,8 @@ impl Copier {
         // If an import has failed, the start of the log may not have moved.
         (copy.id, copy.log_start, copy.moves_start) = (self.next_id, Offset(0), false);
         let located = locate(self.clients.clone(), partition.clone(), copy.plan.clone(), pause);
-        let (partition, id) = (partition.clone(), copy.id);
+        let partition = partition.clone();
+        let id = copy.id;
         let step = async move { FinishedStep { partition, id, result: StepResult::Located(located.await) } };
         self.steps.push(step.boxed_local());
     }
@@ -380,7 +382,8 @@ impl PartitionCopy {
 /// short delay would leave a long backlog of small requests.
 fn take_request(queue: &mut VecDeque<ImportBatches>) -> Option<ImportBatches> {
     let mut request = queue.pop_front()?;
-    let (mut parts, mut bytes) = (vec![request.records.clone()], request.records.len());
+    let mut parts = vec![request.records.clone()];
+    let mut bytes = request.records.len();
     while let Some(next) = queue.front() {
         bytes += next.records.len();
         // A new leader epoch starts a new request, so that the source is checked for lost records.

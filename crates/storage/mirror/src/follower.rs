@@ -335,7 +335,8 @@ impl<'a> Follower<'a> {
         let Some(Stored { value: state, .. }) = topics.get_mut(&*found.name) else {
             return Ok(CopyPlan::new());
         };
-        let (name, source_id) = (&state.name.clone(), state.source_id);
+        let name = &state.name.clone();
+        let source_id = state.source_id;
         let mut leader_epoch = LeaderEpoch(0);
         if let Some(existing) = existing {
             // A recreated topic's settings and groups must not be applied to the old records.

@@ -90,7 +90,8 @@ impl<'a> GroupCopier<'a> {
         translate: &dyn Fn(CommittedOffsets) -> CommittedOffsets,
     ) -> Result<CopiedGroups, MirrorError> {
         let (consumers, shares) = tokio::join!(self.consumers.copy(translate), self.shares.copy(translate));
-        let (mut all, shares) = (consumers?, shares?);
+        let mut all = consumers?;
+        let shares = shares?;
         all.copied += shares.copied;
         all.skipped.extend(shares.skipped);
         all.unsupported = shares.unsupported;
@@ -163,7 +164,8 @@ impl<'a> OffsetCopier<'a> {
         } else {
             BTreeSet::new()
         };
-        let (copier, before) = (&*self, &known);
+        let copier = &*self;
+        let before = &known;
         let copies = stream::iter(groups).map(async |(group, offsets)| {
             let kind = if converted.contains(&group) { GroupKind::Consumer } else { copier.kind };
             let copy = match copier.copy_group(&group, kind, &offsets, before).await {
@@ -182,7 +184,9 @@ impl<'a> OffsetCopier<'a> {
         mut known: KnownOffsets,
         copies: Vec<(String, CommittedOffsets, Result<GroupCopy, MirrorError>)>,
     ) -> Result<CopiedGroups, MirrorError> {
-        let (mut skipped, mut unsupported, mut refusal) = (BTreeSet::new(), BTreeSet::new(), None);
+        let mut skipped = BTreeSet::new();
+        let mut unsupported = BTreeSet::new();
+        let mut refusal = None;
         let mut refused = BTreeMap::new();
         for (group, offsets, copy) in copies {
             let copy = match copy {

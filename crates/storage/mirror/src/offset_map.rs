@@ -65,7 +65,8 @@ impl OffsetMap {
     /// Translates a local position to a source position, clamped to the records copied so far. A
     /// group never skips a record, but can repeat some in a compacted topic with transactions.
     pub(crate) fn translate(&self, here: Offset) -> Offset {
-        let (counted, (known, there)) = (self.count_to(here), self.known);
+        let counted = self.count_to(here);
+        let (known, there) = self.known;
         if here < self.undisturbed_from {
             return counted;
         }

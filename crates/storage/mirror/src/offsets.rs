@@ -102,7 +102,8 @@ impl MirrorOffsets {
             |offsets: &LogEnds, partition: &TopicPartition| offsets.get(partition).copied().flatten();
         let here = TopicPartition::new(name, partition.partition);
         let start = offset(&self.starts, partition)?;
-        let (end, copied) = (offset(&self.source_ends, partition)?, offset(&self.target_ends, &here)?);
+        let end = offset(&self.source_ends, partition)?;
+        let copied = offset(&self.target_ends, &here)?;
         Some((end - copied.max(start)).max(0))
     }
 

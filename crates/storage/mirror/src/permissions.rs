@@ -156,7 +156,8 @@ impl MissingPermissions {
         for resource in resources {
             for description in &resource.acls {
                 let Some(acl) = parse_acl(resource, description) else {
-                    let (principal, name) = (&description.principal, &resource.resource_name);
+                    let principal = &description.principal;
+                    let name = &resource.resource_name;
                     self.add_obstacle(format!("an ACL of `{principal}` for `{name}` is not supported"));
                     // An operation that does not exist here needs no DENY.
                     if description.permission_type == Permission::Deny.code()
@@ -463,7 +464,8 @@ mod tests {
 
     #[test]
     fn denials_for_several_topics_still_apply_to_the_mirrored_ones() {
-        let (all, some) = (deny("*", PatternType::Literal), deny("ord", PatternType::Prefixed));
+        let all = deny("*", PatternType::Literal);
+        let some = deny("ord", PatternType::Prefixed);
         for (denied, topics, prefix, expected) in [
             (&all, "orders", "", "Literal orders"),
             (&all, "orders*", "eu.", "Prefixed eu.orders"),

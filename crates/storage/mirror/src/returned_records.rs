@@ -25,7 +25,8 @@ pub(crate) async fn last_equal_positions(
     (here, start): (&TopicPartition, Offset),
     (source, offsets): (&TopicPartition, Range<Offset>),
 ) -> Result<(Offset, Offset), MirrorError> {
-    let (target, committed) = (&mirror.target.cluster, IsolationLevel::ReadCommitted);
+    let target = &mirror.target.cluster;
+    let committed = IsolationLevel::ReadCommitted;
     let ends = target.offsets_as(committed, [(here.clone(), OffsetSpec::Latest)]).await?;
     let end = ends.into_values().flatten().next().unwrap_or(start);
     let mut equal = (start, offsets.start);

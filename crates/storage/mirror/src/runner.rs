@@ -24,7 +24,8 @@ const LOCK_PAUSE: Duration = Duration::from_millis(200);
 /// Returns an error if another process keeps the lock, or if this one loses it.
 pub async fn while_copying_back<T>(mirror: &Mirror, work: impl Future<Output = T>) -> Result<T, MirrorError> {
     let mut session = KeptSession::start(&mirror.controllers.metadata, SESSION_TIME).await?;
-    let (id, role) = (session.id, format!("{}/back", mirror.name));
+    let id = session.id;
+    let role = format!("{}/back", mirror.name);
     let locked = async {
         let deadline = Instant::now() + SESSION_TIME * 3 / 2;
         while !mirror.store.take(&role, "dmq mirror back", id).await? {

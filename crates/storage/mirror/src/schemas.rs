@@ -280,7 +280,8 @@ pub(crate) async fn follow(mirror: &Mirror) {
     loop {
         let started = Instant::now();
         if let Err(error) = Box::pin(follower.copy()).await {
-            let (name, reason) = (&mirror.name, error.to_string());
+            let name = &mirror.name;
+            let reason = error.to_string();
             tracing::warn!(event = "mirror.not_followed", mirror = %name, "{reason}");
             let fail = |state: &mut SchemaCopy| state.error = (!state.promoted).then(|| reason.clone());
             // If the controllers do not respond, the next round stores the error.

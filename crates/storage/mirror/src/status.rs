@@ -76,7 +76,8 @@ impl MirrorStatus {
         clusters: Option<(&Cluster, &Cluster)>,
     ) -> Result<Self, MirrorError> {
         let topics = store.topics(name).await?;
-        let (mut offsets, mut source_error) = (MirrorOffsets::default(), None);
+        let mut offsets = MirrorOffsets::default();
+        let mut source_error = None;
         if let Some((source, target)) = clusters {
             match source.refresh_all().await {
                 Ok(known) => {

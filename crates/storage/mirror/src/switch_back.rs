@@ -150,7 +150,8 @@ impl<'a> SwitchBack<'a> {
         consumer.assign(starts).await?;
         let writer = SourceWriter::new(&mirror.source.cluster);
         let groups = GroupCopier::new(mirror, Side::Source);
-        let (returned, stored) = (ReturnedRecords::default(), BTreeMap::new());
+        let returned = ReturnedRecords::default();
+        let stored = BTreeMap::new();
         let mut back = Self {
             mirror,
             partitions,
@@ -499,7 +500,8 @@ async fn find_partitions(
     let state = mirror.store.update_topic(&mirror.name, topic, change).await?;
     let partitions = sources.into_iter().zip(&ends).enumerate().map(|(index, (source, end))| {
         let offset = |offsets: &[Offset]| offsets.get(index).copied().unwrap_or_default();
-        let (start, source_start) = (offset(&state.promoted_at), offset(&state.returned_at));
+        let start = offset(&state.promoted_at);
+        let source_start = offset(&state.returned_at);
         let here = TopicPartition::new(state.name.clone(), source.partition);
         let progress = state.returned_to.get(index).copied().unwrap_or((start, source_start));
         let deleted = state.not_returned.iter().filter(|range| range.partition == here.partition);
@@ -583,7 +585,8 @@ impl ReturnedPartition {
     /// Advances the progress to the source's end offset and to the first local record that the
     /// source lacks.
     async fn find_progress(&mut self, mirror: &Mirror, here: &TopicPartition) -> Result<(), MirrorError> {
-        let (start, unknown) = (self.progress.0.max(self.log_start), self.progress.1..self.known_end);
+        let start = self.progress.0.max(self.log_start);
+        let unknown = self.progress.1..self.known_end;
         if !unknown.is_empty() {
             let (next, there) = last_equal_positions(mirror, (here, start), (&self.source, unknown)).await?;
             self.foreign.start = there;

@@ -41,7 +41,8 @@ impl UploadChecksums {
             (Some(_), None) => return Ok(()),
             (None, _) => None,
         };
-        let (mut body, mut hash) = (request.body().clone(), Md5::new());
+        let mut body = request.body().clone();
+        let mut hash = Md5::new();
         while let Some(frame) = poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)).await {
             hash.update(frame?.into_data().unwrap_or_default());
         }

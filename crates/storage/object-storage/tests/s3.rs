@@ -116,7 +116,8 @@ async fn respond(State(server): State<Arc<Server>>, request: Request) -> Respons
 
 /// Responds to the requests of a multipart upload.
 fn respond_to_upload(server: &Server, head: &Parts, key: String, body: Bytes) -> Response {
-    let (query, mut upload) = (head.uri.query().unwrap(), server.upload.lock().unwrap());
+    let query = head.uri.query().unwrap();
+    let mut upload = server.upload.lock().unwrap();
     if !query.contains("uploadId") {
         *upload = Some(BTreeMap::new());
         let result = "<InitiateMultipartUploadResult><UploadId>1</UploadId></InitiateMultipartUploadResult>";
@@ -163,7 +164,8 @@ fn listing(objects: &BTreeMap<String, Bytes>) -> String {
 fn content(object: &Bytes, range: Option<&str>) -> Response {
     let Some(range) = range else { return response(StatusCode::OK, object.clone()) };
     let (first, last) = range.strip_prefix("bytes=").unwrap().split_once('-').unwrap();
-    let (first, last): (usize, usize) = (first.parse().unwrap(), last.parse().unwrap());
+    let first: usize = first.parse().unwrap();
+    let last: usize = last.parse().unwrap();
     let mut response = response(StatusCode::PARTIAL_CONTENT, object.slice(first..=last));
     let range = format!("bytes {first}-{last}/{}", object.len());
     response.headers_mut().insert(header::CONTENT_RANGE, range.parse().unwrap());
@@ -272,7 +274,8 @@ async fn requests_without_a_response_time_out() {
 #[tokio::test]
 async fn a_repeated_part_has_the_same_content() {
     with_server("30s", async |server: &Server, storage: ObjectStorage| {
-        let (mut writer, mut buffer) = (storage.writer("large"), vec![1_u8; PART_BYTES]);
+        let mut writer = storage.writer("large");
+        let mut buffer = vec![1_u8; PART_BYTES];
         writer.write(&buffer).await.unwrap();
         buffer.fill(2);
         server.fail(Fault::Busy);

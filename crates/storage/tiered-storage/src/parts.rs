@@ -48,7 +48,8 @@ impl ObjectPart {
     /// Reads the batches from the object `name`, and [checks](Self::check) them on another thread.
     pub(crate) async fn download(&self, storage: &ObjectStorage, name: &str) -> Result<Bytes, TierError> {
         let batches = storage.get_range(name, self.range()).await?;
-        let (part, name) = (self.clone(), name.to_owned());
+        let part = self.clone();
+        let name = name.to_owned();
         blocking::run(move || part.check(&name, &batches).map(|()| batches)).await
     }
 

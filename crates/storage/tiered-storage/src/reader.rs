@@ -163,7 +163,8 @@ impl TierReader {
         }
         drop(loads);
         let running = RunningLoad { shared: Arc::clone(&self.shared), partition };
-        let (reader, position) = (self.clone(), *position);
+        let reader = self.clone();
+        let position = *position;
         let (owner, _) = current_client();
         self.shared.tasks.spawn(TaskKind::Background, "tier.read", move |_| async move {
             if let Err(error) = reader.load(&position, &owner).await {
@@ -252,7 +253,8 @@ impl TierReader {
         let Some(reservation) = cache.reserve(part.size_bytes()).await else { return Ok(true) };
         let name = partition.log_object(object);
         let batches = part.download(&self.shared.storage, &name).await?;
-        let (mut start, mut end) = (offset, offset);
+        let mut start = offset;
+        let mut end = offset;
         for batch in Batch::all(&batches) {
             let batch = batch.map_err(|error| TierError::damaged(&name, error))?;
             start = start.min(batch.header().base_offset.max(object.start));
@@ -262,7 +264,8 @@ impl TierReader {
             return Ok(false);
         }
         let aborted = footer.aborted.iter().filter_map(|transaction| {
-            let (producer, first) = (ProducerId(transaction.producer_id), transaction.first_offset);
+            let producer = ProducerId(transaction.producer_id);
+            let first = transaction.first_offset;
             Some(AbortedTransaction { producer, first, last: transaction.marker_offset? })
         });
         let aborted = aborted.filter(|it| it.first < end && it.last >= start).collect();
@@ -347,7 +350,8 @@ impl TierReader {
         };
         let candidates: Vec<TierObject> = manifest.objects.iter().filter(is_candidate).copied().collect();
         for object in &candidates {
-            let (footer, name) = (self.footer(partition, object).await?, partition.log_object(object));
+            let footer = self.footer(partition, object).await?;
+            let name = partition.log_object(object);
             for (index, entry) in footer.index.iter().enumerate() {
                 if entry.max_timestamp_ms < timestamp_ms || entry.first_offset >= range.end {
                     continue;
@@ -389,7 +393,8 @@ fn find_in(
         while let Some(record) = records.next_position() {
             let Ok(record) = record else { return Ok(Some(by_header)) };
             if record.timestamp_ms >= timestamp_ms && range.contains(&record.offset) {
-                let (offset, timestamp_ms) = (record.offset, record.timestamp_ms);
+                let offset = record.offset;
+                let timestamp_ms = record.timestamp_ms;
                 return Ok(Some(TimestampMatch { offset, timestamp_ms, leader_epoch }));
             }
         }

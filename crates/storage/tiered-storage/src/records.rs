@@ -41,7 +41,9 @@ impl TierRecords {
     /// least one batch. The copy does not pin the cached memory.
     pub fn copy(&self, from: Offset, bytes_max: usize) -> CopiedRecords {
         let all = &self.cached.batches;
-        let (mut start, mut end, mut next) = (0, 0, from);
+        let mut start = 0;
+        let mut end = 0;
+        let mut next = from;
         while let Some(rest) = all.get(end..).filter(|rest| !rest.is_empty()) {
             let Ok(header) = BatchHeader::parse(rest) else { break };
             let size = header.size_bytes().max(1);

@@ -397,7 +397,8 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
         start: Offset,
         limit: Offset,
     ) -> Result<Option<(LogObjectFooter, Trailer, u64)>, TierError> {
-        let (builder, writer) = (LogObjectBuilder::new(start, &[]), self.storage().writer(name));
+        let builder = LogObjectBuilder::new(start, &[]);
+        let writer = self.storage().writer(name);
         let mut upload = ObjectUpload { builder, writer };
         let mut next = start;
         while next < limit && upload.builder.data_bytes() < OBJECT_BYTES {

@@ -365,7 +365,8 @@ async fn records_are_downloaded_once() {
     for limit in [10, 20] {
         writer.copy(Offset(0), Offset(limit), 5_000).await.unwrap();
     }
-    let (reader, before) = (fixture.reader(), fixture.storage.requests());
+    let reader = fixture.reader();
+    let before = fixture.storage.requests();
     for offset in 0..20 {
         fixture.read(&reader, offset).await.unwrap();
     }
@@ -378,7 +379,8 @@ async fn records_are_downloaded_once() {
 async fn concurrent_readers_share_one_download() {
     let fixture = Fixture::new();
     fixture.elect().copy(Offset(0), Offset(END), 5_000).await.unwrap();
-    let (reader, before) = (fixture.reader(), fixture.storage.requests());
+    let reader = fixture.reader();
+    let before = fixture.storage.requests();
     let read = |offset| reader.read(&position(fixture.pointer().unwrap(), offset), || {}).unwrap();
     fixture.storage.set_read_latency(Duration::from_secs(1));
     assert!((0..END).all(|offset| read(offset).is_none()));
@@ -417,7 +419,8 @@ async fn a_read_during_a_deletion_continues_with_the_new_manifest() {
     for limit in [10, 20] {
         writer.copy(Offset(0), Offset(limit), 5_000).await.unwrap();
     }
-    let (reader, outdated) = (fixture.reader(), position(fixture.pointer().unwrap(), 10));
+    let reader = fixture.reader();
+    let outdated = position(fixture.pointer().unwrap(), 10);
     writer.delete_before(Offset(10)).await.unwrap();
     let loaded = Arc::new(Notify::new());
     let notify = Arc::clone(&loaded);
@@ -702,7 +705,8 @@ async fn records_are_found_by_timestamp() {
     for limit in [10, 20] {
         writer.copy(Offset(0), Offset(limit), 5_000).await.unwrap();
     }
-    let (reader, pointer) = (fixture.reader(), fixture.pointer().unwrap());
+    let reader = fixture.reader();
+    let pointer = fixture.pointer().unwrap();
     let find = async |range: Range<i64>, timestamp_ms| {
         let range = Offset(range.start)..Offset(range.end);
         let found = reader.find_timestamp(PARTITION, &pointer, range, timestamp_ms).await.unwrap();

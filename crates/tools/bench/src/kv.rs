@@ -283,7 +283,8 @@ impl KvBench {
             self.wait_for_revision(*follower, &key, created.revision).await?;
         }
         let mut visible_us = latency_histogram();
-        let (mut ages, mut stale) = (Vec::new(), 0);
+        let mut ages = Vec::new();
+        let mut stale = 0;
         for follower in followers.iter().cycle().take(SEQUENTIAL_SAMPLES) {
             let written = self.observer.call(leader.id, &api::kv::add(&key, 1)).await?;
             let begun = Instant::now();

@@ -16,7 +16,8 @@ impl Measurements {
     /// Draws the latencies as SVG.
     pub fn to_svg(&self) -> String {
         let [names, plot, rates] = WIDTHS;
-        let (width, bottom) = (names + plot + rates, TOP + ROW_HEIGHT * self.measurements.len() as f64);
+        let width = names + plot + rates;
+        let bottom = TOP + ROW_HEIGHT * self.measurements.len() as f64;
         let scale = Scale::new(&self.measurements);
         let mut svg = format!(
             r##"<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {width} {height}"
@@ -29,7 +30,8 @@ impl Measurements {
             height = bottom + 10.0,
         );
         for power in scale.first..=scale.last {
-            let (ms, x) = (10_f64.powi(power), scale.x(10_f64.powi(power)));
+            let ms = 10_f64.powi(power);
+            let x = scale.x(10_f64.powi(power));
             // Writing to a String cannot fail.
             let _ = writeln!(
                 svg,
@@ -49,7 +51,8 @@ impl Measurements {
 /// Draws a measurement as a row whose upper edge is at `top`.
 fn draw_row(measurement: &Measurement, scale: &Scale, top: f64) -> String {
     let [p50, p99, max] = [measurement.p50_ms, measurement.p99_ms, measurement.max_ms].map(|ms| scale.x(ms));
-    let (middle, text) = (top + ROW_HEIGHT / 2.0, top + ROW_HEIGHT / 2.0 + 4.0);
+    let middle = top + ROW_HEIGHT / 2.0;
+    let text = top + ROW_HEIGHT / 2.0 + 4.0;
     let rate = measurement.per_second.map_or_else(String::new, |rate| format!("{rate:.0}/s"));
     format!(
         r##"<text x="10" y="{text}">{name}</text>

@@ -245,7 +245,8 @@ mod tests {
         let unknown = ProduceError::Unknown { topic: text(), partition: Default::default(), reason: text() };
         assert_eq!(Failure::from(unknown).exit, Exit::Unknown);
         let not_written = |code| {
-            let (topic, partition) = (text(), Default::default());
+            let topic = text();
+            let partition = Default::default();
             Failure::from(ProduceError::NotWritten { topic, partition, code, reason: text() }).exit
         };
         assert_eq!(not_written(None), Exit::Unavailable);

@@ -245,7 +245,8 @@ mod tests {
 
     #[test]
     fn a_password_without_a_user_is_refused() {
-        let (file, other) = (PathBuf::from("password"), PathBuf::from("other"));
+        let file = PathBuf::from("password");
+        let other = PathBuf::from("other");
         assert!(refuse_unused_password(None, None).is_ok());
         assert!(refuse_unused_password(Some(&file), Some(&file)).is_ok());
         for variable in [None, Some(&other)] {

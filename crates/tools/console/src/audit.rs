@@ -121,7 +121,8 @@ pub(crate) async fn list(
     if let Some(until) = query.until {
         end = end.min(log.offset_at(until.saturating_add(DELAY_MAX_MS)).await?);
     }
-    let (mut entries, mut searched) = (Vec::new(), end);
+    let mut entries = Vec::new();
+    let mut searched = end;
     for _ in 0..STEPS_MAX {
         if searched <= start || entries.len() >= ENTRIES_MAX {
             break;
@@ -192,8 +193,8 @@ impl AuditRow {
     fn of(LogRecord { offset, value }: &LogRecord) -> Self {
         let text = |path: &str| value.pointer(path).and_then(Value::as_str).map(str::to_owned);
         let number = |path: &str| value.pointer(path).and_then(Value::as_u64);
-        let (activity, message) =
-            (text("/activity_name").unwrap_or_default(), text("/message").unwrap_or_default());
+        let activity = text("/activity_name").unwrap_or_default();
+        let message = text("/message").unwrap_or_default();
         let denial = Denial::parse(&message).filter(|_| activity.starts_with("REQUEST_"));
         // The client chooses the name. In a grant, `*` at its end would also stand for other names.
         let missing = denial.and_then(|Denial { operation, resource_type, name }| {
@@ -237,7 +238,8 @@ mod tests {
 
     #[test]
     fn only_a_refusal_for_one_resource_offers_a_permission() {
-        let (operation, resource_type) = (Operation::Read, ResourceType::Group);
+        let operation = Operation::Read;
+        let resource_type = ResourceType::Group;
         let missing = |activity, name: Option<&str>| {
             let denial = Denial { operation, resource_type, name: name.map(str::to_owned) };
             row(activity, &denial.to_string()).missing

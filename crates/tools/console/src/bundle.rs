@@ -42,7 +42,8 @@ impl<'a> Bundle<'a> {
         self.started.push(name);
         let file = self.files.iter().find(|(known, _)| *known == name);
         let (_, source) = *file.ok_or_else(|| format!("there is no module {name}"))?;
-        let (mut body, mut exports) = (String::new(), Vec::new());
+        let mut body = String::new();
+        let mut exports = Vec::new();
         for line in source.lines() {
             let unsupported = || format!("{name} has an unsupported line: {line}");
             if let Some(import) = line.strip_prefix("import ") {
@@ -59,7 +60,8 @@ impl<'a> Bundle<'a> {
         }
         // The parenthesis before `function` makes browsers compile it eagerly instead of parsing it
         // twice.
-        let (variable, exports) = (variable(name), exports.join(", "));
+        let variable = variable(name);
+        let exports = exports.join(", ");
         self.script +=
             &format!("const {variable} = (function () {{\n{body}return {{ {exports} }};\n}})();\n");
         self.finished.push(name);

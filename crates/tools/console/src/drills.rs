@@ -179,7 +179,8 @@ impl Drills {
             runs.remove(0);
         }
         drop(runs);
-        let (runs, stop) = (Arc::clone(&self.runs), Arc::clone(&run.stop));
+        let runs = Arc::clone(&self.runs);
+        let stop = Arc::clone(&run.stop);
         self.tasks.spawn(TaskKind::Background, "console.drill", move |_| execute(command, runs, stop));
         Ok(run)
     }
@@ -240,7 +241,8 @@ async fn execute(mut command: Command, runs: Arc<Mutex<Vec<DrillRun>>>, stop: Ar
     match command.spawn() {
         Err(error) => add_message(format!("the drill cannot be started: {error}")),
         Ok(mut child) => {
-            let (stdout, stderr) = (child.stdout.take(), child.stderr.take());
+            let stdout = child.stdout.take();
+            let stderr = child.stderr.take();
             let mut output = pin!(join(read_messages(stderr, &add_message), read_report(stdout)));
             let ((), text) = tokio::select! {
                 output = &mut output => output,

@@ -53,7 +53,8 @@ mod tests {
     use super::*;
 
     fn event(node: u64, id: u64, time_us: u64) -> RaftEvent {
-        let (node_id, kind) = (NodeId(node), RaftEventKind::VoteRequested);
+        let node_id = NodeId(node);
+        let kind = RaftEventKind::VoteRequested;
         RaftEvent { id, time_us, node_id, term: Term(1), kind, peer: None, reason: None }
     }
 

@@ -58,7 +58,8 @@ impl LoginAttempts {
     }
 
     fn try_begin(&self, login: &Login) -> bool {
-        let (mut state, now) = (self.lock(), Instant::now());
+        let mut state = self.lock();
+        let now = Instant::now();
         let accepted_until = state.accepted.get(&self.hasher.hash_one(login));
         if login.is_anonymous() || accepted_until.is_some_and(|until| *until > now) {
             return true;
@@ -76,7 +77,8 @@ impl LoginAttempts {
         if login.is_anonymous() {
             return;
         }
-        let (mut state, now) = (self.lock(), Instant::now());
+        let mut state = self.lock();
+        let now = Instant::now();
         let hash = self.hasher.hash_one(login);
         if !is_accepted {
             state.accepted.remove(&hash);

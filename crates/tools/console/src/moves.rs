@@ -110,7 +110,8 @@ pub(crate) async fn list(
         missing_bytes: sum.missing_bytes.saturating_add(copy.missing_bytes),
     };
     let copy = copies.as_ref().map(|copies| copies.iter().fold(CopyProgress::default(), sum));
-    let (total, mut copies) = (moving.len(), copies.into_iter().flatten());
+    let total = moving.len();
+    let mut copies = copies.into_iter().flatten();
     let rows =
         moving.into_iter().take(ROWS_MAX).map(|reassignment| MoveRow { reassignment, copy: copies.next() });
     Ok(Json(MoveList { moves: rows.collect(), total, copy, run }))
@@ -180,7 +181,8 @@ async fn preview(
     };
     let mover = ReplicaMover { client: &user.metadata, connect: &|_| cluster.clone(), report: &report };
     let mut plan = mover.preview(goal).await?;
-    let (total, mut notes) = (plan.moves.len(), notes.into_inner().unwrap_or_else(PoisonError::into_inner));
+    let total = plan.moves.len();
+    let mut notes = notes.into_inner().unwrap_or_else(PoisonError::into_inner);
     plan.moves.truncate(ROWS_MAX);
     notes.append(&mut plan.remarks);
     Ok(PlanPreview { plan, total, notes, throttle })

@@ -168,7 +168,8 @@ pub(crate) async fn why(
     let AclPrincipal::User(user) = parse_principal(&user).map_err(invalid)? else {
         return Err(invalid("name one user, not a role"));
     };
-    let (name, host) = (resource_name(resource_type, name)?, host.unwrap_or(LOCALHOST));
+    let name = resource_name(resource_type, name)?;
+    let host = host.unwrap_or(LOCALHOST);
     let acls: AclList = read_json(&console, &headers, paths::ACLS).await?;
     let users: Vec<UserInfo> = read_json(&console, &headers, paths::USERS).await?;
     Ok(Json(acls.answer(&users, &AccessQuestion { user, operation, resource_type, name, host })))

@@ -94,7 +94,8 @@ pub(crate) async fn list(
     let filter = query.filter.to_lowercase();
     topics.retain(|it| is_tiered(it, &sizes) && it.topic_name.as_str().to_lowercase().contains(&filter));
     let size_of = |topic: &TopicInfo| sizes.get(&topic.topic_id).copied();
-    let (total, sum) = (topics.len(), topics.iter().filter_map(size_of).fold(TierStatus::default(), add));
+    let total = topics.len();
+    let sum = topics.iter().filter_map(size_of).fold(TierStatus::default(), add);
     topics.sort_by_key(|topic| Reverse(size_of(topic).map(|it| (it.waiting_bytes, it.copied_bytes))));
     topics.truncate(ROWS_MAX);
     let local = if total == 0 { None } else { Box::pin(local_sizes(&console, &user)).await };
@@ -108,7 +109,9 @@ pub(crate) async fn list(
 }
 
 async fn ask(console: &Console, user: &ClusterUser, broker: &BrokerInfo) -> BrokerTiers {
-    let (upstream, login, url) = (&console.upstream, &user.login, broker.url());
+    let upstream = &console.upstream;
+    let login = &user.login;
+    let url = broker.url();
     let status = upstream.get(login, &url, paths::STORAGE_STATUS, READ_TIMEOUT);
     let (status, readiness) =
         join(status, upstream.fetch(login, &url, paths::READYZ, None, READ_TIMEOUT)).await;
@@ -120,7 +123,8 @@ async fn ask(console: &Console, user: &ClusterUser, broker: &BrokerInfo) -> Brok
 /// Adds up the sizes that the leaders report. A broker that does not respond is a problem, but a
 /// missing permission is an error.
 fn sum_up(brokers: Vec<BrokerTiers>) -> Result<(BTreeMap<TopicId, TierStatus>, Vec<TierProblem>), Problem> {
-    let (mut sizes, mut problems) = (BTreeMap::new(), Vec::new());
+    let mut sizes = BTreeMap::new();
+    let mut problems = Vec::new();
     for BrokerTiers { broker_id, status, problem } in brokers {
         problems.extend(problem.map(|text| TierProblem { broker_id, text }));
         match status {

@@ -95,7 +95,8 @@ pub(crate) async fn list(
 async fn read(cluster: &Cluster, filter: &str) -> Result<TransactionList, ClusterError> {
     let mut listed = cluster.transactions(&TransactionFilter::default()).await?;
     listed.retain(|it| it.transactional_id.to_lowercase().contains(filter));
-    let (total, open) = (listed.len(), listed.iter().filter(|it| is_open(&it.state)).count());
+    let total = listed.len();
+    let open = listed.iter().filter(|it| is_open(&it.state)).count();
     listed.sort_by_key(|it| !is_open(&it.state));
     listed.truncate(DESCRIBED_MAX);
     let mut described = cluster.describe_listed(&listed).await?;

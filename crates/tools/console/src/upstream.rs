@@ -294,7 +294,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_node_that_did_not_respond_is_not_tried_first_again() {
-        let (tasks, silent) = (Tasks::new(), "http://127.0.0.1:1".to_owned());
+        let tasks = Tasks::new();
+        let silent = "http://127.0.0.1:1".to_owned();
         let listener = runtime::listen::bind("127.0.0.1", 0).await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
         let router = Router::new().route("/number", get(|| async { Json(7) }));

@@ -149,7 +149,9 @@ impl LocalCluster {
         if spec.security != SecurityMode::Off {
             create_certificates(&config)?;
         }
-        let (settings, variables, skewed_clocks) = (spec.settings, spec.variables, spec.skewed_clocks);
+        let settings = spec.settings;
+        let variables = spec.variables;
+        let skewed_clocks = spec.skewed_clocks;
         let format = if spec.json_logs { LogFormat::Json } else { LogFormat::Text };
         let launch = LaunchOptions {
             program: spec.program,
@@ -229,7 +231,9 @@ impl LocalCluster {
         create(&launch.directory)?;
         write_services_file(&launch)?;
         let processes = launch.processes();
-        let (proxies, kafka_proxies, clocks) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
+        let proxies = BTreeMap::new();
+        let kafka_proxies = BTreeMap::new();
+        let clocks = BTreeMap::new();
         Ok(Self { launch, processes, proxies, kafka_proxies, clocks, _ports: Vec::new() })
     }
 
@@ -243,7 +247,8 @@ impl LocalCluster {
         launch.config.brokers.push(broker.clone());
         launch.config.check()?;
         if launch.config.security.mode != SecurityMode::Off {
-            let (metadata_nodes, brokers) = (Vec::new(), vec![broker]);
+            let metadata_nodes = Vec::new();
+            let brokers = vec![broker];
             create_node_certificates(&ClusterConfig { metadata_nodes, brokers, ..launch.config.clone() })?;
         }
         write_services_file(&launch)?;

@@ -207,7 +207,8 @@ impl ControlServer {
 
 fn parse_request(line: &str) -> Option<(Action, String)> {
     let mut words = line.split_whitespace();
-    let (action, name) = (words.next()?, words.next()?);
+    let action = words.next()?;
+    let name = words.next()?;
     let options: Vec<&str> = words.collect();
     let action = match (action, options.as_slice()) {
         ("start", []) => Action::Start,

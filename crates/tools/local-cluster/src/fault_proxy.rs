@@ -187,10 +187,8 @@ async fn connection(
             break peer;
         }
     };
-    let (mut there, back) = (
-        Gate { peer, direction: Direction::Requests, rules: rules.clone() },
-        Gate { peer, direction: Direction::Responses, rules },
-    );
+    let mut there = Gate { peer, direction: Direction::Requests, rules: rules.clone() };
+    let back = Gate { peer, direction: Direction::Responses, rules };
     if !there.pass().await {
         return;
     }
@@ -229,7 +227,8 @@ struct Gate {
 impl Gate {
     /// Waits until the next chunk may be forwarded. Returns false if the connection must be closed.
     async fn pass(&mut self) -> bool {
-        let (peer, direction) = (self.peer, self.direction);
+        let peer = self.peer;
+        let direction = self.direction;
         let fault = match self.rules.wait_for(|rules| rules.of(peer, direction) != Fault::Silence).await {
             Ok(rules) => rules.of(peer, direction),
             Err(_) => return false,
@@ -242,7 +241,8 @@ impl Gate {
 
     /// Waits until the connection must be closed.
     async fn reset(&mut self) {
-        let (peer, direction) = (self.peer, self.direction);
+        let peer = self.peer;
+        let direction = self.direction;
         // An error means that the proxy was dropped, which also closes the connection.
         let _ = self.rules.wait_for(|rules| rules.of(peer, direction) == Fault::Reset).await;
     }

@@ -200,7 +200,8 @@ fn parse_text(line: &str) -> Option<LogLine> {
         Some((before, (event, after))) => (format!("{before}{after}"), Some(event.to_owned())),
         None => (text.to_owned(), None),
     };
-    let (time, level) = (parse_time(time)?, level_of(level)?);
+    let time = parse_time(time)?;
+    let level = level_of(level)?;
     Some(LogLine { time, level, target: target.to_owned(), event, message, fields: BTreeMap::new() })
 }
 
@@ -211,8 +212,10 @@ fn parse_json(line: &str) -> Option<LogLine> {
         Some(Value::String(text)) => Some(text),
         _ => None,
     };
-    let (time, level) = (parse_time(&take("timestamp")?)?, level_of(&take("level")?)?);
-    let (target, message) = (take("target").unwrap_or_default(), take("message").unwrap_or_default());
+    let time = parse_time(&take("timestamp")?)?;
+    let level = level_of(&take("level")?)?;
+    let target = take("target").unwrap_or_default();
+    let message = take("message").unwrap_or_default();
     let event = take("event");
     Some(LogLine { time, level, target, event, message, fields })
 }

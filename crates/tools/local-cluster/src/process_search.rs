@@ -148,7 +148,8 @@ mod tests {
 
     #[test]
     fn members_are_found_by_their_arguments() {
-        let (node, broker) = (ClusterMember::MetadataNode(NodeId(1)), ClusterMember::Broker(BrokerId(101)));
+        let node = ClusterMember::MetadataNode(NodeId(1));
+        let broker = ClusterMember::Broker(BrokerId(101));
         let is_started = |command_line: &str, member| {
             let arguments: Vec<String> = command_line.split_whitespace().map(str::to_owned).collect();
             starts_member(&arguments, member)

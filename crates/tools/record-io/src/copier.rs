@@ -65,8 +65,10 @@ struct OwnedRecord {
 
 impl<'a> Copier<'a> {
     pub fn new(plan: CopyPlan<'a>, producer: Producer, ranges: &[OffsetRange]) -> Self {
-        let (ledger, begun) = (Ledger::new(ranges), Instant::now());
-        let (pending, next_report) = (VecDeque::new(), begun + REPORT_INTERVAL);
+        let ledger = Ledger::new(ranges);
+        let begun = Instant::now();
+        let pending = VecDeque::new();
+        let next_report = begun + REPORT_INTERVAL;
         Self { plan, producer, ledger, pending, sent: 0, begun, next_report, oldest_timestamp_ms: None }
     }
 
@@ -211,7 +213,8 @@ impl OwnedRecord {
     }
 
     fn as_new<'a>(&'a self, headers: &'a [RecordHeader<'a>]) -> NewRecord<'a> {
-        let (key, value) = (self.key.as_deref(), self.value.as_deref());
+        let key = self.key.as_deref();
+        let value = self.value.as_deref();
         NewRecord { timestamp_ms: self.timestamp_ms, key, value, headers }
     }
 

@@ -23,7 +23,8 @@ impl FromStr for OffsetRange {
         let parse = || {
             let (partition, offsets) = text.split_once(':')?;
             let (start, end) = offsets.split_once('-')?;
-            let (start, end) = (Offset(start.parse().ok()?), Offset(end.parse().ok()?));
+            let start = Offset(start.parse().ok()?);
+            let end = Offset(end.parse().ok()?);
             (start <= end).then_some(Self { partition: PartitionId(partition.parse().ok()?), start, end })
         };
         parse().ok_or("expected PARTITION:START-END, as in 0:100-250")
@@ -182,7 +183,8 @@ mod tests {
     #[test]
     fn a_partition_continues_at_its_first_record_that_is_not_confirmed() {
         let mut ledger = Ledger::new(&["0:10-20", "1:0-5", "2:0-5"].map(|text| text.parse().unwrap()));
-        let (first, second) = (PartitionId(0), PartitionId(1));
+        let first = PartitionId(0);
+        let second = PartitionId(1);
         ledger.advance(first, Offset(15));
         ledger.advance(second, Offset(9));
         assert_eq!(remaining(&ledger), ["0:15-20", "2:0-5"]);

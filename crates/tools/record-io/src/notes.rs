@@ -40,7 +40,8 @@ impl SchemaNotes {
             };
             self.failures += 1;
             if self.failures <= FAILURES_MAX {
-                let (TopicPartition { topic, partition }, offset) = (source, record.stored.offset);
+                let TopicPartition { topic, partition } = source;
+                let offset = record.stored.offset;
                 say!(
                     "the {} of record {partition}:{offset} in `{topic}` remains bytes: {error}",
                     part.name()

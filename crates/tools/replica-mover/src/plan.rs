@@ -56,10 +56,12 @@ impl ClusterSnapshot {
             }
         });
         let brokers = brokers.collect();
-        let (mut partitions, mut moving) = (Vec::new(), BTreeSet::new());
+        let mut partitions = Vec::new();
+        let mut moving = BTreeSet::new();
         for topic in &image.topics {
             for partition in &topic.partitions {
-                let (topic_name, id) = (topic.topic_name.clone(), partition.id);
+                let topic_name = topic.topic_name.clone();
+                let id = partition.id;
                 let bytes = sizes.get(&TopicPartition::new(topic_name.as_str(), id)).copied();
                 if partition.reassignment.is_some() {
                     moving.insert((topic_name.clone(), id));
@@ -145,7 +147,8 @@ fn broker_changes(
 ) -> Vec<BrokerChange> {
     let targets: BTreeMap<_, _> =
         moves.iter().map(|it| ((&it.topic_name, it.partition), &it.replicas)).collect();
-    let (mut before, mut after) = (BTreeMap::new(), BTreeMap::new());
+    let mut before = BTreeMap::new();
+    let mut after = BTreeMap::new();
     for partition in partitions {
         let target = targets.get(&(&partition.topic_name, partition.partition)).copied();
         add_load(&mut before, &partition.replicas, partition.bytes);
@@ -250,7 +253,8 @@ mod tests {
 
     #[test]
     fn a_move_shifts_replicas_leaders_and_bytes() {
-        let (topic_name, ids) = (TopicName::new("orders").unwrap(), [1, 2, 3].map(BrokerId));
+        let topic_name = TopicName::new("orders").unwrap();
+        let ids = [1, 2, 3].map(BrokerId);
         let partitions = [(0, 100), (1, 10)].map(|(id, bytes)| PartitionSize {
             topic_name: topic_name.clone(),
             topic_id: common::TopicId(Default::default()),

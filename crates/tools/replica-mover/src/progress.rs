@@ -22,7 +22,8 @@ pub struct MoveProgress {
 
 impl fmt::Display for MoveProgress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (copied, bytes) = (text::size(self.copied_bytes), text::size(self.bytes));
+        let copied = text::size(self.copied_bytes);
+        let bytes = text::size(self.bytes);
         let partitions = count(self.partitions, "partition");
         write!(f, "{} of {partitions} moved, {copied} of {bytes} copied, ", self.moved_partitions)?;
         match self.left_ms {

@@ -12,7 +12,8 @@ pub(crate) fn explain_racks(brokers: &[BrokerCapacity], partitions: &[PartitionS
         *racks.entry(broker.rack.as_deref()?).or_default() += 1;
     }
     let replicas = partitions.iter().map(|partition| partition.replicas.len()).max()?;
-    let (smallest, brokers) = (racks.values().min()?, racks.values().sum::<usize>());
+    let smallest = racks.values().min()?;
+    let brokers = racks.values().sum::<usize>();
     // If there are at least as many replicas as racks, every rack holds a replica of every
     // partition. Brokers in a small rack therefore hold more replicas than average.
     if replicas < racks.len() || smallest * replicas >= brokers {

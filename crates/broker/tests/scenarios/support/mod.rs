@@ -164,7 +164,8 @@ impl Quorum {
     pub(crate) fn reassign(&self, topic: &str, replicas: &[i32]) {
         let name = TopicName::new(topic).unwrap();
         let target: Vec<BrokerId> = replicas.iter().copied().map(BrokerId).collect();
-        let (topic_name, partition) = (name.clone(), PartitionId(0));
+        let topic_name = name.clone();
+        let partition = PartitionId(0);
         let replica_move = ReplicaMove { topic_name, topic_id: None, partition, replicas: Some(target) };
         let partition_state =
             match self.apply(Command::ReassignPartitions { moves: vec![replica_move] }).result.unwrap() {

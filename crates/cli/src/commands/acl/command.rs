@@ -239,7 +239,8 @@ impl RuleArgs {
 
     /// Returns the ACLs for the activity.
     fn rules(&self, permission: Permission) -> Result<Vec<AclBinding>, Failure> {
-        let (topics, group) = (self.topics.clone(), self.group.clone());
+        let topics = self.topics.clone();
+        let group = self.group.clone();
         let scope = Scope::Activity { activity: self.activity.into(), topics, group };
         Ok(Grant { user: self.user.clone(), permission, scope, host: self.host.clone() }.acls()?)
     }

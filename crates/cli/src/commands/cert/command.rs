@@ -133,7 +133,8 @@ impl RevokeCommand {
 /// Revokes all certificates that can be revoked. Returns their subjects, and an error for each of
 /// the others.
 fn revoke_each(ca: &Path, certificates: &[PathBuf]) -> (Vec<String>, Vec<String>) {
-    let (mut revoked, mut errors) = (Vec::new(), Vec::new());
+    let mut revoked = Vec::new();
+    let mut errors = Vec::new();
     for certificate in certificates {
         match certificates::revoke(ca, certificate) {
             Ok(subject) => revoked.push(subject),
@@ -224,7 +225,8 @@ fn authorities(path: &Path) -> Result<BTreeSet<String>, Failure> {
 
 /// Refuses an output directory that belongs to another CA than the one in `ca`.
 fn check_same_authority(ca: &Path, out: &Path, name: &str) -> Result<(), Failure> {
-    let (own, existing) = (authorities(&ca.join(name))?, authorities(&out.join(name))?);
+    let own = authorities(&ca.join(name))?;
+    let existing = authorities(&out.join(name))?;
     if existing.is_subset(&own) || (!own.is_empty() && own.is_subset(&existing)) {
         return Ok(());
     }

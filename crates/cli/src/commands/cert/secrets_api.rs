@@ -73,9 +73,11 @@ impl SecretsApi {
             let text = std::fs::read_to_string(&path);
             text.map_err(|error| outside(format!("cannot read {}: {error}", path.display())))
         };
-        let (host, port) = (variable("KUBERNETES_SERVICE_HOST")?, variable("KUBERNETES_SERVICE_PORT")?);
+        let host = variable("KUBERNETES_SERVICE_HOST")?;
+        let port = variable("KUBERNETES_SERVICE_PORT")?;
         let port = port.parse().map_err(|_| outside(format!("KUBERNETES_SERVICE_PORT is `{port}`")))?;
-        let (server, namespace) = (Endpoint::new(&host, port), read("namespace")?);
+        let server = Endpoint::new(&host, port);
+        let namespace = read("namespace")?;
         Ok(Self {
             url: format!("https://{server}/api/v1/namespaces/{}/secrets", namespace.trim()),
             token: read("token")?.trim().to_owned(),

@@ -109,7 +109,8 @@ impl InitArgs {
     fn services(&self) -> String {
         let machines = self.machines();
         let nodes = machines.iter().filter_map(|machine| {
-            let (id, url) = (machine.node?, Endpoint::new(machine.host, METADATA_PORT).url());
+            let id = machine.node?;
+            let url = Endpoint::new(machine.host, METADATA_PORT).url();
             Some(format!(
                 r#"      {{"id": {id}, "host": "0.0.0.0", "port": {METADATA_PORT}, "url": "{url}"}}"#
             ))

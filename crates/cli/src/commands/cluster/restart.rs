@@ -106,7 +106,8 @@ async fn select_members(cluster: &UpCluster) -> Result<Vec<Member>, Failure> {
     });
     let images = join_all(requests).await.into_iter().flatten();
     let image = images.max_by_key(|image| image.version);
-    let (mut members, mut stopped) = (Vec::new(), Vec::new());
+    let mut members = Vec::new();
+    let mut stopped = Vec::new();
     for member in &cluster.members {
         if image.as_ref().is_some_and(|image| is_removed(image, member)) {
             say!("skipping {}: it was removed from the cluster", member.name);

@@ -315,7 +315,8 @@ impl Render for ClusterView {
         self.write_problems(out, "problems", Severity::Error)?;
         self.write_problems(out, "warnings", Severity::Warning)?;
         if self.problems.is_empty() {
-            let (nodes, brokers) = (self.nodes.0.len(), self.brokers.len());
+            let nodes = self.nodes.0.len();
+            let brokers = self.brokers.len();
             writeln!(out, "\nhealthy: {}, {}", count(nodes, "metadata node"), count(brokers, "broker"))?;
         }
         Ok(())

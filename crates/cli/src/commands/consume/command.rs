@@ -200,7 +200,8 @@ impl ConsumeCommand {
         topics: &[Arc<TopicMetadata>],
         printer: &mut Printer<'_>,
     ) -> Result<(), Stop> {
-        let (isolation_level, mut ranges) = (self.isolation_level(), Vec::new());
+        let isolation_level = self.isolation_level();
+        let mut ranges = Vec::new();
         for topic in topics {
             let partitions = select_partitions(topic, &self.partition)?;
             let reader = Reader { cluster, topic: &topic.name, isolation_level };

@@ -54,7 +54,8 @@ impl ReadingGroup<'_> {
             say!("group `{}` has already processed all records of `{}`", self.id, self.topics.join(","));
             return Ok(());
         }
-        let (tasks, wait) = (Tasks::new(), self.wait);
+        let tasks = Tasks::new();
+        let wait = self.wait;
         runtime::shutdown::watch_signals(&tasks).map_err(Failure::from)?;
         let options = GroupOptions::new(self.id, self.topics.clone(), GroupProtocol::Consumer);
         let reading = ConsumerOptions { isolation_level: self.isolation_level, ..ConsumerOptions::default() };

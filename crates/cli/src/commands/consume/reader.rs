@@ -51,7 +51,8 @@ impl Reader<'_> {
             Position::At(StartAt::Listed(spec)) => (spec, None),
             Position::BeforeEnd(distance) => (OffsetSpec::Earliest, Some(distance)),
         };
-        let (cluster, isolation) = (self.cluster, self.isolation_level);
+        let cluster = self.cluster;
+        let isolation = self.isolation_level;
         let latest = cluster.offsets_as(isolation, all(OffsetSpec::Latest)).await?;
         let mut offsets = Offsets::new();
         for (partition, offset) in cluster.offsets_as(isolation, all(spec)).await? {

@@ -41,7 +41,8 @@ impl DevDirectory {
 
     /// Takes over a directory if it is proven that a dead `dmq dev` of this user created it.
     fn adopt(path: PathBuf) -> Option<Self> {
-        let (directory, marker) = (path.symlink_metadata().ok()?, path.join(MARKER_FILE));
+        let directory = path.symlink_metadata().ok()?;
+        let marker = path.join(MARKER_FILE);
         if !directory.is_dir()
             || directory.uid() != geteuid().as_raw()
             || !marker.symlink_metadata().ok()?.is_file()
@@ -95,7 +96,8 @@ mod tests {
 
     #[test]
     fn only_directories_with_their_own_unlocked_marker_are_removed() {
-        let (parent, elsewhere) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let parent = tempfile::tempdir().unwrap();
+        let elsewhere = tempfile::tempdir().unwrap();
         let abandon = |parent: &Path| {
             let DevDirectory { path, _marker: marker } = DevDirectory::create(parent).unwrap();
             // A child that another test forks meanwhile would keep the lock of a closed file.
@@ -105,7 +107,8 @@ mod tests {
         };
         let running = DevDirectory::create(parent.path()).unwrap();
         let abandoned = abandon(parent.path());
-        let (renamed, unmarked) = (parent.path().join("dmq-dev-copy"), parent.path().join("dmq-dev-notes"));
+        let renamed = parent.path().join("dmq-dev-copy");
+        let unmarked = parent.path().join("dmq-dev-notes");
         fs::rename(abandon(parent.path()), &renamed).unwrap();
         fs::create_dir(&unmarked).unwrap();
         let target = abandon(elsewhere.path());

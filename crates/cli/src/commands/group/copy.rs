@@ -33,7 +33,8 @@ impl CopyArgs {
                 "`{source}` is a share group; only the offsets of a consumer group can be copied"
             )));
         }
-        let (dry_run, mut partitions) = (execution.is_dry_run(), Vec::new());
+        let dry_run = execution.is_dry_run();
+        let mut partitions = Vec::new();
         for position in group.offsets {
             let Some(offset) = position.offset else { continue };
             let topic = ResetTopic { topic: position.topic, partitions: Some(vec![position.partition]) };

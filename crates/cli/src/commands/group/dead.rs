@@ -294,7 +294,8 @@ mod tests {
     #[test]
     fn unreadable_records_are_listed_and_fail_a_redrive() {
         let page = r#"{"deadLetters": [], "unreadable": [{"id": "0:3", "count": 1, "reason": "too large"}]}"#;
-        let (page, mut out): (DeadLetters, _) = (serde_json::from_str(page).unwrap(), Vec::new());
+        let page: DeadLetters = serde_json::from_str(page).unwrap();
+        let mut out = Vec::new();
         LetterList(&page).render(&mut out).unwrap();
         let table = String::from_utf8(out).unwrap();
         assert!(table.contains("0:3") && table.contains("1 record cannot be read: too large"), "{table}");

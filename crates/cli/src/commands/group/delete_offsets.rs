@@ -73,7 +73,8 @@ impl DeleteOffsetsArgs {
             committed.into_iter().map(|(it, offset)| DeletedOffset { partition: it.partition, offset });
         let dry_run = execution.is_dry_run();
         let deletion = OffsetDeletion { group_id: group, topic, dry_run, partitions: partitions.collect() };
-        let (group, offsets) = (&deletion.group_id, count(deletion.partitions.len(), "offset"));
+        let group = &deletion.group_id;
+        let offsets = count(deletion.partitions.len(), "offset");
         if dry_run {
             say!("Dry run. Group `{group}` would lose {offsets}:");
         } else {
@@ -91,7 +92,8 @@ impl DeleteOffsetsArgs {
 impl OffsetDeletion {
     /// Deletes the offsets. The request is idempotent, so temporary errors are retried.
     async fn execute(&self, cluster: &Cluster) -> Result<(), Failure> {
-        let (deadline, mut failures) = (Instant::now() + cluster.options().max_block, 0);
+        let deadline = Instant::now() + cluster.options().max_block;
+        let mut failures = 0;
         loop {
             match self.send(cluster).await {
                 Ok(()) => return Ok(()),

@@ -53,7 +53,8 @@ async fn check_group(id: &str, connection: &ConnectionArgs) -> Result<(), Failur
     if topics.is_empty() {
         return Err(Failure::failed(format!("group `{id}` has no partitions yet; --timeout waits longer")));
     }
-    let (client, mut unfinished) = (connection.client()?, 0_usize);
+    let client = connection.client()?;
+    let mut unfinished = 0_usize;
     for topic in topics {
         // A group without members lists only the partitions in which it has committed an offset.
         for partition in client.call(&api::topic(topic)).await?.partitions {

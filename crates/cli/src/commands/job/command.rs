@@ -271,13 +271,15 @@ impl JobCommand {
             Self::Queue(args) => args.run(connection).await,
             Self::Schedule(args) => args.run(connection).await,
             Self::List { queue: None, watch, .. } => {
-                let (mut brokers, call) = (None, queues::list());
+                let mut brokers = None;
+                let call = queues::list();
                 let fetch =
                     async || Brokers::find_and_call(&mut brokers, connection, &call).await.map(QueueTable);
                 watch.emit(output, fetch).await
             }
             Self::List { queue: Some(queue), state, limit, watch } => {
-                let (mut brokers, state) = (None, state.map(JobState::from));
+                let mut brokers = None;
+                let state = state.map(JobState::from);
                 let fetch =
                     async || list_jobs(&mut brokers, connection, &queue, state, limit).await.map(JobTable);
                 watch.emit(output, fetch).await
@@ -381,7 +383,8 @@ impl QueueArgs {
 
 impl ScheduleArgs {
     async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
-        let (queue, name) = (&self.queue, &self.name);
+        let queue = &self.queue;
+        let name = &self.name;
         let known = match self.body {
             Some(_) => try_to_read(connection, queues::schedules(queue)).await?.unwrap_or_default(),
             None => call(connection, queues::schedules(queue)).await?,

@@ -47,7 +47,8 @@ impl RedriveArgs {
             delay_ms: None,
             dry_run: is_dry_run,
         };
-        let (started, mut known) = (Instant::now(), BTreeSet::new());
+        let started = Instant::now();
+        let mut known = BTreeSet::new();
         let mut redriven = call(connection, queues::redrive(&queue, &request)).await?;
         known.extend(redriven.jobs.iter().cloned());
         while !is_dry_run && redriven.more {

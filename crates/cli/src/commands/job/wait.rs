@@ -35,7 +35,8 @@ enum JobProgress {
 
 impl WaitArgs {
     pub(super) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
-        let (deadline, mut brokers) = (Instant::now() + connection.timeout, None);
+        let deadline = Instant::now() + connection.timeout;
+        let mut brokers = None;
         loop {
             let progress = if let Some(id) = &self.id {
                 check_job(
@@ -62,7 +63,8 @@ impl WaitArgs {
 
 /// Fails if the job has ended without success.
 fn check_job(job: &JobInfo) -> Result<JobProgress, Failure> {
-    let (id, state) = (job.id.escape_debug(), state_name(job.state));
+    let id = job.id.escape_debug();
+    let state = state_name(job.state);
     match job.state {
         JobState::Done => Ok(JobProgress::Ended(format!("job `{id}` is done"))),
         JobState::Ready | JobState::Scheduled | JobState::Taken => {

@@ -128,7 +128,8 @@ impl WorkArgs {
         require_support()?;
         let tasks = Tasks::new();
         runtime::shutdown::watch_signals(&tasks)?;
-        let (turn, has_failed) = (Semaphore::new(1), watch::Sender::new(false));
+        let turn = Semaphore::new(1);
+        let has_failed = watch::Sender::new(false);
         let jobs_left = AtomicU64::new(if self.once { 1 } else { self.max_jobs.unwrap_or(u64::MAX) });
         let worker = Worker { args: self, connection, tasks, turn, jobs_left, has_failed };
         let slots = (0..worker.args.concurrency).map(|_| async {
@@ -201,7 +202,8 @@ impl Worker<'_> {
 
     /// Runs the command for a job, and reports the result.
     async fn process(&self, lease: Uuid, job: &TakenJob, extensions: LeaseExtensions) -> Result<(), Failure> {
-        let (queue, id) = (&self.args.queue, job.id.escape_debug());
+        let queue = &self.args.queue;
+        let id = job.id.escape_debug();
         let ack = |jobs, release| {
             let request = AckJobsRequest { lease, jobs, release, lease_ms: None };
             queues::ack(queue, &request)

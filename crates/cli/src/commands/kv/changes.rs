@@ -93,7 +93,8 @@ pub(super) async fn watch(
         query.since = recent.revision;
         let lines: Vec<WatchLine> = if recent.reset {
             // A node that is behind would list values that are older than those already printed.
-            let (prefix, consistency) = (query.prefix.clone(), Consistency::Linearizable);
+            let prefix = query.prefix.clone();
+            let consistency = Consistency::Linearizable;
             let all = list_all(&client, KeysQuery { prefix, consistency, ..KeysQuery::default() }).await?;
             query.since = all.revision;
             keys.reset(all)

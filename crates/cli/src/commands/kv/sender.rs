@@ -65,7 +65,8 @@ pub(super) struct KvSender {
 impl KvSender {
     /// Finds the processes.
     pub(super) async fn new(connection: &ConnectionArgs, args: SenderArgs) -> Result<Self, Failure> {
-        let (client, http) = (connection.client()?, connection.http());
+        let client = connection.client()?;
+        let http = connection.http();
         let (urls, processes) = match args.through {
             Some(through) => {
                 let processes = find(&client).await?;
@@ -106,7 +107,8 @@ impl KvSender {
         noun: &'static str,
         call: impl Fn() -> Call<T>,
     ) -> Result<T, Failure> {
-        let (mut report, mut left) = (RequestReport::new(noun)?, args.times);
+        let mut report = RequestReport::new(noun)?;
+        let mut left = args.times;
         loop {
             let started = Instant::now();
             let result = self.call(&call()).await.map(|(response, url)| {

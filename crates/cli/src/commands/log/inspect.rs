@@ -82,7 +82,8 @@ impl Partitions<'_> {
         mut show: impl FnMut(&str, Result<Partition<'_>, LogError>) -> Result<(), E>,
     ) -> Result<(), E> {
         self.dirs.dirs.iter().try_for_each(|dir| {
-            let (name, inspector) = (name(dir), self.dirs.journal.inspector(dir));
+            let name = name(dir);
+            let inspector = self.dirs.journal.inspector(dir);
             let found = inspector.inspect().map(|found| self.partition(dir, found, &inspector));
             if found.is_err() {
                 self.unreadable.set(self.unreadable.get() + 1);
@@ -93,7 +94,8 @@ impl Partitions<'_> {
 
     fn partition<'a>(&self, dir: &Path, found: Inspection, inspector: &'a Inspector) -> Partition<'a> {
         let limit = self.args.limit.unwrap_or(if self.dirs.is_data_dir { 0 } else { BATCHES_DEFAULT });
-        let (from, records) = (Offset(self.args.offset), self.args.records);
+        let from = Offset(self.args.offset);
+        let records = self.args.records;
         Partition { name: name(dir), found, batches: BatchList { inspector, from, limit, records } }
     }
 }
@@ -124,7 +126,8 @@ impl Render for InspectView<'_> {
 }
 
 fn summary(name: &str, found: &Inspection, out: &mut dyn Write) -> io::Result<()> {
-    let (checkpoint, recovery) = (&found.checkpoint, &found.recovery);
+    let checkpoint = &found.checkpoint;
+    let recovery = &found.recovery;
     writeln!(
         out,
         "{name}: offsets {} to {}; checkpoint {}, log start {}, recovery point {}",
@@ -136,7 +139,8 @@ fn summary(name: &str, found: &Inspection, out: &mut dyn Write) -> io::Result<()
     )?;
     if !recovery.clean {
         let rebuilt = comma_separated(&recovery.indexes_rebuilt);
-        let (scanned, cut) = (recovery.scanned_bytes, recovery.cut_bytes);
+        let scanned = recovery.scanned_bytes;
+        let cut = recovery.cut_bytes;
         writeln!(
             out,
             "the next start reads {scanned} bytes, truncates {cut} bytes and rebuilds the indexes of: {rebuilt}"
@@ -241,7 +245,9 @@ impl BatchList<'_> {
             utc_or_number(header.max_timestamp_ms),
         )?;
         if let Some(producer) = header.producer() {
-            let (id, epoch, sequence) = (producer.id, producer.epoch, producer.base_sequence);
+            let id = producer.id;
+            let epoch = producer.epoch;
+            let sequence = producer.base_sequence;
             write!(out, ", producer {id} epoch {epoch} sequence {sequence}")?;
         }
         for flag in flags(header.attributes) {

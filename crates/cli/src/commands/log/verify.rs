@@ -46,7 +46,8 @@ pub(super) fn run(dir: &Path, format: Format) -> Result<(), Failure> {
     let bad = Cell::new(0);
     let partitions = Partitions { dirs: &dirs, journal: &journal, bad: &bad };
     format.emit(&VerifyView { journal: &journal.report, partitions })?;
-    let (bad, all) = (bad.get(), dirs.len());
+    let bad = bad.get();
+    let all = dirs.len();
     if bad == 0 && journal.report.damaged > 0 {
         let message = "the journal is damaged; keep it and start the broker, which gets missing records from \
                        other replicas";

@@ -70,7 +70,8 @@ mod tests {
     #[test]
     fn the_lines_of_a_process_keep_their_order_if_its_clock_goes_backwards() {
         let line = |time| {
-            let (target, message) = (String::new(), String::new());
+            let target = String::new();
+            let message = String::new();
             let line =
                 LogLine { time, level: LogLevel::Info, target, event: None, message, fields: [].into() };
             ProcessLine { process: String::new(), line }

@@ -105,7 +105,8 @@ mod tests {
         let mut cursor = Cursor::default();
         let mut advance = |times: &[u64]| {
             let line = |time: &u64| {
-                let (target, message) = (String::new(), String::new());
+                let target = String::new();
+                let message = String::new();
                 LogLine {
                     time: *time,
                     level: LogLevel::Info,

@@ -136,7 +136,9 @@ impl MetadataCommand {
 impl HistoryArgs {
     async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         let client = connection.client()?;
-        let (mut has_more, mut omits_changes, mut is_empty) = (false, false, false);
+        let mut has_more = false;
+        let mut omits_changes = false;
+        let mut is_empty = false;
         let fetch = async || {
             let history = self.fetch(&client, self.view(connection.output)).await?;
             has_more = history.next.is_some();
@@ -179,7 +181,8 @@ impl HistoryArgs {
     }
 
     async fn fetch(&self, client: &MetadataClient, view: HistoryView) -> Result<History, Failure> {
-        let (topic, author) = (self.topic.clone(), self.author.clone());
+        let topic = self.topic.clone();
+        let author = self.author.clone();
         let mut query = HistoryQuery { topic, broker: self.broker, author, ..HistoryQuery::default() };
         match self.since {
             Some(Moment::Version(version)) => query.since = Some(version),

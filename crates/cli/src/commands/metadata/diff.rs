@@ -106,7 +106,8 @@ mod tests {
             time: None,
         };
         let changes = vec![change("configs.retention.ms", json!("1"), json!("2"))];
-        let (from, to) = (MetadataVersion(7), MetadataVersion(9));
+        let from = MetadataVersion(7);
+        let to = MetadataVersion(9);
         let mut out = Vec::new();
         Diff(MetadataDiff { from, to, changes, omitted: 3 }).render(&mut out).unwrap();
         let text = String::from_utf8(out).unwrap();

@@ -165,7 +165,8 @@ impl RecoverArgs {
         check_stopped(&http, &survivors.controllers.iter().cloned().collect_vec()).await?;
         survivors.check_history()?;
         if let Some(last) = survivors.last_node.filter(|last| *last >= self.id) {
-            let (id, next) = (self.id, NodeId(last.0 + 1));
+            let id = self.id;
+            let next = NodeId(last.0 + 1);
             let advice = format!("give the nodes new ids in services.json, beginning with {next}");
             return Err(Failure::usage(format!("node id {id} may have been used before; {advice}")));
         }
@@ -401,7 +402,8 @@ impl Survivors {
         self.controllers.extend(found.controller_url);
         self.unreadable.extend(unreadable.into_iter().map(|log| format!("broker {broker_id}: {log}")));
         if let Some(address) = Endpoint::parse_url(&url) {
-            let (host, port) = (address.host().to_owned(), address.port());
+            let host = address.host().to_owned();
+            let port = address.port();
             self.brokers.insert(broker_id, BrokerLogs { broker_id, host, port, directory_id, logs });
         }
         if metadata_version > MetadataVersion(0) {

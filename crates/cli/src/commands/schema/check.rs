@@ -113,8 +113,8 @@ async fn judge_locally(registry: &Registry, file: &SchemaFile) -> Result<Verdict
         return Ok(Verdict::from_report(&file.subject, None));
     }
     let config = registry.client.config(&Scope::Subject(file.subject.clone()), true).await?;
-    let (level, policy) =
-        (config.compatibility_level.unwrap_or_default(), config.compatibility_policy.unwrap_or_default());
+    let level = config.compatibility_level.unwrap_or_default();
+    let policy = config.compatibility_policy.unwrap_or_default();
     let compared = if level.is_transitive() { usize::MAX } else { COMPARED_VERSIONS_MAX };
     let mut schemas = Vec::new();
     for number in numbers.into_iter().rev().take(compared) {

@@ -64,7 +64,8 @@ impl Render for Settings {
 
 impl ConfigArgs {
     pub(super) async fn run(self, registry: &Registry, output: Format) -> Result<(), Failure> {
-        let (client, scope) = (&registry.client, &self.scope.unwrap_or(Scope::Context(ContextName::DEFAULT)));
+        let client = &registry.client;
+        let scope = &self.scope.unwrap_or(Scope::Context(ContextName::DEFAULT));
         if self.reset {
             unless_missing(client.delete_mode(scope).await)?;
             unless_missing(client.delete_config(scope).await)?;
@@ -73,7 +74,8 @@ impl ConfigArgs {
         if let Some(mode) = self.mode.filter(|mode| *mode != RegistryMode::ReadOnly) {
             client.set_mode(scope, mode, self.force).await?;
         }
-        let (compatibility, compatibility_policy) = (self.compatibility, self.policy);
+        let compatibility = self.compatibility;
+        let compatibility_policy = self.policy;
         let update = ConfigUpdate { compatibility, compatibility_policy, ..ConfigUpdate::default() };
         if update != ConfigUpdate::default() {
             client.set_config(scope, &update).await?;

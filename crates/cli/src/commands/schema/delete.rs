@@ -71,7 +71,8 @@ struct DeletedSchema {
 
 impl DeleteArgs {
     pub(super) async fn run(self, registry: &Registry, connection: &ConnectionArgs) -> Result<(), Failure> {
-        let (subject, dry_run) = (&self.target.subject, self.execution.is_dry_run());
+        let subject = &self.target.subject;
+        let dry_run = self.execution.is_dry_run();
         let versions = self.find_versions(registry).await?;
         check_unreferenced(registry, &versions).await?;
         if self.permanent {
@@ -118,7 +119,8 @@ impl DeleteArgs {
     }
 
     async fn delete(&self, registry: &Registry, versions: &[SchemaVersion]) -> Result<(), Failure> {
-        let (client, subject) = (&registry.client, &self.target.subject);
+        let client = &registry.client;
+        let subject = &self.target.subject;
         if self.target.version.is_none() && !self.permanent {
             client.delete_subject(subject, false).await?;
             return Ok(());

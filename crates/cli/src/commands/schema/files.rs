@@ -68,7 +68,8 @@ impl References {
     /// Returns the request for a file, or `None` if one of its imports is not registered.
     pub(super) fn request(&self, file: &SchemaFile) -> Option<SchemaRequest> {
         let references = file.imports.iter().map(|name| self.0.get(name).cloned()).collect::<Option<_>>()?;
-        let (schema, schema_type) = (file.text.to_string(), file.schema.format());
+        let schema = file.text.to_string();
+        let schema_type = file.schema.format();
         Some(SchemaRequest { schema, schema_type, references, ..SchemaRequest::default() })
     }
 }
@@ -139,7 +140,8 @@ impl Loader<'_> {
         let invalid = |error| format!("{} is not a valid schema: {error}", describe(path));
         let names =
             schema_formats::imports(self.format, &text).map_err(|error| Failure::failed(invalid(error)))?;
-        let (mut imports, mut missing) = (Vec::new(), Vec::new());
+        let mut imports = Vec::new();
+        let mut missing = Vec::new();
         for import in names {
             let is_found = Box::pin(self.import(&import, path)).await?;
             if is_found { imports.push(import) } else { missing.push(import) }
@@ -279,7 +281,8 @@ fn describe(path: &Path) -> String {
 }
 
 fn read(path: &Path) -> Result<String, Failure> {
-    let (mut bytes, limit) = (Vec::new(), SCHEMA_BYTES_MAX as u64 + 1);
+    let mut bytes = Vec::new();
+    let limit = SCHEMA_BYTES_MAX as u64 + 1;
     let read = if path == Path::new("-") {
         io::stdin().take(limit).read_to_end(&mut bytes)
     } else {

@@ -77,7 +77,8 @@ impl<'a> Scan<'a> {
         let ranges = partitions.iter().map(range).collect::<Option<Vec<_>>>();
         let unknown =
             || Failure::new(Exit::Unavailable, format!("the offsets of `{}` are unknown", topic.name));
-        let (ranges, records) = (ranges.ok_or_else(unknown)?, sample.unwrap_or(u64::MAX));
+        let ranges = ranges.ok_or_else(unknown)?;
+        let records = sample.unwrap_or(u64::MAX);
         scan.is_sample =
             ranges.iter().map(|(_, offsets)| length(offsets)).fold(0, u64::saturating_add) > records;
         scan.windows = plan_windows(ranges, records);
@@ -211,7 +212,8 @@ impl Progress {
     fn show(&mut self, topic: &str) {
         if self.next_at.is_some_and(|at| at <= Instant::now()) {
             (self.next_at, self.is_shown) = (Some(Instant::now() + PROGRESS_INTERVAL), true);
-            let (records, percent) = (count(self.records, "record"), self.records * 100 / self.total.max(1));
+            let records = count(self.records, "record");
+            let percent = self.records * 100 / self.total.max(1);
             let _ = write!(io::stderr(), "{}read {records} of `{topic}` ({percent} %)", Self::ERASE_LINE);
         }
     }

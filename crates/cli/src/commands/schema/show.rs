@@ -146,7 +146,8 @@ impl GetArgs {
         let parsed = parse_details(&registry.details_of(&version).await?);
         let indented = parsed.map_or_else(|_| version.schema.schema.clone(), |it| indented(&it));
         if !output.is_structured() {
-            let (name, deleted) = (name_version(&subject, version.version), version.deleted);
+            let name = name_version(&subject, version.version);
+            let deleted = version.deleted;
             let state = if deleted { ", soft-deleted" } else { "" };
             say!("{name} (id {}, {}{state})", version.id, version.schema.schema_type);
             for reference in &version.schema.references {
@@ -216,7 +217,8 @@ impl DiffArgs {
         let earlier = [EarlierVersion { version: old.version, schema: &old_schema }];
         let policy = config.compatibility_policy.unwrap_or_default();
         let report = check_compatibility(&new_schema, &earlier, level, policy, &mut Steps::for_comparisons());
-        let (old_text, new_text) = (indented(&old_schema), indented(&new_schema));
+        let old_text = indented(&old_schema);
+        let new_text = indented(&new_schema);
         let lines = TextDiff::configure().timeout(DIFF_TIMEOUT).diff_lines(&old_text, &new_text);
         let diff = lines.unified_diff().header(&format!("{subject}:{}", old.version), &new_name).to_string();
         output.emit(&Difference { diff, report })

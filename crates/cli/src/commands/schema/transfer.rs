@@ -71,8 +71,8 @@ impl TransferArgs {
 
     async fn read(&self, source: &SchemaRegistry) -> Result<RegistryContent, Failure> {
         let content = source.read_all().await.map_err(failure)?;
-        let (versions, subjects) =
-            (count(content.versions.len(), "version"), count(content.subjects().len(), "subject"));
+        let versions = count(content.versions.len(), "version");
+        let subjects = count(content.subjects().len(), "subject");
         say!("read {versions} of {subjects}");
         Ok(content)
     }

@@ -157,7 +157,8 @@ pub(super) async fn run(
     registry: &Registry,
     connection: &ConnectionArgs,
 ) -> Result<(), Failure> {
-    let (cluster, brokers) = (scan::connect(connection).await?, Brokers::find(connection).await?);
+    let cluster = scan::connect(connection).await?;
+    let brokers = Brokers::find(connection).await?;
     // The writers are requested first, so that the scan includes their last records.
     let writers = brokers.call(&api::writers(topic)).await.map(|it| it.writers).unwrap_or_default();
     let last_written = writers.iter().flat_map(|writer| {
@@ -173,8 +174,9 @@ pub(super) async fn run(
         for part in RecordPart::BOTH {
             let (schema, unknown) = match schemas.resolve(&scan.topic, part, record) {
                 Resolved::Known(known, _) => {
-                    let (subject, version, id) =
-                        (known.version.subject.clone(), known.version.version, known.version.id);
+                    let subject = known.version.subject.clone();
+                    let version = known.version.version;
+                    let id = known.version.id;
                     (UsedSchema::Version { subject, version, id }, None)
                 }
                 Resolved::Unusable(key, _) => (UsedSchema::Unknown, Some(key)),

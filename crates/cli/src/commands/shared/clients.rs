@@ -57,7 +57,8 @@ impl ProducersArgs {
 }
 
 pub(crate) async fn list(watch: WatchArgs, connection: &ConnectionArgs) -> Result<(), Failure> {
-    let (mut brokers, call) = (None, api::connections());
+    let mut brokers = None;
+    let call = api::connections();
     let fetch = async || {
         let found = Brokers::find_and_call(&mut brokers, connection, &call).await?;
         warn_of_missing(&found.missing_brokers);
@@ -96,7 +97,8 @@ impl Render<Dmq> for ConnectedClients {
         for entry in &self.clients {
             let [client, host, user, software] = cells(&entry.client);
             let brokers = comma_separated(&entry.brokers);
-            let (connections, plain) = (entry.connections.to_string(), entry.plain_connections.to_string());
+            let connections = entry.connections.to_string();
+            let plain = entry.plain_connections.to_string();
             let last_request = age(entry.last_request_at);
             table.row([client, host, user, software, connections, plain, brokers, last_request]);
         }
@@ -107,7 +109,8 @@ impl Render<Dmq> for ConnectedClients {
                 Some(format!("{noun} {}", shell_word(&String::from(target.clone()?))))
             };
             let clients: Vec<String> = parts.into_iter().filter_map(name).collect();
-            let (clients, brokers) = (clients.join(", "), comma_separated(brokers));
+            let clients = clients.join(", ");
+            let brokers = comma_separated(brokers);
             writeln!(out, "Throttled by {} on broker {brokers}: {clients}", quota.name())?;
         }
         Ok(())

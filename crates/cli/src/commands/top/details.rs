@@ -64,7 +64,8 @@ impl Summary {
 }
 
 fn broker_facts(broker: &Value) -> Vec<(&'static str, String)> {
-    let (leads, replicas) = (text(broker, "/leaderPartitions"), text(broker, "/replicaPartitions"));
+    let leads = text(broker, "/leaderPartitions");
+    let replicas = text(broker, "/replicaPartitions");
     vec![
         ("status", text(broker, "/status")),
         ("Kafka", text(broker, "/kafka")),

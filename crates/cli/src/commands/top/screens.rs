@@ -201,8 +201,10 @@ impl Tables<'_> {
             )
         });
         let brokers = list(&self.state.overview, "/brokers").iter().map(|broker| {
-            let (id, status) = (text(broker, "/brokerId"), text(broker, "/status"));
-            let (written, logs) = (size(broker, "/bytesIn"), size(broker, "/sizeBytes"));
+            let id = text(broker, "/brokerId");
+            let status = text(broker, "/status");
+            let written = size(broker, "/bytesIn");
+            let logs = size(broker, "/sizeBytes");
             (Subject::of_broker(broker), [id, status, rate(broker), written, latency(broker), logs])
         });
         self.listing(["NODE", "STATE", "RECORDS/S", "WRITTEN/S", "P99", "LOGS"], nodes.chain(brokers))
@@ -235,7 +237,8 @@ impl Tables<'_> {
         let rows = list(overview, "/nodes").iter().map(|node| {
             let id = text(node, "/nodeId");
             let advice = can_stop(overview, &format!("metadata node {id}"));
-            let (last, applied) = (text(node, "/lastLogIndex"), text(node, "/lastApplied"));
+            let last = text(node, "/lastLogIndex");
+            let applied = text(node, "/lastApplied");
             (Subject::of_node(node), [id, node_state(node), text(node, "/term"), last, applied, advice])
         });
         let without_trends = Tables { trends: None, ..*self };

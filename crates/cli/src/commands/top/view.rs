@@ -73,7 +73,8 @@ fn draw_listings(
     }
     // The header of a single table does not scroll.
     let has_fixed_header = listings.len() == 1;
-    let (mut lines, mut position) = (Vec::new(), None);
+    let mut lines = Vec::new();
+    let mut position = None;
     for Listing { header, rows, footer } in listings {
         let header = Line::from(header).dim();
         if has_fixed_header {

@@ -234,7 +234,8 @@ impl CreateArgs {
             configs: configs.map(|setting| complete_setting(SettingFamily::Topic, setting)).collect(),
             ..CreateTopicRequest::default()
         };
-        let (mut partitions, mut replication_factor) = (self.partitions, self.replication_factor);
+        let mut partitions = self.partitions;
+        let mut replication_factor = self.replication_factor;
         if let Some(name) = &self.like {
             let model = client.call(&api::topic(name)).await?;
             partitions = partitions.or_else(|| i64::try_from(model.partitions.len()).ok());
@@ -501,7 +502,8 @@ impl Render for TopicDescription {
         self.topic.render(out)?;
         write_validation(&self.topic, out)?;
         if let Some(TierStatus { copied_bytes, waiting_bytes }) = self.tier {
-            let (copied, waiting) = (text::size(copied_bytes), text::size(waiting_bytes));
+            let copied = text::size(copied_bytes);
+            let waiting = text::size(waiting_bytes);
             writeln!(out, "\nobject storage: {copied} copied, {waiting} not copied yet")?;
         }
         self.kept.render(out)?;

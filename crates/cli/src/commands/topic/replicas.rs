@@ -196,7 +196,8 @@ async fn check_replica_counts(client: &MetadataClient, moves: &[PartitionMove]) 
         for PartitionMove { partition, replicas } in moves.iter().filter(|it| it.partition.topic == *name) {
             let current = topic.partitions.iter().find(|it| Some(it.id) == partition.partition);
             if let Some(current) = current.filter(|it| replicas.len() < it.settled_replicas()) {
-                let (from, to) = (count(current.settled_replicas(), "replica"), replicas.len());
+                let from = count(current.settled_replicas(), "replica");
+                let to = replicas.len();
                 reductions.push(format!("{name}:{} would go from {from} to {to}", current.id));
             }
         }

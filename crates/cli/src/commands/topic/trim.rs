@@ -278,7 +278,8 @@ impl TrimPlan {
         client: &MetadataClient,
         topic: &TopicInfo,
     ) -> (Self, Vec<Failure>) {
-        let (mut trimmed, mut errors) = (Vec::new(), Vec::new());
+        let mut trimmed = Vec::new();
+        let mut errors = Vec::new();
         for trims in self.0.chunks(PARTITIONS_AT_ONCE) {
             if let Err(failure) = check_id(client, topic).await {
                 errors.push(failure);

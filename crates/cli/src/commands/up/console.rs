@@ -58,7 +58,9 @@ impl LocalConsole {
         default_port: u16,
         launch: &LaunchOptions,
     ) -> Result<Self, Failure> {
-        let (config, host, port) = (&launch.config, args.console_host.as_str(), args.console_port);
+        let config = &launch.config;
+        let host = args.console_host.as_str();
+        let port = args.console_port;
         runtime::security::check_hosts(&config.security, [host.to_owned()]).await.map_err(Failure::usage)?;
         let listener = match runtime::listen::bind(host, port.unwrap_or(default_port)).await {
             Err(BindError::InUse { .. }) if port.is_none() => runtime::listen::bind(host, 0).await,

@@ -48,7 +48,8 @@ pub(super) fn delete_data(directory: &Path) -> Result<(), Failure> {
         return Err(Failure::new(Exit::Refused, message));
     }
     if let Some((path, id)) = find_other_cluster(&config, &own) {
-        let (path, own_id) = (relative(path).display().to_string(), &config.cluster_id);
+        let path = relative(path).display().to_string();
+        let own_id = &config.cluster_id;
         let message = format!("{path} belongs to cluster `{id}`, not to `{own_id}`; nothing was deleted");
         return Err(Failure::new(Exit::Refused, message));
     }
@@ -81,7 +82,8 @@ fn find_process_directories(directory: &Path) -> io::Result<Vec<PathBuf>> {
     let mut found = Vec::new();
     for entry in fs::read_dir(fs::canonicalize(directory)?)? {
         let entry = entry?;
-        let (path, name) = (entry.path(), entry.file_name().to_string_lossy().into_owned());
+        let path = entry.path();
+        let name = entry.file_name().to_string_lossy().into_owned();
         let role = ROLES.iter().find(|(role, file, _)| has_role(&name, role) && path.join(file).exists());
         let (Some((_, _, lock)), true) = (role, entry.file_type()?.is_dir()) else { continue };
         if File::open(path.join(lock)).is_ok_and(|it| matches!(it.try_lock(), Err(TryLockError::WouldBlock)))

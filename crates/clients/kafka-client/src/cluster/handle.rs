@@ -217,7 +217,8 @@ impl Cluster {
             if let Some(leader) = leader {
                 return Ok(*leader);
             }
-            let (topic, code) = (topic.to_owned(), *error_code);
+            let topic = topic.to_owned();
+            let code = *error_code;
             let error = match self.refresh([topic.as_str()], known_generation).await {
                 Ok(()) => ClusterError::NoLeader { topic, partition, code },
                 Err(error) => error,
@@ -249,7 +250,8 @@ impl Cluster {
     ) -> BoxFuture<'_, Result<(), ClusterError>> {
         Box::pin(async move {
             while !self.lock().is_newer(known_generation, &topics) {
-                let (cluster, topics) = (self.clone(), topics.clone());
+                let cluster = self.clone();
+                let topics = topics.clone();
                 let (refresh, started) =
                     self.inner.refresh.join(async move { cluster.request_topics(topics).await });
                 refresh.await?;

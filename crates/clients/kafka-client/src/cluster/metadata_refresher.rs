@@ -65,7 +65,8 @@ impl MetadataRefresher {
             self.useless_attempts = 0;
         }
         self.next_attempt = now + self.cluster.backoff(self.useless_attempts + 1);
-        let (cluster, known_generation) = (self.cluster.clone(), self.cluster.generation());
+        let cluster = self.cluster.clone();
+        let known_generation = self.cluster.generation();
         async move {
             let cached = || -> Vec<Option<Arc<TopicMetadata>>> {
                 topics.iter().map(|topic| cluster.known_topic(topic)).collect()

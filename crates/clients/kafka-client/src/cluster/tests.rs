@@ -43,7 +43,8 @@ async fn clients_leave_a_broker_with_old_metadata() {
             })
         })
     };
-    let (old, new) = (start(1).await, start(2).await);
+    let old = start(1).await;
+    let new = start(2).await;
     brokers.set([old.address.clone(), new.address.clone()]).unwrap();
     let cluster = Cluster::new([old.address.clone()], ClusterOptions::default());
     for _ in 0..4 {

@@ -297,7 +297,8 @@ async fn receive(
 ) -> Result<Bytes, RequestError> {
     // The driver was dropped along with the connection, possibly after writing the request.
     response.await.unwrap_or_else(|_| {
-        let (address, reason) = (connection.address.clone(), "the connection was closed".into());
+        let address = connection.address.clone();
+        let reason = "the connection was closed".into();
         Err(RequestError::NoResponse { address, reason })
     })
 }

@@ -79,7 +79,8 @@ async fn start(connection: &Connection) -> PendingResponse<HeartbeatRequest> {
 #[tokio::test]
 async fn pipelined_requests_get_their_own_responses() {
     let (connection, mut broker) = Broker::connected(ConnectionOptions::default()).await;
-    let (first, second) = (start(&connection).await, start(&connection).await);
+    let first = start(&connection).await;
+    let second = start(&connection).await;
     let ids = (broker.read_id().await, broker.read_id().await);
     broker.respond_heartbeat(ids.0).await;
     broker.respond_heartbeat(ids.1).await;
@@ -146,7 +147,8 @@ fn a_broker_that_does_not_read_loses_the_connection() {
         let options = ConnectionOptions { request_timeout, max_in_flight: 2, ..ConnectionOptions::default() };
         let (connection, _broker) = Broker::connected(options).await;
         let request = large_request();
-        let (mut errors, mut pending) = (Vec::new(), Vec::new());
+        let mut errors = Vec::new();
+        let mut pending = Vec::new();
         // Fill the buffers of the sockets.
         while errors.len() < 3 {
             match connection.start_without_response(&request, i16::MAX).await {

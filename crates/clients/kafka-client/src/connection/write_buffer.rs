@@ -62,7 +62,8 @@ mod tests {
             length: 8,
         };
         for step in 1..=8 {
-            let (mut rest, mut written) = (buffer(), Vec::new());
+            let mut rest = buffer();
+            let mut written = Vec::new();
             while rest.has_remaining() {
                 let mut slices = [IoSlice::new(&[]); 2];
                 let count = rest.chunks_vectored(&mut slices);

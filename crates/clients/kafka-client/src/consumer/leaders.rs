@@ -158,7 +158,8 @@ impl Consumer {
             LeaderLink::Disconnected { retry_at, .. } if *retry_at > now => Some(*retry_at),
             LeaderLink::Disconnected { failures, .. } => {
                 leader.link = LeaderLink::Connecting { failures: *failures };
-                let (cluster, bytes_max) = (self.cluster.clone(), self.options.response_bytes_max);
+                let cluster = self.cluster.clone();
+                let bytes_max = self.options.response_bytes_max;
                 let connecting = async move {
                     ConsumerEvent::Connected(broker, cluster.open_within(broker, bytes_max).await)
                 };

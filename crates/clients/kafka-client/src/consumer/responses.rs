@@ -84,7 +84,9 @@ impl Consumer {
             return self.retry_later(target, ErrorCode::NETWORK_EXCEPTION);
         };
         if was_alone {
-            let (topic, partition, offset) = (target.topic.clone(), target.partition, target.offset);
+            let topic = target.topic.clone();
+            let partition = target.partition;
+            let offset = target.offset;
             let error =
                 ConsumeError::BatchTooLarge { topic, partition, offset, size_bytes, response_bytes_max };
             return self.stop(target, error);
@@ -98,7 +100,9 @@ impl Consumer {
 
     /// Buffers the records of a partition or handles its error.
     fn apply_partition(&mut self, target: &FetchTarget, data: &PartitionData) {
-        let (topic, partition, offset) = (target.topic.clone(), target.partition, target.offset);
+        let topic = target.topic.clone();
+        let partition = target.partition;
+        let offset = target.offset;
         match data.error_code {
             ErrorCode::NONE => {}
             ErrorCode::OFFSET_OUT_OF_RANGE => {
@@ -170,7 +174,9 @@ impl Consumer {
         assigned.retry_at = Some(now + self.cluster.backoff(failure.count));
         let is_persistent = now.duration_since(failure.since) > self.cluster.options().max_block;
         if !fetch::is_temporary(code) || is_persistent {
-            let (topic, partition, offset) = (target.topic.clone(), target.partition, target.offset);
+            let topic = target.topic.clone();
+            let partition = target.partition;
+            let offset = target.offset;
             self.stop(target, ConsumeError::Refused { topic, partition, offset, code });
         }
     }

@@ -99,7 +99,8 @@ impl State {
         let forgotten =
             forgotten.flat_map(|topic| topic.partitions.iter().map(|partition| (topic.topic_id, *partition)));
         let forgotten: Vec<(Uuid, i32)> = forgotten.collect();
-        let (id, epoch) = (request.session_id, request.session_epoch);
+        let id = request.session_id;
+        let epoch = request.session_epoch;
         let ids = named.keys().map(|(_, partition)| *partition).collect();
         let forgotten_now = forgotten.clone();
         self.received.push(ReceivedFetch {
@@ -156,7 +157,8 @@ impl State {
             partitions,
             ..Default::default()
         });
-        let (session_id, responses) = (fetch.session, responses.collect());
+        let session_id = fetch.session;
+        let responses = responses.collect();
         FetchResponse { session_id, responses, ..FetchResponse::default() }
     }
 }
@@ -405,7 +407,8 @@ async fn a_batch_above_the_response_limit_is_reported_and_the_other_partitions_c
     }
     leaders.write(1, 1, 10);
     let mut consumer = leaders.consumer(ConsumerOptions::default(), 10_000).await;
-    let (mut read, mut errors) = (Vec::new(), Vec::new());
+    let mut read = Vec::new();
+    let mut errors = Vec::new();
     while read.len() + errors.len() < 3 {
         match timeout(DEADLINE, consumer.next()).await.expect("a result in time") {
             Ok(records) => read.push(records.partition.0),

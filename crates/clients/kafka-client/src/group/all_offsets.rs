@@ -173,7 +173,8 @@ impl Cluster {
     /// Omits the groups for which anything fails.
     async fn try_committed_offsets(&self, group_ids: Vec<String>) -> Vec<OffsetFetchResponseGroup> {
         let reads = self.coordinators(group_ids).await.into_iter().map(|(broker, ids)| async move {
-            let (connection, request) = (self.connection(broker).await.ok()?, fetch_request(ids));
+            let connection = self.connection(broker).await.ok()?;
+            let request = fetch_request(ids);
             connection.start(&request, FETCH_BY_NAME, Duration::ZERO).await.ok()?.response().await.ok()
         });
         let groups = join_all(reads).await.into_iter().flatten().flat_map(|response| response.groups);

@@ -83,7 +83,8 @@ async fn revoke(task: &mut MemberTask, revoked: Partitions) -> Result<(), Interr
 async fn join(task: &MemberTask, assignor: Assignor) -> Result<JoinGroupResponse, Interruption> {
     let mut failures = 0;
     loop {
-        let (request, generation) = (join_request(task, assignor), task.membership.identity().epoch);
+        let request = join_request(task, assignor);
+        let generation = task.membership.identity().epoch;
         let response =
             call_during_rebalance(task, generation, &request, |response| response.error_code).await?;
         match response.error_code {
@@ -144,7 +145,8 @@ async fn heartbeats_until_disconnected(task: &MemberTask, generation: i32) -> Re
     }
     loop {
         sleep(task.heartbeat_interval(task.options.heartbeat_interval)).await;
-        let (sent, request) = (Instant::now(), heartbeat_request(task, generation));
+        let sent = Instant::now();
+        let request = heartbeat_request(task, generation);
         let result = task.link.call(&request, i16::MAX, Duration::ZERO, |response| response.error_code).await;
         // Ignore errors saying that the generation has ended. The response to the pending request
         // is about to arrive and has more information.

@@ -110,7 +110,8 @@ impl GroupMember {
         let Some(identity) = self.membership.valid_identity() else {
             return Err(GroupError::NotInGroup { group_id });
         };
-        let (member_id, instance_id) = (identity.member_id, self.options.instance_id.clone());
+        let member_id = identity.member_id;
+        let instance_id = self.options.instance_id.clone();
         Ok(GroupMetadata { group_id, member_id, epoch: identity.epoch, instance_id })
     }
 
@@ -157,8 +158,10 @@ impl GroupMember {
         &self,
         offsets: BTreeMap<TopicPartition, Offset>,
     ) -> impl Future<Output = Result<(), GroupError>> + Send + use<> {
-        let (link, identity) = (self.link.clone(), self.membership.valid_identity());
-        let (group_id, instance_id) = (self.options.group_id.clone(), self.options.instance_id.clone());
+        let link = self.link.clone();
+        let identity = self.membership.valid_identity();
+        let group_id = self.options.group_id.clone();
+        let instance_id = self.options.instance_id.clone();
         async move {
             // A commit without an epoch would count as a commit from a non-member, which an empty
             // group accepts.
@@ -176,7 +179,8 @@ impl GroupMember {
         &self,
         partitions: Partitions,
     ) -> impl Future<Output = Result<BTreeMap<TopicPartition, Offset>, GroupError>> + Send + use<> {
-        let (link, group_id) = (self.link.clone(), self.options.group_id.clone());
+        let link = self.link.clone();
+        let group_id = self.options.group_id.clone();
         async move { offsets::fetch(&link, &group_id, &partitions).await }
     }
 
@@ -188,7 +192,8 @@ impl GroupMember {
     /// session timeout.
     pub async fn leave(mut self) -> Result<(), GroupError> {
         self.task.shutdown().await;
-        let (identity, group_id) = (self.membership.identity(), self.options.group_id.clone());
+        let identity = self.membership.identity();
+        let group_id = self.options.group_id.clone();
         let instance_id = self.options.instance_id.clone();
         match (self.options.protocol, &instance_id) {
             (GroupProtocol::Classic(_), Some(_)) => Ok(()),

@@ -100,7 +100,8 @@ impl MemberTask {
     ) -> Result<R::Response, Interruption> {
         let mut failures = 0;
         loop {
-            let (sent, request) = (Instant::now(), request(failures > 0));
+            let sent = Instant::now();
+            let request = request(failures > 0);
             let result = self.link.call(&request, i16::MAX, Duration::ZERO, &error_code).await;
             if let Some(response) = self.check_response(sent, result, &error_code)? {
                 return Ok(response);
@@ -152,7 +153,8 @@ impl MemberTask {
     /// it.
     pub(super) async fn notify(&self, kind: ChangeKind, partitions: Partitions) -> oneshot::Receiver<()> {
         let (done, is_done) = oneshot::channel();
-        let (losses, epoch) = (self.membership.losses(), self.membership.identity().epoch);
+        let losses = self.membership.losses();
+        let epoch = self.membership.identity().epoch;
         // This fails only if the handle was dropped, which also aborts this task.
         let _ = self.changes.send(AssignmentChange { kind, partitions, epoch, losses, _done: done }).await;
         is_done

@@ -192,7 +192,8 @@ mod tests {
                 request.respond(&metadata(brokers, ("t", Uuid::from_u128(1)), &[(1, 0); 3]))
             }
             ApiKey::FindCoordinator => {
-                let (host, port) = (request.broker.host.clone(), i32::from(request.broker.port));
+                let host = request.broker.host.clone();
+                let port = i32::from(request.broker.port);
                 let found = Coordinator { key: "g".into(), node_id: 1, host, port, ..Default::default() };
                 request.respond(&FindCoordinatorResponse { coordinators: vec![found], ..Default::default() })
             }

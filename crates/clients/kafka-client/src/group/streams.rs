@@ -118,7 +118,8 @@ mod tests {
                     request.respond_versions(&apis)
                 }
                 ApiKey::FindCoordinator => {
-                    let (host, port) = (request.broker.host.clone(), i32::from(request.broker.port));
+                    let host = request.broker.host.clone();
+                    let port = i32::from(request.broker.port);
                     let coordinators = vec![Coordinator { node_id: 1, host, port, ..Default::default() }];
                     request.respond(&FindCoordinatorResponse { coordinators, ..Default::default() })
                 }

@@ -143,7 +143,8 @@ async fn respond(request: &ReceivedRequest, state: &watch::Sender<State>) -> Moc
             request.respond(&mock_broker::metadata(slice::from_ref(address), (TOPIC, TOPIC_ID), &leaders))
         }
         ApiKey::FindCoordinator => {
-            let (host, port) = (address.host.clone(), i32::from(address.port));
+            let host = address.host.clone();
+            let port = i32::from(address.port);
             let found =
                 FoundCoordinator { key: "g".into(), node_id: 1, host, port, ..FoundCoordinator::default() };
             let coordinators = vec![found];

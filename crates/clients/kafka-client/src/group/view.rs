@@ -210,7 +210,8 @@ mod tests {
                 request.respond_versions(&[(ApiKey::FindCoordinator, 4), (ApiKey::ConsumerGroupDescribe, 0)])
             }
             ApiKey::FindCoordinator => {
-                let (host, port) = (request.broker.host.clone(), i32::from(request.broker.port));
+                let host = request.broker.host.clone();
+                let port = i32::from(request.broker.port);
                 let found = Coordinator { node_id: 1, host, port, ..Coordinator::default() };
                 request.respond(&FindCoordinatorResponse { coordinators: vec![found], ..Default::default() })
             }

@@ -74,7 +74,8 @@ impl Accumulator {
             let builder = BatchBuilder::new(options.compression);
             if is_transactional { builder.transactional() } else { builder }
         };
-        let (limit, now) = (options.batch_bytes, Instant::now());
+        let limit = options.batch_bytes;
+        let now = Instant::now();
         Some(Ok(queue.append(record, size, limit, builder, now, completion)))
     }
 

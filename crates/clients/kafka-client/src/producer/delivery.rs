@@ -197,7 +197,8 @@ pub(super) struct BatchCompletion {
 impl BatchCompletion {
     pub(super) fn new(topic: Arc<str>, partition: PartitionId, buffer: Arc<BufferUsage>) -> Self {
         buffer.unfinished_batches.fetch_add(1, Ordering::Relaxed);
-        let (outcome, record_errors) = (SetOnce::new(), OnceLock::new());
+        let outcome = SetOnce::new();
+        let record_errors = OnceLock::new();
         let batch =
             Arc::new(BatchResult { topic, partition, outcome, record_errors, held: Mutex::default() });
         Self { batch, buffer, memory_bytes: 0, maybe_written: false }
@@ -224,7 +225,8 @@ impl BatchCompletion {
         if self.maybe_written {
             return self.fail(LastError::from_broker(code, message));
         }
-        let (topic, partition) = (self.batch.topic.clone(), self.batch.partition);
+        let topic = self.batch.topic.clone();
+        let partition = self.batch.partition;
         self.finish(Err(ProduceError::Refused { topic, partition, code, message }));
     }
 
@@ -239,12 +241,14 @@ impl BatchCompletion {
         if self.maybe_written {
             return self.fail(NO_PRODUCER_ID);
         }
-        let (topic, partition) = (self.batch.topic.clone(), self.batch.partition);
+        let topic = self.batch.topic.clone();
+        let partition = self.batch.partition;
         self.finish(Err(ProduceError::NoProducerId { topic, partition }));
     }
 
     fn produce_error(&self, LastError { reason, code }: LastError) -> ProduceError {
-        let (topic, partition) = (self.batch.topic.clone(), self.batch.partition);
+        let topic = self.batch.topic.clone();
+        let partition = self.batch.partition;
         if self.maybe_written {
             ProduceError::Unknown { topic, partition, reason }
         } else {
@@ -281,7 +285,8 @@ mod tests {
     #[test]
     fn only_the_invalid_record_of_a_batch_has_a_reason() {
         let mut batch = BatchCompletion::new("orders".into(), PartitionId(0), Arc::new(BufferUsage::new(0)));
-        let (valid, invalid) = (batch.add_record(0, 0), batch.add_record(1, 0));
+        let valid = batch.add_record(0, 0);
+        let invalid = batch.add_record(1, 0);
         batch.set_record_errors(vec![(1, "it has no key".into())]);
         batch.reject(ErrorCode::INVALID_RECORD, None);
         assert_eq!((valid.record_error(), invalid.record_error()), (None, Some("it has no key")));
@@ -291,7 +296,8 @@ mod tests {
     fn a_value_is_held_exactly_until_its_batch_is_finished() {
         let mut batch = BatchCompletion::new("orders".into(), PartitionId(0), Arc::new(BufferUsage::new(0)));
         let value = Arc::new(());
-        let (abandoned, late) = (batch.add_record(0, 0), batch.add_record(1, 0));
+        let abandoned = batch.add_record(0, 0);
+        let late = batch.add_record(1, 0);
         abandoned.hold(value.clone());
         drop(abandoned);
         assert_eq!(Arc::strong_count(&value), 2);

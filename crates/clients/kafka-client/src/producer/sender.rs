@@ -259,7 +259,8 @@ impl Sender {
             && let Some(transaction) = self.state.transaction.clone()
         {
             self.is_adding_partitions = true;
-            let (number, partitions) = (plan.transaction_number, plan.add_partitions.clone());
+            let number = plan.transaction_number;
+            let partitions = plan.add_partitions.clone();
             let adding = async move {
                 SenderEvent::AddedPartitions(transaction.add_partitions(number, partitions).await)
             };

@@ -61,7 +61,8 @@ fn respond(request: &ReceivedRequest, markers: &Markers) -> MockResponse {
             request.respond(&metadata(std::slice::from_ref(&request.broker), topic, &[(1, 0)]))
         }
         ApiKey::FindCoordinator => {
-            let (host, port) = (request.broker.host.clone(), i32::from(request.broker.port));
+            let host = request.broker.host.clone();
+            let port = i32::from(request.broker.port);
             let found = Coordinator { node_id: 1, host, port, ..Coordinator::default() };
             request.respond(&FindCoordinatorResponse { coordinators: vec![found], ..Default::default() })
         }

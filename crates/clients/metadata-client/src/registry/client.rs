@@ -250,7 +250,8 @@ impl fmt::Debug for RegistryClient {
 }
 
 fn invalid(url: &str, response: &HttpResponse, error: &serde_json::Error) -> RegistryCallError {
-    let (url, status) = (url.to_owned(), response.status.as_u16());
+    let url = url.to_owned();
+    let status = response.status.as_u16();
     RegistryCallError::InvalidResponse { url, status, detail: error.to_string() }
 }
 

@@ -19,7 +19,8 @@ const SETTLE_TIME: Duration = Duration::from_millis(50);
 #[test]
 fn the_highest_term_wins_regardless_of_the_order() {
     with_paused_clock(async {
-        let (old, new) = (Node::start().await, Node::start().await);
+        let old = Node::start().await;
+        let new = Node::start().await;
         old.set_controller("http://old/", 1, 3);
         new.set_controller("http://new/", 2, 4);
         for nodes in [[&old, &new], [&new, &old]] {
@@ -32,7 +33,8 @@ fn the_highest_term_wins_regardless_of_the_order() {
 #[test]
 fn unreachable_nodes_cause_no_delay() {
     with_paused_clock(async {
-        let (one, two) = (Node::start().await, Node::start().await);
+        let one = Node::start().await;
+        let two = Node::start().await;
         one.set_controller("http://leader", 1, 7);
         two.set_controller("http://leader", 1, 7);
         let (_listener, silent) = listen().await;
@@ -68,7 +70,8 @@ fn the_error_contains_the_response_of_every_node() {
 #[test]
 fn two_controllers_in_one_term_are_an_error() {
     with_paused_clock(async {
-        let (one, two) = (Node::start().await, Node::start().await);
+        let one = Node::start().await;
+        let two = Node::start().await;
         one.set_controller("http://one", 4, 7);
         two.set_controller("http://two", 5, 7);
         let error = discovery([one.url.clone(), two.url.clone()]).find().await.unwrap_err();

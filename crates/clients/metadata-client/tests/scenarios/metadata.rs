@@ -42,7 +42,8 @@ fn keys(node: &Node) -> Vec<String> {
 fn the_client_follows_the_controller_named_in_a_503_or_307() {
     with_paused_clock(async {
         for redirect in [false, true] {
-            let (old, new) = (Node::start().await, Node::start().await);
+            let old = Node::start().await;
+            let new = Node::start().await;
             old.set_controller(&old.url, 1, 1);
             let new_url = new.url.clone();
             old.will_respond([if redirect {
@@ -179,7 +180,9 @@ fn the_error_after_a_timeout_names_the_last_reason() {
 #[test]
 fn a_call_leaves_a_hanging_node_when_another_one_becomes_the_controller() {
     with_paused_clock(async {
-        let (hung, new, third) = (Node::start().await, Node::start().await, Node::start().await);
+        let hung = Node::start().await;
+        let new = Node::start().await;
+        let third = Node::start().await;
         for node in [&hung, &new, &third] {
             node.set_controller(&hung.url, 1, 1);
         }

@@ -112,7 +112,9 @@ mod tests {
         /// request.
         #[test]
         fn clients_stay_within_the_rate(requests in prop::collection::vec((0_u32..5_000, 0_u64..2_000), 1..200)) {
-            let (mut now, mut used, mut largest) = (Duration::ZERO, 0.0, 0.0_f64);
+            let mut now = Duration::ZERO;
+            let mut used = 0.0;
+            let mut largest = 0.0_f64;
             let mut bucket = TokenBucket::new(RATE, now);
             for (units, pause_ms) in requests {
                 let units = f64::from(units);

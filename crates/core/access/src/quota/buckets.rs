@@ -216,7 +216,8 @@ mod tests {
     fn clients_count_as_throttled_until_ten_seconds_after_their_last_wait() {
         let of_client =
             |id: &str| QuotaEntity { client_id: Some(id.to_owned().into()), ..QuotaEntity::default() };
-        let (buckets, mut quotas) = (QuotaBuckets::default(), Quotas::default());
+        let buckets = QuotaBuckets::default();
+        let mut quotas = Quotas::default();
         quotas.set(&of_client("<default>"), [(PRODUCED, QuotaValue::new(100.0).unwrap())].into());
         for (id, units) in [("calm", 50.0), ("brief", 200.0), ("greedy", 5_000.0)] {
             buckets.charge(PRODUCED, quota(id, 100.0), units, Duration::ZERO);
@@ -255,7 +256,8 @@ mod tests {
 
     #[test]
     fn connections_are_counted_by_address() {
-        let (buckets, per_second) = (QuotaBuckets::default(), QuotaValue::new(2.0).unwrap());
+        let buckets = QuotaBuckets::default();
+        let per_second = QuotaValue::new(2.0).unwrap();
         let [a, mapped, b]: [IpAddr; 3] =
             ["10.0.0.1", "::ffff:10.0.0.1", "10.0.0.2"].map(|text| text.parse().unwrap());
         let now = Duration::from_secs(5);

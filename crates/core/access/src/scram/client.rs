@@ -111,7 +111,9 @@ impl<'a> Challenge<'a> {
         let mut attributes = text.split(',');
         let mut next =
             |prefix: &str| attributes.next().and_then(|it| it.strip_prefix(prefix)).ok_or(malformed);
-        let (nonce, salt, iterations) = (next("r=")?, next("s=")?, next("i=")?);
+        let nonce = next("r=")?;
+        let salt = next("s=")?;
+        let iterations = next("i=")?;
         let salt = STANDARD.decode(salt).map_err(|_| malformed)?;
         let iterations: u32 = iterations.parse().map_err(|_| malformed)?;
         if iterations > SCRAM_ITERATIONS_MAX {

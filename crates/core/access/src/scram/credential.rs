@@ -102,7 +102,8 @@ impl ScramCredential {
     /// # Errors
     /// Returns the first violated rule.
     pub fn validate(&self) -> Result<(), InvalidScramCredential> {
-        let (mechanism, iterations) = (self.mechanism, self.iterations);
+        let mechanism = self.mechanism;
+        let iterations = self.iterations;
         if !(SCRAM_ITERATIONS_MIN..=SCRAM_ITERATIONS_MAX).contains(&iterations) {
             return Err(InvalidScramCredential::Iterations { iterations });
         }

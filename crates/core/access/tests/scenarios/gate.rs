@@ -30,7 +30,9 @@ fn allow(resource_type: ResourceType, name: &str, operation: Operation) -> AclBi
 fn resources_are_divided_and_denials_are_reported() {
     let mut acls = Acls::default();
     acls.insert(&allow(ResourceType::Topic, "a", Operation::Read));
-    let (policy, alice, mut cache) = (Policy::default(), alice(), AllowedTopics::default());
+    let policy = Policy::default();
+    let alice = alice();
+    let mut cache = AllowedTopics::default();
     let mut gate = Gate::new(Mode::Enforce, &policy, &acls, &alice, &mut cache);
     let (allowed, denied) = gate.each::<Read, _>(["a", "b"].map(Topic));
     assert_eq!(allowed.into_iter().map(|it| it.into_resource()).collect::<Vec<_>>(), [Topic("a")]);
@@ -54,7 +56,9 @@ fn resources_are_divided_and_denials_are_reported() {
 
 #[test]
 fn report_mode_allows_what_it_reports() {
-    let (policy, alice, mut cache) = (Policy::default(), alice(), AllowedTopics::default());
+    let policy = Policy::default();
+    let alice = alice();
+    let mut cache = AllowedTopics::default();
     let acls = Acls::default();
     let mut gate = Gate::new(Mode::Report, &policy, &acls, &alice, &mut cache);
     for _ in 0..2_000 {
@@ -67,7 +71,9 @@ fn report_mode_allows_what_it_reports() {
 
 #[test]
 fn the_cluster_permission_covers_all_topics() {
-    let (policy, alice, mut cache) = (Policy::default(), alice(), AllowedTopics::default());
+    let policy = Policy::default();
+    let alice = alice();
+    let mut cache = AllowedTopics::default();
     let mut acls = Acls::default();
     let create = |acls: &Acls, cache: &mut AllowedTopics| {
         Gate::new(Mode::Enforce, &policy, acls, &alice, cache)
@@ -81,7 +87,9 @@ fn the_cluster_permission_covers_all_topics() {
 
 #[test]
 fn a_removed_permission_leaves_the_cache() {
-    let (policy, alice, mut cache) = (Policy::default(), alice(), AllowedTopics::default());
+    let policy = Policy::default();
+    let alice = alice();
+    let mut cache = AllowedTopics::default();
     let mut acls = Acls::default();
     let binding = allow(ResourceType::Topic, "a", Operation::Write);
     let write = |acls: &Acls, cache: &mut AllowedTopics| {
@@ -97,7 +105,9 @@ fn a_removed_permission_leaves_the_cache() {
 
 #[test]
 fn a_removed_role_leaves_the_cache() {
-    let (policy, alice, mut cache) = (Policy::default(), alice(), AllowedTopics::default());
+    let policy = Policy::default();
+    let alice = alice();
+    let mut cache = AllowedTopics::default();
     let mut acls = Acls::default();
     let role = RoleName::new("writers").unwrap();
     let principal = role.as_str().parse().unwrap();
@@ -113,7 +123,9 @@ fn a_removed_role_leaves_the_cache() {
 
 #[test]
 fn operations_are_hidden_without_describe() {
-    let (policy, alice, mut cache) = (Policy::default(), alice(), AllowedTopics::default());
+    let policy = Policy::default();
+    let alice = alice();
+    let mut cache = AllowedTopics::default();
     let mut acls = Acls::default();
     acls.insert(&allow(ResourceType::Topic, "a", Operation::Create));
     let operations = |acls: &Acls, cache: &mut AllowedTopics| {

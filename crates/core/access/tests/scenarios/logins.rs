@@ -174,7 +174,8 @@ fn unknown_users_cannot_be_distinguished_from_wrong_passwords() {
         String::from_utf8(exchange.reply().to_vec()).unwrap()
     };
     let known = credential(ScramMechanism::Sha256);
-    let (existing, missing) = (reply("alice", Some(&known)), reply("bob", None));
+    let existing = reply("alice", Some(&known));
+    let missing = reply("bob", None);
     assert_eq!(existing.len(), missing.len());
     assert_eq!(missing, reply("bob", None), "the salt of an unknown user does not change");
     assert_ne!(missing, reply("eve", None));
@@ -216,7 +217,8 @@ fn credentials_outside_kafkas_limits_are_rejected() {
 
 #[test]
 fn plain_logins_need_the_password_of_an_existing_user() {
-    let (key, known) = (key(), credential(ScramMechanism::Sha512));
+    let key = key();
+    let known = credential(ScramMechanism::Sha512);
     let verify = |message: &[u8], credential| {
         let login = PlainLogin::parse(message)?;
         login.verify(credential, decoy(&key)).map(|it| it.name().as_str().to_owned())

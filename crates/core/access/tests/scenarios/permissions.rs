@@ -104,7 +104,8 @@ proptest! {
         requests in prop::collection::vec((subject(), operation(), "[abc]{1,5}|\\*"), 20),
         allow_everyone_if_no_acl_found: bool,
     ) {
-        let (mut acls, mut list) = (Acls::default(), BTreeSet::new());
+        let mut acls = Acls::default();
+        let mut list = BTreeSet::new();
         for (binding, is_added) in changes {
             if is_added {
                 prop_assert_eq!(acls.insert(&binding), list.insert(binding));

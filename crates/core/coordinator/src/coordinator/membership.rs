@@ -44,7 +44,8 @@ impl Coordinator {
             self.check_memory_for_group(&request.group_id)?;
         }
         let requested = request.session_timeout_ms;
-        let (min, max) = (self.config.group_min_session_timeout_ms, self.config.group_max_session_timeout_ms);
+        let min = self.config.group_min_session_timeout_ms;
+        let max = self.config.group_max_session_timeout_ms;
         if requested < min || requested > max {
             return Err(GroupError::InvalidSessionTimeout { requested, min, max });
         }

@@ -175,7 +175,8 @@ mod tests {
     fn a_group_whose_topics_are_deleted_expires() {
         let config = CoordinatorConfig::default();
         let at = |checks| Now { monotonic_ms: checks * config.offsets_retention_check_interval_ms, ..NOW };
-        let (topic_id, name) = (TopicId(Uuid::nil()), TopicName::new("t").unwrap());
+        let topic_id = TopicId(Uuid::nil());
+        let name = TopicName::new("t").unwrap();
         let mut topics = Topics::default();
         topics.insert(name.clone(), TopicInfo { id: topic_id, partitions: 1 });
         let mut coordinator = Coordinator::new(config.clone());
@@ -218,7 +219,8 @@ mod tests {
     fn a_group_without_members_becomes_a_share_group_and_keeps_its_offsets_until_it_has_started() {
         let new = || Coordinator::new(CoordinatorConfig::default());
         let mut coordinators = Coordinators(new(), new());
-        let (group_id, name) = (GroupId::from("g"), TopicName::new("t").unwrap());
+        let group_id = GroupId::from("g");
+        let name = TopicName::new("t").unwrap();
         let partition = OffsetCommitPartition {
             partition: 1,
             offset: Offset(7),

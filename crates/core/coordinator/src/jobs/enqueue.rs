@@ -100,7 +100,8 @@ impl Jobs {
             // The read position proves that the record is new, so its job needs a unique id. Ids
             // can collide because a recreated topic reuses offsets, and because producers can
             // choose any id.
-            let (chosen, mut number) = (job.id.clone(), self.context.next_number);
+            let chosen = job.id.clone();
+            let mut number = self.context.next_number;
             while found.status(&job.id).is_some() {
                 job.id = JobId::from(format!("{chosen}~{number}"));
                 number = number.wrapping_add(1);
@@ -118,7 +119,8 @@ impl Jobs {
         name: &TopicName,
         settings: QueueSettings,
     ) -> Result<(), JobsError> {
-        let (owner, share) = (self.context.sender.clone(), self.context.sender_share());
+        let owner = self.context.sender.clone();
+        let share = self.context.sender_share();
         let bytes = queue_memory_bytes(name, owner.as_deref());
         self.context.admit(&share, bytes)?;
         self.context.memory.add(&share, bytes);

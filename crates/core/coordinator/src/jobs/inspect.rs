@@ -103,7 +103,9 @@ impl Jobs {
         let start = request.after.unwrap_or(first);
         let mut places = queue.order.range(start..).filter(|(place, _)| Some(**place) != request.after);
         let is_listed = |place: &JobPlace| request.state.is_none_or(|state| place.state == state);
-        let (mut jobs, mut last, mut bytes) = (Vec::new(), None, 0);
+        let mut jobs = Vec::new();
+        let mut last = None;
+        let mut bytes = 0;
         let next = loop {
             match places.next() {
                 Some((place, _)) if !is_listed(place) => break None,
@@ -122,7 +124,8 @@ impl Jobs {
 
 impl Queue {
     fn describe(&mut self, context: &mut QueueContext) -> QueueDescription {
-        let (now, delivers) = (context.now, self.settings.deliver_to.is_some());
+        let now = context.now;
+        let delivers = self.settings.deliver_to.is_some();
         let pause = if delivers { self.readable_records(context).err() } else { None };
         QueueDescription {
             name: self.name.clone(),
@@ -142,7 +145,8 @@ impl Queue {
     fn describe_job(&self, id: &JobId) -> Option<JobDescription> {
         let status = self.status(id)?;
         let details = self.jobs.get(id).map(|found| {
-            let (content, progress) = (&found.job.content, &found.job.progress);
+            let content = &found.job.content;
+            let progress = &found.job.progress;
             let lease_ends_ms = match progress.phase {
                 JobPhase::Taken { ends_ms, .. } => Some(ends_ms),
                 JobPhase::Waiting | JobPhase::Dead => None,

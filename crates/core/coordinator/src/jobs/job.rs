@@ -109,7 +109,8 @@ impl Job {
     /// Whether the job may run. A job that was enqueued without a delay stays due if the wall clock
     /// goes back, or if the next owner's clock is behind.
     fn is_due(&self, now: Now) -> bool {
-        let (content, run_at_ms) = (&self.content, self.progress.run_at_ms);
+        let content = &self.content;
+        let run_at_ms = self.progress.run_at_ms;
         run_at_ms <= now.unix_ms || (run_at_ms == content.run_at_ms && run_at_ms <= content.enqueued_ms)
     }
 

@@ -81,7 +81,8 @@ impl Jobs {
     ) -> JobsDecision {
         self.set_time(now);
         self.context.sender = sender;
-        let (all, errors) = (JobRecord::size_bytes, JobRecord::error_bytes);
+        let all = JobRecord::size_bytes;
+        let errors = JobRecord::error_bytes;
         let reply = match request {
             Request::TakeJobs(request) => {
                 self.take(token, request);

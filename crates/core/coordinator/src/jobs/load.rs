@@ -102,7 +102,8 @@ impl Loading {
     }
 
     fn replay_job(&mut self, key: JobKey, stored: Option<StoredJob>) {
-        let (jobs, id) = (self.jobs.entry(key.queue).or_default(), PrefixedId::new(key.id));
+        let jobs = self.jobs.entry(key.queue).or_default();
+        let id = PrefixedId::new(key.id);
         match stored {
             Some(stored) => jobs.insert(id, Box::new(ReplayedJob { stored, progress: None })),
             None => jobs.remove(&id),

@@ -208,7 +208,8 @@ impl Queue {
 
     /// Counts a job and its memory, and adds it to the indexes of leases.
     fn register(&mut self, context: &mut QueueContext, id: &JobId, mut job: Job) -> Box<IndexedJob> {
-        let (place, timer) = (job.place(&self.settings, context.now), job.timer(context.now));
+        let place = job.place(&self.settings, context.now);
+        let timer = job.timer(context.now);
         if let Some(JobTimer::Lease(ms)) = timer {
             context.timers.leases.insert((ms, place.number), self.key(id));
         }

@@ -172,7 +172,8 @@ pub struct StoredBody {
 impl StoredBody {
     /// Returns the parts of the body.
     pub fn chunks(&self) -> impl Iterator<Item = BodyChunk> + use<> {
-        let (upload, count) = (self.upload, u32::try_from(self.offsets.len()).unwrap_or(u32::MAX));
+        let upload = self.upload;
+        let count = u32::try_from(self.offsets.len()).unwrap_or(u32::MAX);
         (0..count).map(move |index| BodyChunk { upload, index })
     }
 }

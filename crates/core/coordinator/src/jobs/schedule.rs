@@ -122,12 +122,14 @@ impl Jobs {
         if queue.settings.deliver_to.is_some() {
             return Err(JobsError::Delivers);
         }
-        let (context, known) = (&mut self.context, queue.schedules.get(&name));
+        let context = &mut self.context;
+        let known = queue.schedules.get(&name);
         let now_ms = context.now.unix_ms;
         // A repeated request does not delay the next job.
         let unchanged = known.filter(|known| known.recurrence == recurrence);
         let next_ms = unchanged.map_or_else(|| recurrence.next_ms(now_ms, now_ms), |known| known.next_ms);
-        let (number, owner) = (context.take_number(), context.sender.clone());
+        let number = context.take_number();
+        let owner = context.sender.clone();
         let schedule = Schedule { number, recurrence, body, priority, max_attempts, next_ms, owner };
         let previous = known.and_then(|known| known.owner.as_deref());
         let before = known.map_or(0, |known| known.memory_bytes(&name));
@@ -160,7 +162,8 @@ impl Jobs {
         let Some(queue) = self.queues.get_mut(&key.queue) else { return };
         let Some(schedule) = queue.schedules.get_mut(&key.id) else { return };
         let context = &mut self.context;
-        let (now_ms, due_ms) = (context.now.unix_ms, schedule.next_ms);
+        let now_ms = context.now.unix_ms;
+        let due_ms = schedule.next_ms;
         if schedule.check(context, &key.queue, &key.id).is_err() {
             // The paused schedules of a queue together need about one check per ms.
             let others_ms = i64::try_from(queue.postponed.len()).unwrap_or(0);

@@ -164,7 +164,8 @@ impl Queue {
                 if request.is_final || job.is_last_attempt(settings) {
                     kill(job, error, now);
                 } else {
-                    let (attempt, seed) = (job.progress.attempt, job.content.number);
+                    let attempt = job.progress.attempt;
+                    let seed = job.content.number;
                     let delay_ms = request.retry_in_ms;
                     let delay_ms = delay_ms.unwrap_or_else(|| settings.retry_delay_ms(attempt, seed));
                     job.progress.phase = JobPhase::Waiting;

@@ -150,7 +150,8 @@ impl Queue {
 
     /// Leases the first ready jobs to a worker, up to [`PAGE_BYTES`].
     fn grant(&mut self, context: &mut QueueContext, request: &TakeJobs) -> Result<Vec<TakenJob>, JobsError> {
-        let (mut jobs, mut bytes) = (Vec::new(), 0);
+        let mut jobs = Vec::new();
+        let mut bytes = 0;
         if self.settings.is_paused {
             return Ok(Vec::new());
         }

@@ -94,7 +94,8 @@ impl Partition {
     fn new() -> Self {
         let mut jobs = Jobs::new(MEMORY_MAX, &Pool::default());
         jobs.activate(now(0));
-        let (log, replies) = (Vec::new(), BTreeMap::new());
+        let log = Vec::new();
+        let replies = BTreeMap::new();
         Self {
             jobs,
             log,
@@ -230,7 +231,10 @@ impl Partition {
     /// Each job is in exactly one state, and in the indexes of this state.
     fn check(&self) {
         let timers = &self.jobs.context.timers;
-        let (mut waits, mut leases, mut finished, mut schedules) = (0, 0, 0, 0);
+        let mut waits = 0;
+        let mut leases = 0;
+        let mut finished = 0;
+        let mut schedules = 0;
         let mut numbers = BTreeSet::new();
         for queue in self.jobs.queues.values().chain(&self.jobs.deleted) {
             assert_eq!(queue.order.len(), queue.jobs.len());
@@ -399,7 +403,8 @@ fn large_records_end_a_delivery() {
     let mut partition = Partition::new();
     partition.put_delivery().unwrap();
     let job = |number: u128| {
-        let (upload, offsets) = (Uuid::from_u128(number), Arc::from([Offset(4)]));
+        let upload = Uuid::from_u128(number);
+        let offsets = Arc::from([Offset(4)]);
         let body = JobBody::Stored(StoredBody { upload, size_bytes: 5 << 20, digest: 0, offsets });
         NewJob { body, ..new_job(&number.to_string()) }
     };
@@ -557,7 +562,8 @@ fn remembered_ids_are_limited_without_ticks() {
     for round in 0..110 {
         let jobs = (0..1_000).map(|job| new_job(&format!("{round}-{job}"))).collect();
         let enqueue = EnqueueJobs { queue: queue(), creates_queue: false, jobs, source: None };
-        let (lease, others) = (lease(round), OtherJobs::Keep);
+        let lease = lease(round);
+        let others = OtherJobs::Keep;
         let ack = AckJobs { queue: queue(), lease, jobs: None, others };
         let requests: [Request; 3] = [enqueue.into(), take_request(round, 1_000, false).into(), ack.into()];
         for request in requests {

@@ -54,7 +54,8 @@ impl Offsets {
                         topic_id: topic.topic_id,
                         owner,
                     };
-                    let (group_id, topic) = (group_id.clone(), topic.name.clone());
+                    let group_id = group_id.clone();
+                    let topic = topic.name.clone();
                     let record = Record::OffsetCommit { group_id, topic, partition, value: Some(value) };
                     self.write(ctx, record, transaction);
                 });

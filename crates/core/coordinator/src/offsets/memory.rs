@@ -109,7 +109,8 @@ pub(super) fn insert(
     charges: &mut Charges,
 ) {
     let partitions = offsets.entry(topic).or_default();
-    let (topic_before, added) = (charge_of_topic(partitions), entry.charge());
+    let topic_before = charge_of_topic(partitions);
+    let added = entry.charge();
     let position = |entry: &Entry| (entry.value.topic_id, entry.value.offset);
     if let Some(same) = partitions.get(&partition).filter(|known| position(known) == position(&entry)) {
         entry.unchanged_since_ms = same.unchanged_since_ms;

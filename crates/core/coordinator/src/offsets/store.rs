@@ -104,7 +104,8 @@ impl Offsets {
         partition: i32,
     ) {
         self.apply(group_id.clone(), topic.clone(), partition, None);
-        let (group_id, topic) = (group_id.clone(), topic.clone());
+        let group_id = group_id.clone();
+        let topic = topic.clone();
         decision.records.push(Record::OffsetCommit { group_id, topic, partition, value: None });
     }
 }

@@ -84,7 +84,8 @@ impl Registry {
         let mut known = Self::default();
         let mut pending = Vec::new();
         for version in versions {
-            let (id, context) = (id_in(&version.subject, version.id), version.subject.context());
+            let id = id_in(&version.subject, version.id);
+            let context = version.subject.context();
             known.apply(Record::Schema(id.clone(), self.schemas.get(&id).cloned()));
             pending.extend(version.schema.references.iter().filter_map(|it| version_of(it, context)));
         }
@@ -113,7 +114,8 @@ impl Registry {
             *next = id.max(*next);
         };
         request.next_ids.iter().for_each(|(context, id)| raise(context, id.0.max(1).unsigned_abs()));
-        let (mut added, mut changes) = (Self::default(), Vec::new());
+        let mut added = Self::default();
+        let mut changes = Vec::new();
         for (key, state, schema) in versions {
             let id = state.id;
             let conflict = self.conflict(&key, id, &schema).or_else(|| added.conflict(&key, id, &schema));
@@ -173,7 +175,8 @@ impl Registry {
         });
         // A version is pushed again, with `true`, below the versions that it references.
         let mut pending: Vec<_> = all.rev().map(|key| (key, false)).collect();
-        let (mut visited, mut versions) = (BTreeSet::new(), Vec::new());
+        let mut visited = BTreeSet::new();
+        let mut versions = Vec::new();
         while let Some((key, is_ready)) = pending.pop() {
             let Some(found) = self.get(&key.subject, key.version) else { continue };
             if is_ready {

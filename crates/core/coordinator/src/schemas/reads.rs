@@ -272,7 +272,8 @@ impl Registry {
         let uses = || ids.iter().flat_map(|id| self.uses.get(id));
         let version = |used: &SubjectVersion| {
             let Version { id, deleted, .. } = *self.state_of(used)?;
-            let (subject, version) = (used.subject.clone(), used.version);
+            let subject = used.subject.clone();
+            let version = used.version;
             let is_shadowed = !subject.context().is_default()
                 && self.latest(&subject.in_context(ContextName::DEFAULT)).is_some();
             Some(VersionOfSchema { subject, version, id, deleted, is_shadowed })

@@ -211,7 +211,8 @@ impl Registry {
     /// Returns the subjects that these versions reference, directly or indirectly.
     pub fn referenced_subjects(&self, subject: &Subject, numbers: &[i32]) -> BTreeSet<Subject> {
         let key = |version: &i32| SubjectVersion { subject: subject.clone(), version: *version };
-        let (mut pending, mut found) = (numbers.iter().map(key).collect::<Vec<_>>(), BTreeSet::new());
+        let mut pending = numbers.iter().map(key).collect::<Vec<_>>();
+        let mut found = BTreeSet::new();
         while let Some(SubjectVersion { subject, version }) = pending.pop() {
             let Some(StoredVersion { schema, .. }) = self.get(&subject, version) else { continue };
             let referenced = schema.referenced_versions(subject.context());
@@ -224,7 +225,8 @@ impl Registry {
         &'a self,
         mut pending: Vec<&'a SubjectVersion>,
     ) -> Vec<Subject> {
-        let (mut visited, mut subjects) = (BTreeSet::new(), BTreeSet::new());
+        let mut visited = BTreeSet::new();
+        let mut subjects = BTreeSet::new();
         while let Some(version) = pending.pop() {
             for key in self.referrers.get(version).filter(|key| visited.insert(*key)) {
                 for referrer in self.uses.get(key) {

@@ -145,7 +145,8 @@ impl Registry {
         warns: bool,
     ) -> Result<Basis, RegistryError> {
         let config = self.effective_config(&Scope::Subject(subject.clone()));
-        let (level, policy) = (config.compatibility.unwrap_or_default(), config.compatibility_policy);
+        let level = config.compatibility.unwrap_or_default();
+        let policy = config.compatibility_policy;
         let attachments = self.attachments_for(subject, draft);
         let only = match against {
             Some(VersionSelector::Number(number)) => {
@@ -180,7 +181,8 @@ impl Registry {
         versions: impl Iterator<Item = StoredVersion>,
         level: CompatibilityLevel,
     ) -> Result<Vec<EarlierSchema>, RegistryError> {
-        let (mut earlier, mut bytes) = (Vec::new(), 0);
+        let mut earlier = Vec::new();
+        let mut bytes = 0;
         for StoredVersion { number, schema, .. } in versions {
             let references = self.resolve(subject.context(), &schema.references);
             let version = EarlierSchema { version: number, schema, references };

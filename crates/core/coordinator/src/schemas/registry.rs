@@ -165,7 +165,8 @@ impl Registry {
 
     /// Checks that there is room for a setting or a context.
     pub(super) fn check_reserve(&self) -> Result<(), RegistryError> {
-        let (bytes, bytes_max) = (self.bytes, REGISTRY_BYTES_MAX - RESERVED_BYTES);
+        let bytes = self.bytes;
+        let bytes_max = REGISTRY_BYTES_MAX - RESERVED_BYTES;
         if bytes <= bytes_max {
             return Ok(());
         }

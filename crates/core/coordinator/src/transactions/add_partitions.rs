@@ -146,7 +146,8 @@ impl Transactions {
         let names: BTreeSet<_> = present.iter().map(|it| (&it.topic, it.partition)).collect_tree();
         let (partitions, missing): (Vec<_>, _) =
             absent.into_iter().partition(|it| names.contains(&(&it.topic, it.partition)));
-        let (transactional_id, producer) = (request.transactional_id.clone(), request.producer);
+        let transactional_id = request.transactional_id.clone();
+        let producer = request.producer;
         self.add_partitions(decision, &AddPartitionsToTxn { transactional_id, producer, partitions }, now)?;
         Ok(missing)
     }

@@ -111,7 +111,8 @@ impl PartitionMemory {
 
     /// Returns the id to evict next for a request of `owner`. `None` if it is within its share.
     fn next_victim(&self, owner: &Owner, class: Class, max: usize) -> Option<&TransactionalId> {
-        let (limit, held) = (self.limit(max), self.usage.of(owner).all);
+        let limit = self.limit(max);
+        let held = self.usage.of(owner).all;
         if fair_room(usable_bytes(class, limit).saturating_sub(self.usage.total().all), held) > 0 {
             return None;
         }
@@ -128,8 +129,11 @@ impl PartitionMemory {
         more: usize,
         max: usize,
     ) -> Result<(), TransactionError> {
-        let (limit, total, own) = (self.limit(max), self.usage.total(), self.usage.of(owner));
-        let (usable, open) = (usable_bytes(class, limit), own.open.saturating_add(more));
+        let limit = self.limit(max);
+        let total = self.usage.total();
+        let own = self.usage.of(owner);
+        let usable = usable_bytes(class, limit);
+        let open = own.open.saturating_add(more);
         let leaves_as_much = open <= usable.saturating_sub(total.open.saturating_add(more));
         let free = usable.saturating_sub(total.all.saturating_sub(own.all.saturating_sub(own.open)));
         let fits = open <= limit / GUARANTEED_FRACTION || more <= fair_room(free, own.open);
@@ -165,7 +169,9 @@ impl Transactions {
     ) {
         let Some(entry) = self.ids.get_mut(id) else { return };
         let reduced = self.memory.usage.total().all.saturating_sub(EXTRA_EVICTION_BYTES);
-        let (owner, class, max) = (entry.owner.clone(), entry.class, self.config.memory_bytes_max);
+        let owner = entry.owner.clone();
+        let class = entry.class;
+        let max = self.config.memory_bytes_max;
         // The id counts as open, so that it does not evict itself.
         let charge =
             Charge { owner: entry.owner.clone(), bytes: entry.measure_memory(id), idle_since_ms: None };

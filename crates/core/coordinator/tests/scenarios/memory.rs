@@ -195,7 +195,8 @@ fn join_consumer_group(
     member: &str,
     topic: &str,
 ) -> Result<(), GroupError> {
-    let (group_id, subscribed_topic_names) = (group.into(), Some(vec![topic.to_owned()]));
+    let group_id = group.into();
+    let subscribed_topic_names = Some(vec![topic.to_owned()]);
     harness
         .ask(ConsumerGroupHeartbeat { group_id, subscribed_topic_names, ..heartbeat(member, 0, &[]) })
         .map(drop)

@@ -525,7 +525,8 @@ impl World {
         if state.joins || state.member_id.is_empty() {
             return;
         }
-        let (member_id, epoch) = (state.member_id.clone(), state.epoch);
+        let member_id = state.member_id.clone();
+        let epoch = state.epoch;
         let reply = self.harness.ask(commit_request(&member_id, epoch, 0, self.committed + 1, String::new()));
         if reply.is_err() {
             return;

@@ -55,7 +55,8 @@ impl Simulation {
         let mut harness = Harness::new(CoordinatorConfig::default());
         harness.set_topics(topics(&[("t", 1, partitions)]));
         let partitions = partitions.try_into().unwrap();
-        let (members, events) = (Vec::new(), BTreeMap::new());
+        let members = Vec::new();
+        let events = BTreeMap::new();
         Self { harness, partitions, members, events, numbers: 0, random_state: seed, heartbeats: 0 }
     }
 

@@ -10,7 +10,8 @@ use crate::support::{Harness, START_UNIX_MS};
 
 /// Commits an offset. Returns the times of the last commit and of the first one with this offset.
 fn commit(harness: &mut Harness, offset: i64) -> (i64, i64) {
-    let (offset, metadata) = (Offset(offset), String::new());
+    let offset = Offset(offset);
+    let metadata = String::new();
     let partitions = vec![OffsetCommitPartition { partition: 0, offset, leader_epoch: -1, metadata }];
     let commit = OffsetCommit {
         group_id: "g".into(),

@@ -84,7 +84,8 @@ impl HistoryReader {
     pub fn query(&self) -> Option<HistoryQuery> {
         if let Some(MetadataVersion(version)) = self.long_command {
             let [since, before] = [version.saturating_sub(1), version.saturating_add(1)].map(MetadataVersion);
-            let (since, before) = (Some(since), Some(before));
+            let since = Some(since);
+            let before = Some(before);
             return Some(HistoryQuery { since, before, limit: Some(1), ..self.query.clone() });
         }
         let is_done = self.is_complete || self.has_enough || self.requests >= REQUESTS_MAX;

@@ -164,7 +164,8 @@ impl<'a> Folder<'a> {
     }
 
     fn drill_of(&mut self, change: &Change) -> Option<&'a DrillRecord> {
-        let (time, sentence) = (change.row.time, &change.row.sentence);
+        let time = change.row.time;
+        let sentence = &change.row.sentence;
         let is_own = matches!(change.run, Some((Workload::Drill, _)));
         for (drill, brokers) in &mut self.drills {
             if !(drill.started_at..=drill.ended_at.saturating_add(RECOVERY_MS)).contains(&time) {
@@ -241,7 +242,8 @@ impl<'a> Group<'a> {
 
     /// Returns `None` only for a group without changes.
     pub(super) fn row(&self) -> Option<HistoryRow> {
-        let (first, last) = (self.changes.first()?, self.changes.last()?);
+        let first = self.changes.first()?;
+        let last = self.changes.last()?;
         let row = HistoryRow { version: last.row.version, ..first.row.clone() };
         if self.changes.len() == 1 && self.drill.is_none() {
             return Some(row);

@@ -130,7 +130,8 @@ fn permissions_name_the_user_the_operations_and_the_resource() {
 fn users_and_quotas_name_what_changed() {
     let line = |before: Value, after: Value| describe(&entry(ALICE, "cluster", before, after)).line();
     let user = |user: &Value| json!({"kind": "USER_CHANGED", "name": "User:bob", "user": user});
-    let (token, none) = (json!({"tokens": {"ci": {"expiresAtMs": 1}}}), json!({}));
+    let token = json!({"tokens": {"ci": {"expiresAtMs": 1}}});
+    let none = json!({});
     assert_eq!(line(Value::Null, user(&token)), "User bob created, token ci created");
     assert_eq!(line(token, user(&none)), "User bob deleted");
     let quota =

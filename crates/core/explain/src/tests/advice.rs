@@ -115,7 +115,8 @@ const PARTITIONS: [(Option<i32>, &[i32]); 5] = [
 
 #[test]
 fn advice_about_the_cluster_is_destructive_only_with_proof() {
-    let (mut kinds, mut destructive) = (HashSet::new(), HashSet::new());
+    let mut kinds = HashSet::new();
+    let mut destructive = HashSet::new();
     for change_quorum in QUORUMS {
         for change_brokers in BROKERS {
             for (leader, isr) in PARTITIONS {

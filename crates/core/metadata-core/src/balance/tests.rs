@@ -200,7 +200,8 @@ fn four_brokers_on_three_racks() -> Vec<BrokerCapacity> {
 fn assert_new_broker_gets_half_of_its_rack(before: &[PartitionSize]) -> Vec<PartitionSize> {
     let brokers = four_brokers_on_three_racks();
     let after = moved(before, &rebalance(&brokers, before));
-    let (all, half) = (before.len(), before.len() / 2);
+    let all = before.len();
+    let half = before.len() / 2;
     let replicas: Vec<usize> = counts(&after).into_values().map(|(replicas, _)| replicas).collect();
     assert_eq!(replicas, [half, all, all, half]);
     assert!(after.iter().all(|partition| racks(&brokers, partition) == 3));

@@ -146,7 +146,8 @@ fn check_new_token(
 }
 
 fn check_token_name(token_name: &str) -> Result<(), String> {
-    let (bytes, max) = (token_name.len(), TOKEN_NAME_BYTES_MAX);
+    let bytes = token_name.len();
+    let max = TOKEN_NAME_BYTES_MAX;
     if !(1..=max).contains(&bytes) {
         return Err(format!("the token name is {bytes} bytes long; it must be 1 to {max} bytes"));
     }

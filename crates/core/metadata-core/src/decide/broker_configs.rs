@@ -73,7 +73,8 @@ fn check_remote_storage(state: &State, before: &Configs, after: &Configs) -> Res
         return Ok(());
     }
     expect_remote_storage(state).map_err(|expected| {
-        let (name, value) = (SETTING.to_owned(), "true".to_owned());
+        let name = SETTING.to_owned();
+        let value = "true".to_owned();
         InvalidBrokerConfig::Value { name, value, expected }.into()
     })
 }

@@ -304,7 +304,8 @@ pub(super) fn unfence(state: &State, broker_id: BrokerId, broker_epoch: BrokerEp
     }
     let is_online = |id| id == broker_id || state.brokers.is_online(id);
     let mut events = vec![status_changed(broker, BrokerStatus::Online)];
-    let (candidates, waiting) = (candidates(state, &is_online), state.partitions.leaderless_topics());
+    let candidates = candidates(state, &is_online);
+    let waiting = state.partitions.leaderless_topics();
     events.extend(change_in(state, waiting, |rules, partition| {
         update_leadership(partition, rules, candidates)
     }));

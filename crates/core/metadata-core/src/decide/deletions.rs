@@ -38,7 +38,8 @@ pub(super) fn delete(state: &State, sender: &Sender, name: &TopicName, time_ms: 
         Some(_) => make_room(state, sender, topic)?,
         None => Vec::new(),
     };
-    let (topic_name, topic_id) = (topic.topic_name.clone(), topic.topic_id);
+    let topic_name = topic.topic_name.clone();
+    let topic_id = topic.topic_id;
     events.push(Event::TopicDeleted { topic_name, topic_id, restorable_until_ms });
     events.extend(remove_unused_denials(state, &events));
     Ok((CommandOutcome::TopicDeleted, events))
@@ -83,8 +84,10 @@ const GUARANTEED_SIZE: usize = DELETED_PARTITIONS_MAX / 16;
 /// Nothing is purged below the limits. At them, a sender that holds more than its share and more
 /// than [`GUARANTEED_SIZE`] loses its oldest topics. Otherwise, the owner that holds the most does.
 fn make_room(state: &State, sender: &Sender, added: &Topic) -> Result<Vec<Event>, Rejection> {
-    let (deleted, pool) = (state.deleted_topics(), MetadataPool::DeletedTopics);
-    let (mut shares, size) = (state.shares(pool), deleted_size(added));
+    let deleted = state.deleted_topics();
+    let pool = MetadataPool::DeletedTopics;
+    let mut shares = state.shares(pool);
+    let size = deleted_size(added);
     let mut topics = deleted.len() + 1;
     let mut partitions = deleted.partition_count() + added.partitions.len();
     if state.is_cleanup_paused() {
@@ -207,7 +210,8 @@ pub(super) fn check_other_replicas(state: &State, broker_id: BrokerId) -> Result
     let Some(DeletedTopic { topic, .. }) = state.deleted_topics().iter().find(needs_broker) else {
         return Ok(());
     };
-    let (topic_name, topic_id) = (topic.topic_name.clone(), topic.topic_id);
+    let topic_name = topic.topic_name.clone();
+    let topic_id = topic.topic_id;
     Err(Rejection::BrokerHoldsDeletedTopic { broker_id, topic_name, topic_id })
 }
 

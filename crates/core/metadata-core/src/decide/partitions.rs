@@ -50,7 +50,8 @@ pub(super) fn change_in<'a>(
 
 /// Returns the event for changed partitions, if there are any.
 fn changed(topic: &Topic, partitions: Vec<Partition>) -> Option<Event> {
-    let (topic_name, topic_id) = (topic.topic_name.clone(), topic.topic_id);
+    let topic_name = topic.topic_name.clone();
+    let topic_id = topic.topic_id;
     if partitions.is_empty() {
         None
     } else {

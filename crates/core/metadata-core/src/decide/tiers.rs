@@ -53,7 +53,8 @@ pub(super) fn publish(state: &State, sender: BrokerId, epoch: BrokerEpoch, chang
         partition_epoch: partition.partition_epoch.next(),
         ..partition.clone()
     };
-    let (topic_name, topic_id) = (topic_name.clone(), *topic_id);
+    let topic_name = topic_name.clone();
+    let topic_id = *topic_id;
     done(vec![Event::PartitionsChanged { topic_name, topic_id, partitions: vec![after] }])
 }
 

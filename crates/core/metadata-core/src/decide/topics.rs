@@ -97,7 +97,8 @@ pub(super) fn alter(
     let topic = existing(state, name)?;
     check_alterable(topic)?;
     let mut altered = Topic::clone(topic);
-    let (topic_name, topic_id) = (topic.topic_name.clone(), topic.topic_id);
+    let topic_name = topic.topic_name.clone();
+    let topic_id = topic.topic_id;
     let mut events = Vec::new();
 
     for (setting, value) in configs {
@@ -114,7 +115,8 @@ pub(super) fn alter(
         check_topic_change(state, topic, &altered)?;
         topic_config::validate_change(&topic.configs, &altered.configs)?;
         check_remote_storage(state, &topic.configs, &altered.configs)?;
-        let (topic_name, configs) = (topic_name.clone(), altered.configs.clone());
+        let topic_name = topic_name.clone();
+        let configs = altered.configs.clone();
         events.push(Event::TopicConfigsChanged { topic_name, topic_id, configs });
         let rules = ElectionRules::new(&altered.configs, state.broker_configs().cluster_wide());
         if rules != ElectionRules::of(state, topic) {
@@ -183,7 +185,8 @@ pub(super) fn apply_new_rules(state: &State, rules: ElectionRules, topic: &mut T
             partitions.push(after);
         }
     }
-    let (topic_name, topic_id) = (topic.topic_name.clone(), topic.topic_id);
+    let topic_name = topic.topic_name.clone();
+    let topic_id = topic.topic_id;
     (!partitions.is_empty()).then_some(Event::PartitionsChanged { topic_name, topic_id, partitions })
 }
 
@@ -216,7 +219,8 @@ fn check_remote_storage(
         return Ok(());
     }
     expect_remote_storage(state).map_err(|expected| {
-        let (name, value) = (SETTING.to_owned(), "true".to_owned());
+        let name = SETTING.to_owned();
+        let value = "true".to_owned();
         InvalidTopicConfig::Value { name, value, expected }.into()
     })
 }
@@ -319,7 +323,8 @@ fn assign(
         ));
     }
     if replication_factor > candidates.len() {
-        let (count, cordoned) = (candidates.len(), cordoned.join(", "));
+        let count = candidates.len();
+        let cordoned = cordoned.join(", ");
         return invalid(format!(
             "replicationFactor is {replication_factor}, but the number of brokers without a cordon is \
              {count}; add a broker, or uncordon or remove one of these: {cordoned}"
@@ -435,7 +440,8 @@ fn partitions_from(
             restored_in: None,
             commit_point: None,
         };
-        let (leader_epoch, partition_epoch) = (full.leader_epoch, full.partition_epoch);
+        let leader_epoch = full.leader_epoch;
+        let partition_epoch = full.partition_epoch;
         let settled = update_leadership(&full, rules, candidates).unwrap_or(full);
         Partition { leader_epoch, partition_epoch, ..settled }
     };

@@ -309,7 +309,8 @@ impl Draft<'_> {
             let keys = || self.keys.iter().filter(move |(key, _)| is_restore_key(key) == of_restores);
             let before: usize = keys().map(|(key, _)| charged(key, self.store.get(key.as_str()))).sum();
             let after: usize = keys().map(|(key, entry)| charged(key, entry.as_ref())).sum();
-            let (shares, growth) = (self.store.shares(of_restores), after.saturating_sub(before));
+            let shares = self.store.shares(of_restores);
+            let growth = after.saturating_sub(before);
             let has_room = self.sender.check_growth(shares, growth, STORE_BYTES_MAX);
             has_room.map_err(|share| share_full(self.sender, "bytes", &share))?;
         }
@@ -346,7 +347,8 @@ fn full(what: &str, value: usize, bound: usize) -> KvRejection {
 }
 
 fn share_full(sender: &Sender, what: &str, share: &FullShare) -> KvRejection {
-    let (owner, what) = (sender.owner.clone(), what.to_owned());
+    let owner = sender.owner.clone();
+    let what = what.to_owned();
     KvRejection::ShareFull { owner, what, value: share.value as u64, bound: share.bound as u64 }
 }
 

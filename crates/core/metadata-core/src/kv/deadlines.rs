@@ -117,7 +117,9 @@ impl Deadlines {
     /// Returns a command that removes expired keys and sessions, or `None` if none have expired.
     /// One command may not cover all of them; see [`next`](Self::next).
     pub fn expire(&mut self, now: Duration, store: &KeyValueStore) -> Option<KvCommand> {
-        let (mut keys, mut sessions, mut deleted) = (Vec::new(), Vec::new(), 0);
+        let mut keys = Vec::new();
+        let mut sessions = Vec::new();
+        let mut deleted = 0;
         while deleted < KEYS_PER_COMMAND_MAX {
             let due = self.by_time.first().filter(|(deadline, _)| *deadline <= now).cloned();
             let Some((_, subject)) = due else { break };

@@ -176,8 +176,10 @@ pub fn present<'de, T: Deserialize<'de>, D: Deserializer<'de>>(
 /// Removes white space outside of strings. Also returns the nesting depth.
 fn compact(text: &str) -> (String, usize) {
     let mut compact = String::with_capacity(text.len());
-    let (mut depth, mut deepest) = (0_usize, 0);
-    let (mut is_in_string, mut is_escaped) = (false, false);
+    let mut depth = 0_usize;
+    let mut deepest = 0;
+    let mut is_in_string = false;
+    let mut is_escaped = false;
     for character in text.chars() {
         match character {
             _ if is_escaped => is_escaped = false,

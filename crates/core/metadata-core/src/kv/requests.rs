@@ -219,7 +219,8 @@ mod tests {
 
     #[test]
     fn results_without_values_count_towards_the_size_limit() {
-        let (mut requests, outcome) = (Requests::default(), numbers(1));
+        let mut requests = Requests::default();
+        let outcome = numbers(1);
         let fitting = LARGE_RESULTS_BYTES_MAX / (BATCH_OPERATIONS_MAX * size_of::<OperationResult>());
         for id in 0..=fitting {
             requests.remember(RememberedRequest { outcome: outcome.clone(), ..entry(id, 0) });
@@ -231,7 +232,8 @@ mod tests {
 
     #[test]
     fn a_large_result_ends_with_its_request() {
-        let (mut requests, later) = (Requests::default(), REQUESTS_AGE_MS_MAX + 1);
+        let mut requests = Requests::default();
+        let later = REQUESTS_AGE_MS_MAX + 1;
         requests.remember(RememberedRequest { outcome: numbers(1), ..entry(1, 0) });
         (1..=15).for_each(|minute| requests.remember(entry(100 + minute, minute as u64 * 60_000)));
         requests.remember(entry(2, later));

@@ -395,7 +395,8 @@ fn sessions_and_keys_expire_after_their_full_time() {
 #[test]
 fn ended_sessions_and_deleted_keys_keep_no_deadline() {
     let mut kv = Applier::default();
-    let (now, ms) = (Duration::ZERO, Duration::from_millis);
+    let now = Duration::ZERO;
+    let ms = Duration::from_millis;
     for (id, ttl_ms) in [(1, 5_000), (2, 9_000)] {
         kv.apply(KvCommand::StartSession { session: session(id), ttl_ms }).unwrap();
     }
@@ -509,7 +510,8 @@ proptest! {
         commands in prop::collection::vec((command(), prop::option::of(0..5_u128)), 0..60),
         restart_at in 0..60_usize,
     ) {
-        let (mut kv, mut other) = (Applier::default(), KeyValueStore::default());
+        let mut kv = Applier::default();
+        let mut other = KeyValueStore::default();
         let mut client: BTreeMap<Key, Arc<KeyEntry>> = BTreeMap::new();
         for (step, (command, request_id)) in commands.into_iter().enumerate() {
             if step == restart_at {

@@ -184,7 +184,8 @@ impl DeletedTopics {
 
     /// Checks the limits, and that no deleted topic shares its id with an existing topic.
     pub(crate) fn check(&self, exists: impl Fn(TopicId) -> bool) -> Result<(), String> {
-        let (topics, partitions) = (self.len(), self.partition_count());
+        let topics = self.len();
+        let partitions = self.partition_count();
         if topics > DELETED_TOPICS_MAX || partitions > DELETED_PARTITIONS_MAX {
             return Err(format!(
                 "{topics} deleted topics with {partitions} partitions exceed the maximum of \

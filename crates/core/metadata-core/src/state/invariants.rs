@@ -64,7 +64,8 @@ impl State {
         self.check_group_configs()?;
         self.access.check()?;
         self.deleted_topics.check(|id| self.topic_by_id(id).is_some())?;
-        let (topics, partitions) = (self.topics.len(), self.partitions.total());
+        let topics = self.topics.len();
+        let partitions = self.partitions.total();
         ensure!(topics <= TOPICS_MAX, "{topics} topics exceed the maximum of {TOPICS_MAX}");
         ensure!(
             partitions <= PARTITIONS_MAX,
@@ -200,7 +201,8 @@ impl State {
 
 fn check_move(partition: &Partition, rules: ElectionRules) -> Result<(), String> {
     let Some(moving) = partition.reassignment.as_deref() else { return Ok(()) };
-    let (target, settled) = (&moving.target, settled(partition));
+    let target = &moving.target;
+    let settled = settled(partition);
     ensure!((1..=REPLICATION_FACTOR_MAX).contains(&target.len()), "the target has {} replicas", target.len());
     let distinct: BTreeSet<_> = target.iter().collect_tree();
     ensure!(distinct.len() == target.len(), "the target {target:?} contains a duplicate replica");

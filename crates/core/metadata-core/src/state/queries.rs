@@ -38,7 +38,8 @@ impl State {
     /// # Errors
     /// Returns [`Rejection::InvalidFeatureLevel`].
     pub fn check_level(&self, command: &Command) -> Result<(), Rejection> {
-        let (needed, level) = (command.feature_level(), self.feature_level());
+        let needed = command.feature_level();
+        let level = self.feature_level();
         if needed <= level {
             return Ok(());
         }

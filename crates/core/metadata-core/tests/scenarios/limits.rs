@@ -95,7 +95,8 @@ fn number_of_groups_with_settings_is_limited() {
 #[test]
 fn elements_of_one_command_are_limited() {
     let mut state = full();
-    let (broker_id, broker_epoch) = (BrokerId(0), BrokerEpoch(1));
+    let broker_id = BrokerId(0);
+    let broker_epoch = BrokerEpoch(1);
     let topic_name = TopicName::new("orders").unwrap();
     let change = IsrChange {
         topic_name: topic_name.clone(),
@@ -130,8 +131,10 @@ fn uploads_do_not_enlarge_the_metadata() {
     const PARTITIONS: i32 = 100;
     let mut state = State::new(ClusterId("tiered".to_owned()));
     apply(&mut state, register(1)).unwrap();
-    let (broker_id, broker_epoch) = (BrokerId(1), state.brokers().next().unwrap().broker_epoch);
-    let (topic_name, topic_id) = (TopicName::new("orders").unwrap(), TopicId(Uuid::from_u128(1)));
+    let broker_id = BrokerId(1);
+    let broker_epoch = state.brokers().next().unwrap().broker_epoch;
+    let topic_name = TopicName::new("orders").unwrap();
+    let topic_id = TopicId(Uuid::from_u128(1));
     let create = Command::CreateTopic {
         topic_name: topic_name.clone(),
         topic_id,
@@ -144,12 +147,15 @@ fn uploads_do_not_enlarge_the_metadata() {
     };
     apply(&mut state, create).unwrap();
 
-    let (mut previous, mut sizes) = (None, Vec::new());
+    let mut previous = None;
+    let mut sizes = Vec::new();
     for upload in 1..=30_u8 {
-        let (manifest, end) = (Uuid::from_u128(upload.into()), Offset(1_000 + i64::from(upload)));
+        let manifest = Uuid::from_u128(upload.into());
+        let end = Offset(1_000 + i64::from(upload));
         let next = TierPointer { manifest, end, ..TierPointer::empty(Offset(0)) };
         for partition in (0..PARTITIONS).map(PartitionId) {
-            let (topic_name, leader_epoch) = (topic_name.clone(), LeaderEpoch(0));
+            let topic_name = topic_name.clone();
+            let leader_epoch = LeaderEpoch(0);
             let change = TierChange { topic_name, topic_id, partition, leader_epoch, previous, next };
             apply(&mut state, Command::PublishTier { broker_id, broker_epoch, change }).unwrap();
         }

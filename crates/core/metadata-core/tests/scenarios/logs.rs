@@ -215,7 +215,8 @@ impl Log {
 
     fn check(&self, partition: &Partition) -> Result<(), TestCaseError> {
         for id in partition.isr.iter().chain(&partition.eligible_leader_replicas) {
-            let (has, all) = (self.records_of(*id), self.acknowledged);
+            let has = self.records_of(*id);
+            let all = self.acknowledged;
             prop_assert!(has == all, "broker {} has {} of {} records: {:?}", id, has, all, partition);
         }
         Ok(())

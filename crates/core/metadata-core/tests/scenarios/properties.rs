@@ -85,7 +85,8 @@ proptest! {
     /// Another node that reads the proposals from JSON gets the same results, events and digest.
     #[test]
     fn equal_commands_produce_equal_states(steps in steps(150)) {
-        let (mut other, mut index) = (new_state(), 0);
+        let mut other = new_state();
+        let mut index = 0;
         run(&steps, |_, proposal, applied, state| {
             index += 1;
             let read: Proposal = serde_json::from_str(&serde_json::to_string(proposal).unwrap()).unwrap();
@@ -120,7 +121,8 @@ proptest! {
     #[test]
     fn events_update_any_older_image_to_the_current_one(steps in steps(120), join in 0_usize..120) {
         let mut log = ChangeLog::new(MetadataVersion(0), 10_000, usize::MAX);
-        let (mut position, mut joined) = (0, new_state());
+        let mut position = 0;
+        let mut joined = new_state();
         let state = run(&steps, |before, _, applied, _| {
             if position == join {
                 joined = before.clone();
@@ -166,7 +168,8 @@ proptest! {
     /// A clone does not change when the original state does.
     #[test]
     fn clones_are_independent(steps in steps(100), at in 0_usize..100) {
-        let (mut position, mut earlier) = (0, None);
+        let mut position = 0;
+        let mut earlier = None;
         run(&steps, |before, _, _, _| {
             if position == at {
                 earlier = Some((before.clone(), before.records().collect::<Vec<_>>()));

@@ -339,7 +339,8 @@ fn decoy_key() -> DecoyKey {
 }
 
 fn quota_entity() -> QuotaEntity {
-    let (user, client_id) = (Some(QuotaTarget::Named("alice".to_owned())), Some(QuotaTarget::Default));
+    let user = Some(QuotaTarget::Named("alice".to_owned()));
+    let client_id = Some(QuotaTarget::Default);
     QuotaEntity { user, client_id, ip: None }
 }
 
@@ -370,13 +371,15 @@ fn access_commands() -> Vec<Sample<Command>> {
 }
 
 fn tier_commands() -> [Sample<Command>; 2] {
-    let (broker_id, broker_epoch) = (BrokerId(101), BrokerEpoch(17));
+    let broker_id = BrokerId(101);
+    let broker_epoch = BrokerEpoch(17);
     let publish = |previous| Command::PublishTier { broker_id, broker_epoch, change: tier_change(previous) };
     [("", publish(Some(tier(700)))), ("first", publish(None))]
 }
 
 pub(crate) fn commands() -> Vec<Sample<Command>> {
-    let (broker_id, broker_epoch) = (BrokerId(101), BrokerEpoch(17));
+    let broker_id = BrokerId(101);
+    let broker_epoch = BrokerEpoch(17);
     let created = |configs, assignments, internal| Command::CreateTopic {
         topic_name: name(),
         topic_id: topic_id(),
@@ -455,11 +458,16 @@ fn deletion(restorable_until_ms: Option<u64>) -> Event {
 }
 
 pub(crate) fn events() -> Vec<Sample<Event>> {
-    let (topic_name, topic_id) = (name(), topic_id());
-    let (broker_id, broker_epoch) = (BrokerId(101), BrokerEpoch(17));
+    let topic_name = name();
+    let topic_id = topic_id();
+    let broker_id = BrokerId(101);
+    let broker_epoch = BrokerEpoch(17);
     let partitions = vec![partition(1, Some(102), &[102, 103])];
     let named = || (topic_name.clone(), topic_id);
-    let (configs_of, added_to, changed_in, deleted) = (named(), named(), named(), named());
+    let configs_of = named();
+    let added_to = named();
+    let changed_in = named();
+    let deleted = named();
     let moving_in = named();
     vec![
         ("", Event::TopicCreated { topic: topic() }),
@@ -545,7 +553,8 @@ pub(crate) fn outcomes() -> Vec<Sample<CommandOutcome>> {
 
 pub(crate) fn rejections() -> Vec<Sample<Rejection>> {
     let detail = || "what is wrong, with the value and the bound".to_owned();
-    let (broker_id, broker_epoch) = (BrokerId(101), BrokerEpoch(17));
+    let broker_id = BrokerId(101);
+    let broker_epoch = BrokerEpoch(17);
     vec![
         ("", Rejection::InvalidTopicName { detail: detail() }),
         ("", Rejection::InvalidPartitions { detail: detail() }),

@@ -82,7 +82,8 @@ fn events_about_an_earlier_registration_have_no_effect() {
         _ => None,
     });
     let broker = broker.unwrap();
-    let (broker_id, broker_epoch) = (broker.broker_id, broker.broker_epoch);
+    let broker_id = broker.broker_id;
+    let broker_epoch = broker.broker_epoch;
     let successor = Broker {
         broker_epoch: BrokerEpoch(broker_epoch.0 + 1),
         incarnation_id: IncarnationId(Uuid::nil()),
@@ -168,7 +169,8 @@ proptest! {
         }
         for event in &events {
             if let Event::TopicCreated { topic } = event {
-                let (topic_name, topic_id) = (topic.topic_name.clone(), topic.topic_id);
+                let topic_name = topic.topic_name.clone();
+                let topic_id = topic.topic_id;
                 let deleted = Event::TopicDeleted { topic_name, topic_id, restorable_until_ms: None };
                 state.evolve(VERSION, &deleted);
             }

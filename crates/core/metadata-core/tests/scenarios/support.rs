@@ -87,7 +87,8 @@ impl Step {
     }
 
     fn grant_shutdown(&self, state: &State) -> Command {
-        let (broker_id, other) = (self.broker_id(), BrokerId(i32::from(self.partition % 6)));
+        let broker_id = self.broker_id();
+        let other = BrokerId(i32::from(self.partition % 6));
         let stopping = vec![(other, self.epoch_of(state, other))];
         Command::GrantShutdown { broker_id, broker_epoch: self.epoch_of(state, broker_id), stopping }
     }
@@ -155,7 +156,8 @@ impl Step {
 
     /// A new pointer to a tier. Some skip the previous one, or move it back.
     fn publish_tier(&self, state: &State) -> Command {
-        let (topic_name, partition) = (self.topic_name(), self.partition_id());
+        let topic_name = self.topic_name();
+        let partition = self.partition_id();
         let topic = state.topic(topic_name.as_str());
         let index = usize::from(self.partition);
         let current = topic.and_then(|topic| topic.partitions.get(index));
@@ -198,7 +200,8 @@ impl Step {
             operation: Operation::Read,
             permission: Permission::Allow,
         };
-        let (first, second) = (binding(self.number), binding(self.name));
+        let first = binding(self.number);
+        let second = binding(self.name);
         match self.partition {
             0 => Command::AlterAcls { added: vec![], removed: vec![first, second] },
             1 => Command::AlterAcls {

@@ -336,7 +336,8 @@ impl Transcript {
         let (topic_name, partition) = topic_partition(words.at(2));
         let pointer = |range: &str| {
             let (start, end) = range.split_once(',').unwrap();
-            let (start, end) = (start.parse().unwrap(), end.parse().unwrap());
+            let start = start.parse().unwrap();
+            let end = end.parse().unwrap();
             let mut pointer = TierPointer::empty(Offset(start));
             if end > start {
                 (pointer.manifest, pointer.end) = (Uuid::from_u128(1), Offset(end));
@@ -395,7 +396,9 @@ impl Transcript {
 
     fn show(&self, results: &mut String) {
         for broker in self.state.brokers() {
-            let (id, epoch, status) = (broker.broker_id, broker.broker_epoch, broker.status);
+            let id = broker.broker_id;
+            let epoch = broker.broker_epoch;
+            let status = broker.status;
             let leads = self.state.leader_partitions(id);
             let replicas = self.state.replica_partitions(id);
             writeln!(results, "broker {id}: {status}, epoch {epoch}, leads {leads} of {replicas}").unwrap();
@@ -475,7 +478,8 @@ fn print_result(applied: &AppliedCommand, results: &mut String) {
     match &applied.result {
         Ok(CommandOutcome::Elections { results: elections, .. }) => {
             for election in elections {
-                let (topic, partition) = (&election.topic_name, election.partition);
+                let topic = &election.topic_name;
+                let partition = election.partition;
                 match election.result {
                     Election::Elected => {}
                     Election::NotNeeded => {
@@ -541,7 +545,9 @@ fn print_event(event: &Event, results: &mut String) {
         }
         Event::TopicPurged { topic_name, .. } => writeln!(results, "topic {topic_name} purged").unwrap(),
         Event::BrokerRegistered { broker } => {
-            let (id, host, status) = (broker.broker_id, &broker.host, broker.status);
+            let id = broker.broker_id;
+            let host = &broker.host;
+            let status = broker.status;
             writeln!(results, "broker {id} at {host} registered, {status}").unwrap();
             for name in broker.listeners.iter().map(|listener| &listener.name) {
                 let address = broker.listener_address(name).unwrap();
@@ -612,6 +618,7 @@ fn print_partition(topic: &TopicName, partition: &Partition, results: &mut Strin
     if let Some(epoch) = partition.restored_in {
         write!(results, ", restored in epoch {epoch}").unwrap();
     }
-    let (leader_epoch, partition_epoch) = (partition.leader_epoch, partition.partition_epoch);
+    let leader_epoch = partition.leader_epoch;
+    let partition_epoch = partition.partition_epoch;
     writeln!(results, " (leader epoch {leader_epoch}, partition epoch {partition_epoch})").unwrap();
 }

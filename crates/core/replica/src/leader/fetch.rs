@@ -99,7 +99,8 @@ impl Leader {
                 current,
             });
         }
-        let (log_start, log_end) = (log.log_start(), log.log_end());
+        let log_start = log.log_start();
+        let log_end = log.log_end();
         let requested = fetch.fetch_offset;
         let out_of_range = FetchError::OutOfRange { requested, log_start, log_end };
         if requested < log_start {

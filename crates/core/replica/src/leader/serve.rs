@@ -70,7 +70,8 @@ impl Leader {
             return Err(ProduceError::CutOff);
         }
         if acks == Acks::All && self.is_under_min_isr() {
-            let (in_sync, required) = (self.isr.len(), self.min_insync_replicas());
+            let in_sync = self.isr.len();
+            let required = self.min_insync_replicas();
             return Err(NotEnoughReplicas { in_sync, required }.into());
         }
         Ok(())
@@ -96,7 +97,8 @@ impl Leader {
         isolation: Isolation,
         log: &impl ReplicaLog,
     ) -> Result<Offset, OffsetNotAvailable> {
-        let (high_watermark, epoch_start) = (self.high_watermark, self.epoch_start);
+        let high_watermark = self.high_watermark;
+        let epoch_start = self.epoch_start;
         if !self.is_ready() {
             return Err(OffsetNotAvailable { high_watermark, epoch_start });
         }

@@ -242,7 +242,8 @@ impl Leader {
     /// Creates and removes follower states to match `replicas`. New ISR members count as caught up,
     /// so they get the full `replica_lag_time_max_ms` to send a fetch.
     pub(super) fn update_followers(&mut self, now_ms: i64) {
-        let (me, replicas) = (self.me, &self.replicas);
+        let me = self.me;
+        let replicas = &self.replicas;
         self.followers.retain(|id, _| replicas.contains(id));
         for id in replicas.iter().filter(|id| **id != me) {
             let follower = self.followers.entry(*id).or_insert_with(|| Box::new(FollowerState::unknown()));

@@ -247,7 +247,8 @@ fn a_result_without_a_newer_partition_epoch_changes_nothing() {
 fn requests_with_another_leader_epoch_are_rejected() {
     let log = MemoryLog::with_epochs(&[]);
     let (leader, _) = leader(&[1], &log, 0);
-    let (requested, current) = (LeaderEpoch(4), LeaderEpoch(5));
+    let requested = LeaderEpoch(4);
+    let current = LeaderEpoch(5);
     assert_eq!(leader.check_epoch(Some(requested)), Err(WrongEpoch::Fenced { requested, current }));
     let requested = LeaderEpoch(6);
     assert_eq!(leader.check_epoch(Some(requested)), Err(WrongEpoch::Unknown { requested, current }));

@@ -284,7 +284,8 @@ impl Scenario {
 
     fn handle_fetch(&mut self, id: i32, requested: &FetchPosition) -> Option<(LeaderResponse, Vec<Record>)> {
         let node = self.nodes.get_mut(&requested.leader.0).unwrap();
-        let (leader_id, broker_id) = (requested.leader.0, BrokerId(id));
+        let leader_id = requested.leader.0;
+        let broker_id = BrokerId(id);
         let Some(Replica::Leader(leader)) = &mut node.replica else {
             self.print(format_args!("{leader_id} is not the leader"));
             return None;
@@ -453,14 +454,17 @@ impl Scenario {
             let node = &self.nodes[&id];
             let (start, records) = node.log.all_records();
             let epochs: String = records[start..].iter().map(|(epoch, _)| epoch.to_string()).collect();
-            let (start, end, confirmed) = (node.log.log_start(), node.log.log_end(), node.log.confirmed());
+            let start = node.log.log_start();
+            let end = node.log.log_end();
+            let confirmed = node.log.confirmed();
             let log = format!("log {start} to {end}, confirmed to {confirmed}, epochs [{epochs}]");
             let line = match &node.replica {
                 None => format!("{id} is down: {log}"),
                 Some(Replica::Leader(leader)) => {
                     let isr = leader.isr().iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
                     let ready = if leader.is_ready() { "" } else { ", not ready" };
-                    let (epoch, high_watermark) = (leader.leader_epoch(), leader.high_watermark());
+                    let epoch = leader.leader_epoch();
+                    let high_watermark = leader.high_watermark();
                     format!(
                         "{id} leads epoch {epoch}: {log}, high watermark {high_watermark}, ISR {isr}{ready}"
                     )

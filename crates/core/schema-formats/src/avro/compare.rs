@@ -39,7 +39,8 @@ pub(super) fn compare(
         warnings: Vec::new(),
         depth: 0,
     };
-    let (roots, place) = ((reader.root, writer.root), Place::root(new.types.get(new.root)));
+    let roots = (reader.root, writer.root);
+    let place = Place::root(new.types.get(new.root));
     comparer.types(roots, place)?;
     if old.is_raw_bytes() != new.is_raw_bytes() && comparer.errors.is_empty() {
         comparer.report(Problem::RawBytes(roots), place)?;
@@ -79,7 +80,8 @@ impl<'a> Comparer<'a> {
             return Err(OutOfSteps);
         }
         self.depth += 1;
-        let (reader, writer) = (self.change.reader.get(pair.0), self.change.writer.get(pair.1));
+        let reader = self.change.reader.get(pair.0);
+        let writer = self.change.writer.get(pair.1);
         match (&reader.kind, &writer.kind) {
             _ if self.errors.len() >= FINDINGS_MAX => {}
             (_, Kind::Union(union)) => self.branches(pair, &union.branches, place)?,
@@ -122,7 +124,8 @@ impl<'a> Comparer<'a> {
 
     /// Warns if two types match only by their short name.
     fn namespace(&mut self, pair: Pair, place: Place<'a>) -> Result<(), OutOfSteps> {
-        let (reader, writer) = (self.change.reader.get(pair.0), self.change.writer.get(pair.1));
+        let reader = self.change.reader.get(pair.0);
+        let writer = self.change.writer.get(pair.1);
         let is_known = |name: &str| name == writer.full_name();
         if reader.short_name() != writer.short_name()
             || is_known(reader.full_name())
@@ -141,7 +144,9 @@ impl<'a> Comparer<'a> {
         place: Place<'a>,
     ) -> Result<Option<TypeId>, OutOfSteps> {
         for &reader in candidates {
-            let (errors, warnings, visits) = (self.errors.len(), self.warnings.len(), self.visit_order.len());
+            let errors = self.errors.len();
+            let warnings = self.warnings.len();
+            let visits = self.visit_order.len();
             self.contents((reader, writer), place)?;
             if self.errors.len() == errors {
                 return Ok(Some(reader));
@@ -157,7 +162,8 @@ impl<'a> Comparer<'a> {
 
     /// Compares two types that match.
     fn contents(&mut self, pair: Pair, place: Place<'a>) -> Result<(), OutOfSteps> {
-        let (reader, writer) = (self.change.reader.get(pair.0), self.change.writer.get(pair.1));
+        let reader = self.change.reader.get(pair.0);
+        let writer = self.change.writer.get(pair.1);
         if reader.named.is_some() {
             self.steps.take(4)?;
             if !self.visited.insert(pair) {
@@ -268,7 +274,8 @@ impl<'a> Comparer<'a> {
 
     /// Whether two types are equal, apart from the contents of named types.
     fn is_similar(&mut self, pair: Pair) -> Result<bool, OutOfSteps> {
-        let (a, b) = (self.change.reader.get(pair.0), self.change.writer.get(pair.1));
+        let a = self.change.reader.get(pair.0);
+        let b = self.change.writer.get(pair.1);
         self.steps.take(1)?;
         Ok(match (&a.kind, &b.kind) {
             (Kind::Array(a), Kind::Array(b)) | (Kind::Map(a), Kind::Map(b)) => self.is_similar((*a, *b))?,

@@ -162,7 +162,8 @@ impl<'a> Decoder<'a> {
     }
 
     fn map(&mut self, values: TypeId, depth: usize) -> Result<Printed<'a>, Fault> {
-        let (mut blocks, mut only_key) = (Blocks::default(), None);
+        let mut blocks = Blocks::default();
+        let mut only_key = None;
         self.out.push('{');
         while let Some(index) = blocks.next(&mut self.input)? {
             let key = self.input.string()?;
@@ -177,7 +178,8 @@ impl<'a> Decoder<'a> {
     /// Adds Avro's wrapper if the encoder could choose another branch without it.
     fn union(&mut self, union: &Union, depth: usize) -> Result<Printed<'a>, Fault> {
         let id = *self.input.choice(&union.branches, "branches")?;
-        let (branch, start) = (self.types.get(id), self.out.len());
+        let branch = self.types.get(id);
+        let start = self.out.len();
         let printed = self.value(id, depth)?;
         let rivals = match printed.shape == branch.shape() {
             true => union.branches_with(printed.shape),

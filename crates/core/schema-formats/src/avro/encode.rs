@@ -184,7 +184,8 @@ impl Encoder<'_> {
             }
         }
         self.steps.take((union.branches.len() / BYTES_PER_STEP) as u64)?;
-        let (shape, is_plain) = (shape_of(value), self.notation == Notation::Plain);
+        let shape = shape_of(value);
+        let is_plain = self.notation == Notation::Plain;
         let mut faults = Vec::new();
         for is_usual in [true, false] {
             for (index, &branch) in union.branches.iter().enumerate() {

@@ -164,13 +164,16 @@ impl Change<'_> {
             | Problem::LossyPromotion(pair)
             | Problem::RawBytes(pair) => self.changed_type(problem, pair, place),
         };
-        let ((code, severity), (old, new)) = (problem.code_and_severity(), self.old_and_new(reader, writer));
+        let (code, severity) = problem.code_and_severity();
+        let (old, new) = self.old_and_new(reader, writer);
         SchemaFinding { severity, code: code.to_owned(), path: place.path(), old, new, reason, fix }
     }
 
     fn changed_type(self, problem: Problem<'_>, pair: Pair, place: Place<'_>) -> Texts {
-        let (reader, writer) = (self.reader.get(pair.0), self.writer.get(pair.1));
-        let (mut read, mut written) = (self.reader.describe(pair.0), self.writer.describe(pair.1));
+        let reader = self.reader.get(pair.0);
+        let writer = self.writer.get(pair.1);
+        let mut read = self.reader.describe(pair.0);
+        let mut written = self.writer.describe(pair.1);
         if read == written {
             read = format!("{} {read}", reader.kind.name());
             written = format!("{} {written}", writer.kind.name());
@@ -211,7 +214,8 @@ impl Change<'_> {
 
     /// Returns the reader's and the writer's full name, and the fix for their difference.
     fn names(self, pair: Pair) -> (String, String, String) {
-        let (reader, writer) = (self.reader.get(pair.0), self.writer.get(pair.1));
+        let reader = self.reader.get(pair.0);
+        let writer = self.writer.get(pair.1);
         let (old, new) = self.old_and_new(reader.full_name(), writer.full_name());
         let fix = match self.is_backward() && can_be_alias(writer, reader) {
             true => format!("add \"aliases\": [\"{old}\"] to {new}"),
@@ -242,7 +246,8 @@ impl Change<'_> {
     }
 
     fn branches(self, pair: Pair, missing: &[TypeId]) -> Texts {
-        let (read, written) = (self.reader.describe(pair.0), self.writer.describe(pair.1));
+        let read = self.reader.describe(pair.0);
+        let written = self.writer.describe(pair.1);
         let names = list(missing.iter().map(|&id| self.writer.get(id).full_name()));
         let (consumers, records) = self.ages();
         let reason =
@@ -261,7 +266,8 @@ impl Change<'_> {
     }
 
     fn symbols(self, pair: Pair, missing: &[&str]) -> Texts {
-        let (names, reader) = (list(missing.iter().copied()), self.reader.get(pair.0));
+        let names = list(missing.iter().copied());
+        let reader = self.reader.get(pair.0);
         let (consumers, records) = self.ages();
         let reason = format!("{records} records can have {names}, which {consumers} consumers do not know");
         let name = self.old_and_new(reader, self.writer.get(pair.1)).1.short_name();
@@ -288,7 +294,8 @@ impl Change<'_> {
     }
 
     fn no_default(self, field: &Field, twin: Option<&Field>) -> Texts {
-        let (name, described) = (&field.name, self.reader.describe(field.type_id));
+        let name = &field.name;
+        let described = self.reader.describe(field.type_id);
         let reason = format!("the field has no default, and {} records do not have it", self.ages().1);
         if !self.is_backward() {
             let fix = format!(
@@ -319,7 +326,8 @@ impl Change<'_> {
     }
 
     fn alias(self, field: &Field, other: &Field) -> Texts {
-        let (name, alias) = (&field.name, &other.name);
+        let name = &field.name;
+        let alias = &other.name;
         let reason =
             format!("the name and the aliases of {name} match the fields of {} records twice", self.ages().1);
         let fix = match self.is_backward() {
@@ -330,7 +338,8 @@ impl Change<'_> {
     }
 
     fn renamed(self, field: &Field, twin: &Field) -> Texts {
-        let (read, written) = (&field.name, &twin.name);
+        let read = &field.name;
+        let written = &twin.name;
         let reason = format!("{} consumers ignore {written}, and use the default for {read}", self.ages().0);
         let fix = match self.is_backward() {
             true => format!("if {read} is the new name of {written}, add \"aliases\": [\"{written}\"]"),

@@ -38,7 +38,8 @@ pub(super) fn matches(reader: &Type, writer: &Type, steps: &mut Steps) -> Result
         steps.take(1)?;
         return Ok(promotes(&writer.kind, &reader.kind));
     }
-    let (name, aliases) = (writer.full_name(), reader.aliases());
+    let name = writer.full_name();
+    let aliases = reader.aliases();
     steps.take(lookup_steps(name) * (1 + aliases.len() as u64) + reader.full_name().len() as u64 / 64)?;
     Ok(reader.short_name() == writer.short_name()
         || (can_be_alias(writer, reader) && aliases.iter().any(|alias| alias == name)))

@@ -149,7 +149,8 @@ impl Parser {
         if Kind::primitive(&full_name).is_some() {
             return invalid(format!("\"{full_name}\" is a primitive type; choose another name"));
         }
-        let (namespace, owner) = (split_name(&full_name).0, format!("{word} {}", quoted(&full_name)));
+        let namespace = split_name(&full_name).0;
+        let owner = format!("{word} {}", quoted(&full_name));
         let kind = match word {
             "enum" => enumeration(&mut members, &owner)?,
             "fixed" => fixed(&mut members, &owner)?,
@@ -182,7 +183,8 @@ impl Parser {
     /// Whether a second definition repeats the first. Java ignores `doc` and aliases here.
     fn is_same(&self, a: &Type, b: &Type) -> bool {
         let same_child = |(x, y): (TypeId, TypeId)| {
-            let (a, b) = (self.types.get(x), self.types.get(y));
+            let a = self.types.get(x);
+            let b = self.types.get(y);
             x == y || (a.named.is_none() && b.named.is_none() && self.is_same(a, b))
         };
         let same_field = |(a, b): (&Field, &Field)| {
@@ -196,7 +198,8 @@ impl Parser {
             (Kind::Record(a), Kind::Record(b)) => a.fields.iter().zip(&b.fields).all(same_field),
             (a, b) => a.is_like(b),
         };
-        let (first, second) = (a.kind.children(), b.kind.children());
+        let first = a.kind.children();
+        let second = b.kind.children();
         same_parts
             && same_properties(&a.properties, &b.properties)
             && first.len() == second.len()
@@ -318,7 +321,8 @@ fn without_repetitions(mut names: Vec<String>) -> Vec<String> {
 
 fn checked_name(name: String) -> Parsed<String> {
     if name.len() > NAME_BYTES_MAX {
-        let (start, length) = (quoted(&name), name.len());
+        let start = quoted(&name);
+        let length = name.len();
         return invalid(format!("the name {start} has {length} bytes; the maximum is {NAME_BYTES_MAX}"));
     }
     Ok(name)

@@ -43,7 +43,8 @@ impl<'a> Resolver<'a> {
                 Rc::clone(self.candidates.entry((reader, writer)).or_insert_with(|| found.into()))
             }
         };
-        let (start, mut first_fault) = (self.writer.input, None);
+        let start = self.writer.input;
+        let mut first_fault = None;
         for &candidate in found.iter() {
             let Err(fault) = self.matched((candidate, writer), depth) else { return Ok(()) };
             let repeated = start.0.len() - self.writer.input.0.len();
@@ -52,7 +53,8 @@ impl<'a> Resolver<'a> {
             first_fault.get_or_insert(fault);
         }
         Err(first_fault.unwrap_or_else(|| {
-            let (written, expected) = (types.describe(writer), self.reader.describe(reader));
+            let written = types.describe(writer);
+            let expected = self.reader.describe(reader);
             Fault::new(format_args!("the record has {written}, which cannot be read as {expected}"))
         }))
     }
@@ -61,7 +63,8 @@ impl<'a> Resolver<'a> {
         let mut blocks = Blocks::default();
         match (&self.reader.get(reader).kind, &self.writer.types.get(writer).kind) {
             (Kind::Record(reader), Kind::Record(writer)) => {
-                let (targets, depth) = (self.targets(pair, reader, writer)?, deeper(depth)?);
+                let targets = self.targets(pair, reader, writer)?;
+                let depth = deeper(depth)?;
                 for (field, targets) in writer.fields.iter().zip(targets.iter()) {
                     self.field(targets, field.type_id, depth).map_err(|fault| fault.in_field(&field.name))?;
                 }

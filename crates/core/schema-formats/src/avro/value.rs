@@ -219,7 +219,8 @@ fn unique(members: Members) -> Members {
     if keys.len() == members.len() {
         return members;
     }
-    let (mut positions, mut kept) = (BTreeMap::new(), Members::new());
+    let mut positions = BTreeMap::new();
+    let mut kept = Members::new();
     for (key, value) in members {
         match positions.entry(key) {
             Entry::Vacant(entry) => {
@@ -238,7 +239,8 @@ fn unique(members: Members) -> Members {
 
 /// Returns the text with blanks instead of comments, and its numbers in their order.
 fn scan(text: &str) -> (String, Vec<&str>) {
-    let (mut plain, mut numbers) = (String::with_capacity(text.len()), Vec::new());
+    let mut plain = String::with_capacity(text.len());
+    let mut numbers = Vec::new();
     let mut rest = text;
     while let Some((token, after)) = rest.split_at_checked(token_length(rest)).filter(|it| !it.0.is_empty()) {
         match token.as_bytes() {

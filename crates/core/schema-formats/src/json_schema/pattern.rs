@@ -108,7 +108,8 @@ fn fault(error: regex_syntax::Error) -> Fault {
 /// time. Groups do not capture, because each capture takes memory in each state.
 fn translate(source: &str) -> Result<String, Fault> {
     let unsupported = |what: &str| Fault::Unsupported(format!("it uses {what}"));
-    let (mut output, mut is_in_class) = (String::new(), false);
+    let mut output = String::new();
+    let mut is_in_class = false;
     let mut chars = source.chars();
     while let Some(next) = chars.next() {
         let rest = chars.as_str();
@@ -234,7 +235,8 @@ fn measure(hir: &Hir) -> Size {
 
 impl Size {
     fn repeated(self, min: u32, max: Option<u32>) -> Self {
-        let (count, is_exact) = (u64::from(max.unwrap_or(min).max(1)), max == Some(min));
+        let count = u64::from(max.unwrap_or(min).max(1));
+        let is_exact = max == Some(min);
         let positions = self.positions.saturating_mul(count).saturating_add(1);
         let has_one_active_copy = max == Some(1) || (self.open_end == 0 && self.chars != 0);
         Self {
@@ -248,7 +250,8 @@ impl Size {
     }
 
     fn or(self, other: Self) -> Self {
-        let (length, chars) = (self.length.filter(|_| self.length == other.length), self.chars | other.chars);
+        let length = self.length.filter(|_| self.length == other.length);
+        let chars = self.chars | other.chars;
         Self {
             units: self.units.saturating_add(other.units),
             positions: self.positions.saturating_add(other.positions),

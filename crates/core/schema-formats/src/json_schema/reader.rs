@@ -242,7 +242,8 @@ impl<'a> Reader<'a, '_> {
         let constant =
             at.place.schema.get("const").filter(|_| at.draft >= Draft::V6).map(std::slice::from_ref);
         for list in [listed, constant].into_iter().flatten() {
-            let (mut values, mut sixteenths) = (BTreeMap::new(), 0);
+            let mut values = BTreeMap::new();
+            let mut sixteenths = 0;
             for value in list {
                 let key = value_key(value);
                 let size = parsing_steps(&key);

@@ -113,9 +113,12 @@ pub(super) fn compact(text: &str) -> String {
 
 /// Prints valid JSON with one member or item on each line.
 pub(super) fn indent(text: &str) -> String {
-    let (mut output, mut level, mut previous) = (String::new(), 0_usize, "");
+    let mut output = String::new();
+    let mut level = 0_usize;
+    let mut previous = "";
     for token in tokens(text) {
-        let (follows_opening, is_closing) = (matches!(previous, "{" | "["), matches!(token, "}" | "]"));
+        let follows_opening = matches!(previous, "{" | "[");
+        let is_closing = matches!(token, "}" | "]");
         level = (level + usize::from(follows_opening)).saturating_sub(usize::from(is_closing));
         if previous == "," || follows_opening != is_closing {
             output.push('\n');

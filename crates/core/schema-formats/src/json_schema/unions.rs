@@ -35,7 +35,8 @@ pub(super) fn add_decision_trees(graph: &mut Graph) {
     // In a recursive schema, the levels of a tree would reduce the depth that a payload can have.
     for id in nodes_without_recursion(graph) {
         let Some((tag, tagged)) = find_tag(graph, branches(&graph[id]), &mut values_left) else { continue };
-        let (path, is_one_of) = (graph[id].path.clone(), graph[id].any_of.is_empty());
+        let path = graph[id].path.clone();
+        let is_one_of = graph[id].any_of.is_empty();
         let root = Tree { graph, tag, path, is_one_of }.add_root(&tagged);
         if let Some(node) = graph.nodes.get_mut(id) {
             node.decision_tree = Some(root);
@@ -71,8 +72,10 @@ fn branches(node: &Node) -> &[NodeId] {
 
 /// Returns the nodes from which no cycle can be reached, in ascending order.
 fn nodes_without_recursion(graph: &Graph) -> BTreeSet<NodeId> {
-    let (mut users, mut waiting) = (BTreeMap::<NodeId, Vec<NodeId>>::new(), BTreeMap::new());
-    let (mut ready, mut finished) = (Vec::new(), BTreeSet::new());
+    let mut users = BTreeMap::<NodeId, Vec<NodeId>>::new();
+    let mut waiting = BTreeMap::new();
+    let mut ready = Vec::new();
+    let mut finished = BTreeSet::new();
     for (id, node) in graph.nodes.iter().enumerate() {
         match node.children().inspect(|&child| users.entry(child).or_default().push(id)).count() {
             0 => ready.push(id),

@@ -78,7 +78,8 @@ type Uses = Vec<(String, Option<NodeId>)>;
 
 impl Validator {
     pub(super) fn compile(graph: &Graph) -> Result<Self, InvalidSchema> {
-        let (mut definitions, mut uses) = (Map::new(), BTreeMap::new());
+        let mut definitions = Map::new();
+        let mut uses = BTreeMap::new();
         for (id, node) in
             graph.nodes.iter().enumerate().filter(|(_, it)| it.alias.is_none() && !it.is_simple())
         {
@@ -93,7 +94,8 @@ impl Validator {
         let locations = order_of_compilation(&uses)?;
 
         let failed = |error| InvalidSchema(format!("the validator cannot use the schema: {error}"));
-        let (mut compiler, mut schemas) = (Compiler::new(), Schemas::new());
+        let mut compiler = Compiler::new();
+        let mut schemas = Schemas::new();
         compiler.set_default_draft(boon::Draft::V2020_12);
         compiler.use_loader(Box::new(SchemeUrlLoader::new()));
         compiler.enable_format_assertions();
@@ -122,7 +124,8 @@ impl Validator {
 
     /// Follows the first error down to the keyword that causes it, as far as the steps allow.
     fn explain(&self, graph: &Graph, mut value: &Value, steps: &mut Steps) -> InvalidPayload {
-        let (mut id, mut path) = (graph.target(ROOT), "$".to_owned());
+        let mut id = graph.target(ROOT);
+        let mut path = "$".to_owned();
         let reason = loop {
             let node = &graph[id];
             if !node.types().contains(Types::of(value)) {
@@ -258,8 +261,10 @@ fn describe(kind: &ErrorKind<'_, '_>, value: &Value) -> String {
 
 /// Returns the locations to compile, each after those that it uses. Recursive ones come last.
 fn order_of_compilation(uses: &BTreeMap<NodeId, Uses>) -> Result<Vec<String>, InvalidSchema> {
-    let (mut order, mut ready) = (Vec::new(), Vec::new());
-    let (mut users, mut waiting) = (BTreeMap::<NodeId, Vec<_>>::new(), BTreeMap::new());
+    let mut order = Vec::new();
+    let mut ready = Vec::new();
+    let mut users = BTreeMap::<NodeId, Vec<_>>::new();
+    let mut waiting = BTreeMap::new();
     for (&id, uses) in uses {
         for (pointer, needed) in uses {
             let location = format!("{id}/if/{pointer}");

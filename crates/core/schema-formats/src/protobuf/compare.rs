@@ -103,7 +103,8 @@ impl<'a> Comparer<'a> {
         let Change { path, old, new } = change;
         let findings = self.findings.entry(severity).or_default();
         if findings.len() < FINDINGS_MAX {
-            let (code, reason) = (code.to_owned(), reason.to_owned());
+            let code = code.to_owned();
+            let reason = reason.to_owned();
             findings.push(SchemaFinding { severity, code, path, old, new, reason, fix });
         }
     }
@@ -276,7 +277,8 @@ impl<'a> Comparer<'a> {
         let Pair { old: old_model, new: new_model } = self.models;
         match (kinds.old, kinds.new) {
             (Kind::Message(old), Kind::Message(new)) | (Kind::Group(old), Kind::Group(new)) => {
-                let (old, new) = (old_model.message(old), new_model.message(new));
+                let old = old_model.message(old);
+                let new = new_model.message(new);
                 self.visit(&old.full_name)?;
                 let is_same = old.full_name == new.full_name
                     || (old.is_own && new.is_own && old.shown_name() == new.shown_name());
@@ -348,7 +350,8 @@ impl<'a> Comparer<'a> {
         let names = |message: &'_ Message| -> BTreeSet<String> {
             message.fields.iter().filter_map(|it| message.oneof_name(it)).map(str::to_owned).collect_tree()
         };
-        let (written_names, read_names) = (names(written), names(read));
+        let written_names = names(written);
+        let read_names = names(read);
         // For each oneof of the reader, a field of the writer that the others must exclude.
         let mut anchors: BTreeMap<&str, &Field> = BTreeMap::new();
         let target = |field: &Field| read.field(field.number).and_then(|it| read.oneof_name(it));
@@ -366,7 +369,8 @@ impl<'a> Comparer<'a> {
                 let exists = written_names.contains(oneof);
                 let code =
                     if exists { "FIELD_MOVED_TO_EXISTING_ONEOF" } else { "MULTIPLE_FIELDS_MOVED_TO_ONEOF" };
-                let (name, other) = (&field.name, &anchor.name);
+                let name = &field.name;
+                let other = &anchor.name;
                 let reason =
                     format!("a record can have both {other} and {name}, but oneof {oneof} keeps only one");
                 let fix = match self.direction {
@@ -398,7 +402,8 @@ impl<'a> Comparer<'a> {
     }
 
     fn membership_change(&self, messages: Pair<&Message>, number: u32) -> Change {
-        let (old, new) = (messages.old.field(number), messages.new.field(number));
+        let old = messages.old.field(number);
+        let new = messages.new.field(number);
         let mut change = self.field_change(messages, old, new);
         for (form, message, field) in
             [(&mut change.old, messages.old, old), (&mut change.new, messages.new, new)]

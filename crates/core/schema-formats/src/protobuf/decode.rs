@@ -142,7 +142,8 @@ impl<'a> Decoder<'a> {
                 self.any(last(fields.of_number(1)).bytes, last(fields.of_number(2)).bytes, depth)
             }
             Some(time @ (WellKnown::Timestamp | WellKnown::Duration)) => {
-                let (seconds, nanos) = (last(fields.of_number(1)).bits, last(fields.of_number(2)).bits);
+                let seconds = last(fields.of_number(1)).bits;
+                let nanos = last(fields.of_number(2)).bits;
                 self.string(&time.print_time(seconds as i64, nanos as i32)?)
             }
         }

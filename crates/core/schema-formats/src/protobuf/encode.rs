@@ -153,7 +153,9 @@ impl Encoder<'_> {
                 return Err(Fault::new("the field is given under both of its names").in_field(&field.name));
             }
         }
-        let (mut out, mut required, mut oneofs) = (Vec::new(), RequiredFields::default(), BTreeSet::new());
+        let mut out = Vec::new();
+        let mut required = RequiredFields::default();
+        let mut oneofs = BTreeSet::new();
         for (field, json) in fields.into_values() {
             if let Some(oneof) = message.oneof_name(field).filter(|oneof| !oneofs.insert(*oneof)) {
                 let fault = Fault::new(format!("another field of oneof {oneof} is already set"));

@@ -105,7 +105,9 @@ impl Budget {
 
     pub(super) fn check_text(&mut self, text: &str) -> Result<(), String> {
         // `protox` copies the options in `extensions 1, 2, 3 [...]` for each range.
-        let (mut ranges, mut copies, mut brackets) = (0, 1, 0_usize);
+        let mut ranges = 0;
+        let mut copies = 1;
+        let mut brackets = 0_usize;
         let mut work = text.len() / 64;
         for token in tokens(text) {
             match token {
@@ -297,7 +299,8 @@ impl Budget {
             return Err("the descriptor has an option in text form; register the text of the file".to_owned());
         }
         option.name.iter().try_for_each(|part| check_length(&part.name_part))?;
-        let (mut depth, mut deepest) = (option.name.len(), option.name.len());
+        let mut depth = option.name.len();
+        let mut deepest = option.name.len();
         // The scope of the option is not known here, so each name counts as a long search.
         let mut work = depth * (2 * DECLARATION_WORK + depth);
         self.option_values += depth;

@@ -164,7 +164,8 @@ pub(super) fn is_proto3(file: &FileDescriptor) -> bool {
 /// In proto3, `prost-reflect` refuses fields that differ only in case and underscores, such as `id`
 /// and `_id`. Current versions of `protoc` refuse only equal JSON names.
 fn must_be_linked_as_proto2(file: &FileDescriptorProto) -> bool {
-    let (mut open, mut enums) = (Vec::from_iter(&file.message_type), Vec::from_iter(&file.enum_type));
+    let mut open = Vec::from_iter(&file.message_type);
+    let mut enums = Vec::from_iter(&file.enum_type);
     let mut has_similar_fields = false;
     while let Some(message) = open.pop() {
         let has_duplicates = |form: fn(&str) -> String| {

@@ -27,7 +27,8 @@ pub(super) fn assignments(options: &DynamicMessage) -> Result<Vec<String>, Strin
         let dot = if is_confluent_option(extension.full_name()) { "" } else { "." };
         (format!("({dot}{})", extension.full_name()), extension.kind(), value)
     });
-    let (mut assignments, mut bytes) = (Vec::new(), 0);
+    let mut assignments = Vec::new();
+    let mut bytes = 0;
     for (name, kind, value) in standard.chain(custom) {
         for_each_literal(&kind, value, &mut |literal| {
             bytes += name.len() + literal.len();

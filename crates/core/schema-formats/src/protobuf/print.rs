@@ -250,7 +250,8 @@ impl Printer {
         options: &DynamicMessage,
         scope: &mut Scope,
     ) -> Result<(), String> {
-        let (name, number) = (field.name(), field.number());
+        let name = field.name();
+        let number = field.number();
         let mut settings = Vec::from_iter(default_literal(field).map(|it| format!("default = {it}")));
         if field.extendee.is_none() && field.json_name() != camel_case(name) {
             settings.push(format!("json_name = {}", quoted(field.json_name())));

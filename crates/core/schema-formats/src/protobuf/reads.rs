@@ -32,8 +32,9 @@ struct Check<'a> {
 
 impl Check<'_> {
     fn message(&mut self, written: &Message, read: &Message, bytes: &[u8]) -> Result<(), Fault> {
-        let (mut required, mut seen, mut oneofs) =
-            (RequiredFields::default(), BTreeSet::new(), BTreeMap::new());
+        let mut required = RequiredFields::default();
+        let mut seen = BTreeSet::new();
+        let mut oneofs = BTreeMap::new();
         let mut rest = Reader(bytes);
         loop {
             let before = bytes.get(..bytes.len() - rest.0.len()).unwrap_or_default();
@@ -86,7 +87,8 @@ impl Check<'_> {
             (written, read)
                 if written.scalar_group().is_none() || written.scalar_group() != read.scalar_group() =>
             {
-                let (written, read) = (self.writer.type_name(written), self.reader.type_name(read));
+                let written = self.writer.type_name(written);
+                let read = self.reader.type_name(read);
                 Err(Fault::new(format!("the record has {written}, which cannot be read as {read}")))
             }
             (Kind::Scalar(Type::Bytes), Kind::Scalar(Type::String)) => validate::text(value.bytes).map(drop),
@@ -104,7 +106,8 @@ impl Check<'_> {
     }
 
     fn number(&self, written: Kind, read: Kind, bits: u64) -> Result<(), Fault> {
-        let (old, new) = (written.integer(bits), read.integer(bits));
+        let old = written.integer(bits);
+        let new = read.integer(bits);
         if old != new {
             let shown = if read == Kind::Scalar(Type::Bool) { "true".to_owned() } else { new.to_string() };
             return Err(Fault::new(format!(

@@ -97,7 +97,9 @@ pub fn validate_one(name: &str, value: &str) -> Result<&'static BrokerSetting, I
     if value.len() <= TOPIC_CONFIG_VALUE_BYTES_MAX && known.setting.kind.accepts(value) {
         return Ok(known);
     }
-    let (name, value, expected) = (name.to_owned(), shorten(value), known.setting.kind.to_string());
+    let name = name.to_owned();
+    let value = shorten(value);
+    let expected = known.setting.kind.to_string();
     Err(InvalidBrokerConfig::Value { name, value, expected })
 }
 

@@ -107,7 +107,8 @@ pub fn validate(configs: &Configs, cluster_configs: &Configs) -> Result<(), Inva
         let has_names = matches!(known.setting.kind, ValueKind::TopicName | ValueKind::Names);
         let bytes_max = if has_names { TOPIC_NAME_LENGTH_MAX } else { VALUE_BYTES_MAX };
         if value.len() > bytes_max || !known.setting.kind.accepts(value) {
-            let (name, value) = (name.clone(), shorten(value));
+            let name = name.clone();
+            let value = shorten(value);
             let expected = match known.setting.kind {
                 // Kafka's tests compare the last words.
                 kind if name == STREAMS_ASSIGNOR_NAME.name() => {
@@ -148,8 +149,10 @@ pub fn validate_bounds(cluster_configs: &Configs) -> Result<(), InvalidGroupConf
     let contradiction = |it: &GroupSetting| {
         let (min, max) = it.min.zip(it.max)?;
         let value = broker_value(max, cluster_configs);
-        let (bound, bound_value) = (min.name(), broker_value(min, cluster_configs));
-        let (name, relation) = (max.name(), "least");
+        let bound = min.name();
+        let bound_value = broker_value(min, cluster_configs);
+        let name = max.name();
+        let relation = "least";
         (value < bound_value).then_some(InvalidGroupConfig::OutOfBounds {
             name,
             value,
@@ -170,7 +173,8 @@ fn check_bounds(
     for (relation, bound, violation) in bounds {
         let Some(bound) = bound else { continue };
         let value = SettingKey::<i64>::new(known.setting).read(Some(text));
-        let (name, bound_value) = (known.setting.name, broker_value(bound, cluster_configs));
+        let name = known.setting.name;
+        let bound_value = broker_value(bound, cluster_configs);
         if value.cmp(&bound_value) == violation {
             return Err(InvalidGroupConfig::OutOfBounds {
                 name,

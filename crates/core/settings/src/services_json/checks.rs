@@ -238,7 +238,8 @@ fn ms(duration: Duration) -> u64 {
 
 fn raft_timings(config: &ClusterConfig) -> Vec<ConfigError> {
     let heartbeat = ms(config.raft.heartbeat);
-    let (min, max) = (ms(config.raft.election_timeout_min), ms(config.raft.election_timeout_max));
+    let min = ms(config.raft.election_timeout_min);
+    let max = ms(config.raft.election_timeout_max);
     let mut errors = Vec::new();
     let mut report = |problem: String| {
         errors.push(ConfigError { path: "raft.electionTimeoutMs".to_owned(), problem });

@@ -5,7 +5,8 @@ use std::mem;
 
 /// Splits a list into paths and trims the whitespace around each.
 pub fn split_paths(list: &str) -> Vec<String> {
-    let (mut paths, mut path) = (Vec::new(), String::new());
+    let mut paths = Vec::new();
+    let mut path = String::new();
     let mut rest = list.chars().peekable();
     while let Some(character) = rest.next() {
         match character {

@@ -75,7 +75,8 @@ type Errors = Vec<ConfigError>;
 
 fn metadata_node(object: &ObjectReader<'_>, errors: &mut Errors) -> MetadataNodeEntry {
     let id = object.integer("id", errors).unwrap_or_default();
-    let (host, port) = (object.host(errors), object.port("port", errors));
+    let host = object.host(errors);
+    let port = object.port("port", errors);
     MetadataNodeEntry {
         id: NodeId(id),
         url: object.url(&host, port.unwrap_or_default(), errors),
@@ -97,7 +98,8 @@ pub(super) fn default_broker(node: &JsonNode, id: BrokerId, errors: &mut Errors)
 }
 
 fn broker_with_id(object: &ObjectReader<'_>, id: i32, errors: &mut Errors) -> BrokerEntry {
-    let (host, port) = (object.host(errors), object.port("port", errors));
+    let host = object.host(errors);
+    let port = object.port("port", errors);
     let advertised = object.optional_host("advertisedHost", errors);
     let url = object.url(advertised.as_ref().unwrap_or(&host), port.unwrap_or_default(), errors);
     let mut broker = BrokerEntry {
@@ -191,8 +193,10 @@ fn security(object: &ObjectReader<'_>, errors: &mut Errors) -> SecurityConfig {
 
 fn oidc(object: &ObjectReader<'_>, errors: &mut Errors) -> Option<OidcConfig> {
     let mut text = |name| object.text(name, errors);
-    let (issuer, audience) = (text("issuer"), text("audience"));
-    let (user_claim, groups_claim) = (text("userClaim")?, text("groupsClaim")?);
+    let issuer = text("issuer");
+    let audience = text("audience");
+    let user_claim = text("userClaim")?;
+    let groups_claim = text("groupsClaim")?;
     Some(OidcConfig { issuer: issuer?, audience: audience?, user_claim, groups_claim })
 }
 

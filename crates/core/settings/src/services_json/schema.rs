@@ -49,7 +49,8 @@ fn field(field: &Field) -> Value {
 }
 
 fn integer(bounds: &RangeInclusive<u64>, unit: &str) -> Value {
-    let (minimum, maximum) = (bounds.start(), bounds.end());
+    let minimum = bounds.start();
+    let maximum = bounds.end();
     if unit != "ms" {
         return json!({"type": "integer", "minimum": minimum, "maximum": maximum});
     }

@@ -451,7 +451,8 @@ fn the_schema_and_the_tables_in_docs_match_the_declarations() {
     let schema = docs.join("services.schema.json");
     let page = docs.join("configuration.md");
     let text = std::fs::read_to_string(&page).unwrap_or_default();
-    let (begin, end) = ("<!-- services.json: begin -->\n", "<!-- services.json: end -->\n");
+    let begin = "<!-- services.json: begin -->\n";
+    let end = "<!-- services.json: end -->\n";
     let between = text.split_once(begin).and_then(|(before, rest)| {
         rest.split_once(end).map(|(table, after)| (before.to_owned(), table.to_owned(), after.to_owned()))
     });

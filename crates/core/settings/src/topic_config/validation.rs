@@ -98,7 +98,8 @@ pub fn validate(configs: &Configs) -> Result<(), InvalidTopicConfig> {
 
 /// Checks the new settings of an existing topic against the previous ones.
 pub fn validate_change(before: &Configs, after: &Configs) -> Result<(), InvalidTopicConfig> {
-    let (before, after) = (TopicConfig::new(before), TopicConfig::new(after));
+    let before = TopicConfig::new(before);
+    let after = TopicConfig::new(after);
     let is_disabled = before.remote_storage_enable && !after.remote_storage_enable;
     if !is_disabled || after.remote_log_delete_on_disable {
         return Ok(());

@@ -75,7 +75,8 @@ impl SharePartition {
         let deadline_ms = now_ms.saturating_add(config.record_lock_duration_ms);
         let mut is_stored = false;
         for range in ranges {
-            let (first, last) = (range.first.0.max(self.start), range.last.0);
+            let first = range.first.0.max(self.start);
+            let last = range.last.0;
             if first > last {
                 continue;
             }

@@ -60,7 +60,8 @@ impl SharePartition {
 
     /// Returns the last offset that a fetch must read to find this number of available records.
     pub fn last_to_read(&self, records: i64) -> Offset {
-        let (mut from, mut left) = (self.start, records.max(1));
+        let mut from = self.start;
+        let mut left = records.max(1);
         while let Some(first) = self.runs.next_available(from)
             && let Some(run) = self.runs.get(first)
         {
@@ -108,7 +109,8 @@ impl SharePartition {
     ) -> Vec<AcquiredRange> {
         let mut acquired = Vec::new();
         let mut left = fetch.records_max.min(config.record_locks_max.saturating_sub(self.runs.held()));
-        let (mut next, mut selected) = (fetch.from, 0_i64);
+        let mut next = fetch.from;
+        let mut selected = 0_i64;
         for batch in batches {
             let room = self.room(config).saturating_sub(selected);
             // The window can end in the middle of a batch. Records already in the window can be
@@ -190,7 +192,8 @@ impl SharePartition {
     /// Marks the available offsets in `first..end` as finished, because they hold no records for
     /// consumers. After a failover, the next fetch skips them again.
     fn skip(&mut self, first: Offset, end: Offset) {
-        let (first, last) = (first.0.max(self.start), end.0.saturating_sub(1));
+        let first = first.0.max(self.start);
+        let last = end.0.saturating_sub(1);
         if first > last {
             return;
         }
@@ -209,7 +212,8 @@ impl SharePartition {
         config: &ShareConfig,
         selected: &mut Vec<AcquiredRange>,
     ) -> bool {
-        let (mut from, mut left) = (batch.first.0.max(self.start), records_max);
+        let mut from = batch.first.0.max(self.start);
+        let mut left = records_max;
         while left > 0
             && let Some(first) = self.runs.next_available(from).filter(|first| *first <= batch.last.0)
         {
@@ -234,7 +238,8 @@ impl SharePartition {
     /// their delivery count is restored.
     pub fn give_back(&mut self, owner: &Owner, ranges: &[AcquiredRange]) {
         for range in ranges {
-            let (first, last) = (range.first.0.max(self.start), range.last.0);
+            let first = range.first.0.max(self.start);
+            let last = range.last.0;
             if first > last {
                 continue;
             }

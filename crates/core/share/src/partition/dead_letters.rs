@@ -44,7 +44,8 @@ impl SharePartition {
 
     /// Returns the records in a range whose dead letters are pending.
     pub fn archiving_offsets(&self, range: OffsetRange) -> impl Iterator<Item = Offset> {
-        let (first, last) = (range.first.0, range.last.0);
+        let first = range.first.0;
+        let last = range.last.0;
         let archiving = self.runs.overlapping(first, last).filter(|(_, run)| match &run.status {
             Status::Settled(state) => *state == DeliveryState::Archiving,
             Status::Deciding(decision) => decision.state == DeliveryState::Archiving,

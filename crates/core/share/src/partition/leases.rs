@@ -131,9 +131,11 @@ impl SharePartition {
     ) -> LeaseAcknowledgement {
         let mut result = LeaseAcknowledgement::default();
         let unlimited = ShareConfig { runs_max: usize::MAX, stored_ranges_max: usize::MAX, ..*config };
-        let (mut is_next, mut is_in_flight) = (false, false);
+        let mut is_next = false;
+        let mut is_in_flight = false;
         for range in ranges {
-            let (first, last) = (range.first.0.max(self.start), range.last.0);
+            let first = range.first.0.max(self.start);
+            let last = range.last.0;
             result.refuse(range.first.0, last.min(self.start.saturating_sub(1)), ReplyRefusal::Finished);
             if first > last {
                 continue;
@@ -148,7 +150,8 @@ impl SharePartition {
             }
             let mut decides = false;
             for (run_first, run) in self.runs.overlapping(first, last) {
-                let (run_first, run_last) = (run_first.max(first), run.last.min(last));
+                let run_first = run_first.max(first);
+                let run_last = run.last.min(last);
                 let records = length(run_first, run_last);
                 let refusal = match reply.effect(run, owner, has_room) {
                     ReplyEffect::Decides => {
@@ -215,7 +218,8 @@ impl SharePartition {
     /// reader waits only for the next write.
     fn keep_decisions(&mut self, owner: &Owner, ranges: &[OffsetRange]) {
         for range in ranges {
-            let (first, last) = (range.first.0.max(self.start), range.last.0.min(self.end.saturating_sub(1)));
+            let first = range.first.0.max(self.start);
+            let last = range.last.0.min(self.end.saturating_sub(1));
             if first > last {
                 continue;
             }
@@ -235,7 +239,8 @@ impl SharePartition {
     pub fn count_held(&self, owner: &Owner, ranges: &[OffsetRange]) -> i64 {
         let mut held = 0_i64;
         for range in ranges {
-            let (first, last) = (range.first.0.max(self.start), range.last.0);
+            let first = range.first.0.max(self.start);
+            let last = range.last.0;
             if first > last {
                 continue;
             }
@@ -252,7 +257,8 @@ impl SharePartition {
     pub fn extend_lease(&mut self, owner: &Owner, ranges: &[OffsetRange], duration_ms: i64, now_ms: i64) {
         let deadline_ms = now_ms.saturating_add(duration_ms);
         for range in ranges {
-            let (first, last) = (range.first.0.max(self.start), range.last.0.min(self.end.saturating_sub(1)));
+            let first = range.first.0.max(self.start);
+            let last = range.last.0.min(self.end.saturating_sub(1));
             if first > last {
                 continue;
             }

@@ -80,7 +80,8 @@ fn a_read_ends_when_it_has_enough_available_records() {
 
 #[test]
 fn an_acknowledgement_takes_effect_when_it_is_stored() {
-    let (one, other) = (Owner::from("1"), Owner::from("2"));
+    let one = Owner::from("1");
+    let other = Owner::from("2");
     let mut partition = SharePartition::new(Offset(0), &[]);
     assert_eq!(offsets(&partition.acquire(fetch(&one), &[read(0, 4)], &CONFIG, 0)), [0, 1, 2, 3, 4]);
     let id = partition.acknowledge(&one, &[range(0, 2, AcknowledgeKind::Accept)], &CONFIG, 0).unwrap();
@@ -128,7 +129,8 @@ fn acknowledgements_are_applied_together_or_not_at_all() {
 fn one_bad_record_is_archived_alone() {
     let config = ShareConfig { record_locks_max: 1_000, ..CONFIG };
     let mut partition = SharePartition::new(Offset(0), &[]);
-    let (mut now_ms, mut fetches) = (0, 0);
+    let mut now_ms = 0;
+    let mut fetches = 0;
     while partition.start() < Offset(500) {
         // Each consumer crashes if it receives record 321.
         let owner = Owner::from(fetches.to_string().as_str());
@@ -164,7 +166,8 @@ fn a_limited_delivery_contains_records_of_many_batches() {
         stored(5, 19, DeliveryState::Available),
     ];
     let log: Vec<ReadBatch> = (0..20).map(|offset| read(offset, offset)).collect();
-    let (owner, mut partition) = (Owner::from("1"), SharePartition::new(Offset(0), &stored));
+    let owner = Owner::from("1");
+    let mut partition = SharePartition::new(Offset(0), &stored);
     let deliveries: [(i16, &[i64]); 3] =
         [(3, &[0, 1, 2, 3, 5, 6, 7, 8, 9, 10]), (4, &[0, 1, 2, 3, 5]), (5, &[0])];
     for (delivery_count, expected) in deliveries {
@@ -178,7 +181,8 @@ fn a_limited_delivery_contains_records_of_many_batches() {
 
 #[test]
 fn a_delivery_of_many_small_batches_uses_one_run() {
-    let (config, owner) = (ShareConfig { runs_max: 2, ..CONFIG }, Owner::from("1"));
+    let config = ShareConfig { runs_max: 2, ..CONFIG };
+    let owner = Owner::from("1");
     let log: Vec<ReadBatch> = (0..20).map(|offset| read(offset, offset)).collect();
     let mut partition = SharePartition::new(Offset(0), &[]);
     let acquired = partition.acquire(fetch(&owner), &log, &config, 0);
@@ -190,7 +194,8 @@ fn a_delivery_of_many_small_batches_uses_one_run() {
 #[test]
 fn a_batch_whose_records_end_one_by_one_has_a_limited_number_of_ranges() {
     let config = ShareConfig { record_locks_max: 1_000, stored_ranges_max: 20, ..CONFIG };
-    let (mut partition, mut fetches) = (SharePartition::new(Offset(0), &[]), 0);
+    let mut partition = SharePartition::new(Offset(0), &[]);
+    let mut fetches = 0;
     while partition.start() < Offset(100) {
         let owner = Owner::from("1");
         let acquired = partition.acquire(fetch(&owner), &[read(0, 99)], &config, 0);
@@ -226,7 +231,8 @@ fn a_gap_in_a_stored_state_is_available() {
 /// KAFKA-19953: the release stopped at the first record of another consumer.
 #[test]
 fn the_end_of_a_session_releases_all_its_records() {
-    let (one, other) = (Owner::from("1"), Owner::from("2"));
+    let one = Owner::from("1");
+    let other = Owner::from("2");
     let mut partition = SharePartition::new(Offset(0), &[]);
     for (index, owner) in [&one, &other, &one].into_iter().enumerate() {
         let strict = Acquisition { records_max: 2, is_strict: true, ..fetch(owner) };
@@ -287,7 +293,8 @@ fn a_delivery_that_was_not_sent_does_not_count() {
 
 #[test]
 fn a_slow_record_does_not_stop_the_partition() {
-    let (slow, fast) = (Owner::from("slow"), Owner::from("fast"));
+    let slow = Owner::from("slow");
+    let fast = Owner::from("fast");
     let mut partition = SharePartition::new(Offset(0), &[]);
     partition.acquire(fetch(&slow), &[read(0, 0)], &CONFIG, 0);
     for first in (1..10_000).step_by(10) {
@@ -304,7 +311,8 @@ fn a_slow_record_does_not_stop_the_partition() {
 #[test]
 fn a_slow_record_does_not_stop_a_partition_with_markers_or_rejections() {
     for has_markers in [true, false] {
-        let (slow, fast) = (Owner::from("slow"), Owner::from("fast"));
+        let slow = Owner::from("slow");
+        let fast = Owner::from("fast");
         let mut partition = SharePartition::new(Offset(0), &[]);
         partition.acquire(fetch(&slow), &[read(0, 0)], &CONFIG, 0);
         let batch =
@@ -339,7 +347,8 @@ fn refused(first: i64, last: i64, reason: ReplyRefusal) -> Vec<(OffsetRange, Rep
 
 #[test]
 fn a_late_acknowledgement_counts_until_another_consumer_has_the_record() {
-    let (late, other) = (Owner::from("late"), Owner::from("other"));
+    let late = Owner::from("late");
+    let other = Owner::from("other");
     let mut partition = SharePartition::new(Offset(0), &[]);
     partition.acquire(fetch(&late), &[read(0, 4)], &CONFIG, 0);
     partition.tick(&CONFIG, 100);
@@ -393,7 +402,8 @@ fn a_lease_of_the_previous_leader_can_be_acknowledged() {
 
 #[test]
 fn a_window_that_cannot_grow_still_delivers_its_records() {
-    let (config, owner) = (ShareConfig { runs_max: 2, ..CONFIG }, Owner::from("1"));
+    let config = ShareConfig { runs_max: 2, ..CONFIG };
+    let owner = Owner::from("1");
     let mut partition = SharePartition::new(Offset(0), &[]);
     partition.acknowledge_lease(&owner, &lease(1, 1), LeaseReply::Accept, &config);
     store(&mut partition, 0);
@@ -404,7 +414,8 @@ fn a_window_that_cannot_grow_still_delivers_its_records() {
 
 #[test]
 fn a_full_window_accepts_replies_that_add_no_range() {
-    let (config, owner) = (ShareConfig { runs_max: 2, ..CONFIG }, Owner::from("1"));
+    let config = ShareConfig { runs_max: 2, ..CONFIG };
+    let owner = Owner::from("1");
     let mut partition = SharePartition::new(Offset(0), &[]);
     for (offset, lost) in [(4, 0), (2, 1), (6, 1), (5, 0), (3, 0), (0, 0), (1, 0), (2, 0), (6, 0)] {
         let reply = partition.acknowledge_lease(&owner, &lease(offset, offset), LeaseReply::Accept, &config);
@@ -416,7 +427,8 @@ fn a_full_window_accepts_replies_that_add_no_range() {
 
 #[test]
 fn a_lease_can_be_extended_and_counted() {
-    let (owner, other) = (Owner::from("1"), Owner::from("2"));
+    let owner = Owner::from("1");
+    let other = Owner::from("2");
     let mut partition = SharePartition::new(Offset(0), &[]);
     partition.acquire(fetch(&owner), &[read(0, 4)], &CONFIG, 0);
     partition.extend_lease(&owner, &lease(2, 9), 1_000, 50);

@@ -22,7 +22,8 @@ pub(super) fn merge(stored: &[StateBatch], update: &[StateBatch], start: Offset)
     let by_progress = |batches: &[StateBatch]| -> (Vec<StateBatch>, Vec<StateBatch>) {
         batches.iter().copied().partition(|batch| batch.state.is_finished())
     };
-    let ((stored_finished, stored_open), (finished, open)) = (by_progress(stored), by_progress(update));
+    let (stored_finished, stored_open) = by_progress(stored);
+    let (finished, open) = by_progress(update);
     let merged = replace(&replace(&replace(&stored_open, &open), &stored_finished), &finished);
     let mut result: Vec<StateBatch> = Vec::with_capacity(merged.len());
     for batch in merged.into_iter().filter(|batch| batch.last >= start) {

@@ -128,7 +128,8 @@ fn the_start_offset_never_decreases_within_a_state_epoch() {
 /// Kafka #23074, #23112: the broker timed out, sent the next state, and then the first one arrived.
 #[test]
 fn a_delayed_write_does_not_undo_an_acknowledgement() {
-    let (available, accepted) = (DeliveryState::Available, DeliveryState::Acknowledged);
+    let available = DeliveryState::Available;
+    let accepted = DeliveryState::Acknowledged;
     let mut states = ShareStates::default();
     states.initialize(initialize(0), &Requester::CLUSTER).unwrap();
     states.write(write(0, 1, 0, vec![batch(0, 0, available), batch(1, 5, accepted)])).unwrap();
@@ -191,7 +192,8 @@ proptest! {
         let merged = merge(&stored, &update, Offset(start));
         let is_finished = |(state, _): &(DeliveryState, i16)| state.is_finished();
         for offset in 0..80 {
-            let (before, new) = (at(&stored, offset), at(&update, offset));
+            let before = at(&stored, offset);
+            let new = at(&update, offset);
             let finished = new.filter(is_finished).or_else(|| before.filter(is_finished));
             let expected = finished.or(new).or(before).filter(|_| offset >= start);
             prop_assert_eq!(at(&merged, offset), expected, "offset {}", offset);

@@ -246,7 +246,8 @@ impl Groups {
 
     /// Adds the pool of groups to the metrics `dmq_pool_*`.
     pub fn report_pools(&self, pools: &mut PoolCollector) {
-        let (pool, config) = (self.shared.memory.pool.clone(), self.shared.config.clone());
+        let pool = self.shared.memory.pool.clone();
+        let config = self.shared.config.clone();
         pools.add("groups", move || pool.usage(memory::bytes_max(&config)));
     }
 

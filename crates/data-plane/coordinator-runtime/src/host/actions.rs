@@ -80,7 +80,8 @@ mod tests {
         let topic = TopicName::new("orders").unwrap();
         let partitions =
             vec![TransactionPartition { topic, topic_id: common::TopicId(uuid::Uuid::nil()), partition: 0 }];
-        let (verdict, raises_epoch) = (Verdict::Commit, true);
+        let verdict = Verdict::Commit;
+        let raises_epoch = true;
         [
             InitProducerId {
                 transactional_id: id(),

@@ -258,7 +258,8 @@ mod tests {
     }
 
     fn host(tasks: &Tasks) -> Arc<Host<GroupMachine>> {
-        let (config, memory) = (CoordinatorConfig::default(), CoordinatorMemory::default());
+        let config = CoordinatorConfig::default();
+        let memory = CoordinatorMemory::default();
         Host::<GroupMachine>::new(tasks, topic(), config, Arc::default(), memory, Arc::new(|_, _, _| {}))
     }
 
@@ -299,7 +300,8 @@ mod tests {
     async fn an_owner_that_is_loading_does_not_hide_the_others() {
         let tasks = Tasks::new();
         let host = host(&tasks);
-        let (_loading, mut requests) = (add_owner(&host, 0, false), add_owner(&host, 1, true));
+        let _loading = add_owner(&host, 0, false);
+        let mut requests = add_owner(&host, 1, true);
         let owner = async {
             let command = timeout(Duration::from_secs(10), requests.recv()).await.unwrap();
             let Some(Command::Request { reply_to, .. }) = command else { panic!("there is no request") };

@@ -128,7 +128,9 @@ impl<'a, M: StateMachine> Serving<'a, M> {
     /// Activates the state machine. This can take seconds, so it runs on a blocking thread to avoid
     /// delaying other tasks.
     async fn activate(mut self) -> Result<Self, StoreError> {
-        let (context, epoch, now) = (self.context(), self.owner.epoch, self.now());
+        let context = self.context();
+        let epoch = self.owner.epoch;
+        let now = self.now();
         let Self { owner, mut machine, .. } = self;
         let activated = blocking::run(move || {
             let transition = machine.activate(context, epoch, now);

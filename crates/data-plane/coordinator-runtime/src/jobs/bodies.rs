@@ -56,7 +56,8 @@ pub(super) async fn write(
     while !in_flight.is_empty() {
         await_first(&mut in_flight).await?;
     }
-    let (size_bytes, body) = (u64::try_from(body.len()).unwrap_or(u64::MAX), body.clone());
+    let size_bytes = u64::try_from(body.len()).unwrap_or(u64::MAX);
+    let body = body.clone();
     let digest = blocking::run(move || digest(&body)).await;
     Ok(StoredBody { upload, size_bytes, digest, offsets: offsets.into() })
 }

@@ -49,7 +49,8 @@ impl JobQueues {
 
     /// Adds the pool of jobs to the metrics `dmq_pool_*`.
     pub fn report_pools(&self, pools: &mut PoolCollector) {
-        let (pool, inputs) = (self.pool.clone(), self.inputs.clone());
+        let pool = self.pool.clone();
+        let inputs = self.inputs.clone();
         pools.add("jobs", move || pool.usage(inputs.config()));
     }
 
@@ -73,7 +74,8 @@ impl JobQueues {
         queue: &str,
         request: C,
     ) -> Result<impl Future<Output = Result<C::Reply, CoordinatorError>> + use<C>, CoordinatorError> {
-        let (partition, request) = (self.host.partition_of(queue)?, (sender.map(Arc::new), request.into()));
+        let partition = self.host.partition_of(queue)?;
+        let request = (sender.map(Arc::new), request.into());
         let pending = self.host.submit_for(current_client().0, partition, request, None).await?;
         Ok(async move { C::reply(pending.receive().await?).ok_or(CoordinatorError::NotCoordinator) })
     }

@@ -127,7 +127,8 @@ impl StateMachine for ShareStateMachine {
         if now.monotonic_ms < self.unknown_until_ms {
             return encode(Vec::new(), None, now);
         }
-        let (unknown, topics) = (std::mem::take(&mut self.unknown_topics), &self.topics);
+        let unknown = std::mem::take(&mut self.unknown_topics);
+        let topics = &self.topics;
         let records = self.states.delete_topics(|id| unknown.contains(&id) && !topics.has_records(id));
         encode(records, None, now)
     }

@@ -173,7 +173,8 @@ impl ShareGroupStates {
 
     /// Adds the pool of the states to the metrics `dmq_pool_*`.
     pub fn report_pools(&self, pools: &mut PoolCollector) {
-        let (pool, config) = (self.memory.clone(), self.config.clone());
+        let pool = self.memory.clone();
+        let config = self.config.clone();
         pools.add("share_states", move || pool.usage(secondary_bytes_max(&config)));
     }
 

@@ -193,7 +193,8 @@ mod tests {
 
     #[test]
     fn markers_share_a_request_while_their_broker_is_busy() {
-        let (mut queue, now) = (MarkerQueue::default(), Instant::now());
+        let mut queue = MarkerQueue::default();
+        let now = Instant::now();
         for partition in [1, 2, 2] {
             queue.add(marker(partition), COORDINATOR);
         }
@@ -218,7 +219,8 @@ mod tests {
 
     #[test]
     fn a_marker_is_retried_at_the_new_leader() {
-        let (mut queue, now) = (MarkerQueue::default(), Instant::now());
+        let mut queue = MarkerQueue::default();
+        let now = Instant::now();
         queue.add(marker(1), COORDINATOR);
         queue.assign(now, to(101));
         let (broker, mut markers) = queue.take_request().unwrap();
@@ -236,7 +238,8 @@ mod tests {
 
     #[test]
     fn markers_wait_for_a_leader_but_not_for_a_deleted_topic() {
-        let (mut queue, now) = (MarkerQueue::default(), Instant::now());
+        let mut queue = MarkerQueue::default();
+        let now = Instant::now();
         queue.add(marker(1), COORDINATOR);
         assert_eq!(queue.assign(now, |_| MarkerTarget::NoLeader), UnwritableMarkers::default());
         assert_eq!(queue.assign(now, to(101)), UnwritableMarkers::default());

@@ -160,7 +160,8 @@ impl MarkerSender {
         self.complete(purged, false);
         while let Some((broker, mut markers)) = self.queue.take_request() {
             // Another broker is the coordinator now, and sends the markers itself.
-            let (transactions, queue) = (&self.transactions, &mut self.queue);
+            let transactions = &self.transactions;
+            let queue = &mut self.queue;
             markers.retain(|PendingMarker { marker, coordinator, .. }| {
                 let is_current = transactions.is_coordinator(*coordinator, marker.coordinator_epoch);
                 if !is_current {
@@ -177,7 +178,8 @@ impl MarkerSender {
     }
 
     fn send(&mut self, broker: BrokerId, markers: Vec<PendingMarker>) {
-        let (client, image) = (self.client.clone(), Arc::clone(&self.image));
+        let client = self.client.clone();
+        let image = Arc::clone(&self.image);
         let proof =
             self.proofs.entry(broker).or_insert_with(|| self.link.proof_for(broker).to_bytes().into());
         let proof = proof.clone();
@@ -232,7 +234,8 @@ impl MarkerSender {
     }
 
     fn allocate_producer_ids(&self, coordinator: PartitionId) {
-        let (producer_ids, transactions) = (self.producer_ids.clone(), self.transactions.clone());
+        let producer_ids = self.producer_ids.clone();
+        let transactions = self.transactions.clone();
         let allocating = async move {
             let mut ids = Vec::new();
             while ids.len() < PRODUCER_IDS {
@@ -385,7 +388,8 @@ mod tests {
             decided_timestamp_ms: Some(5),
         };
         for code in ErrorCode::all() {
-            let (mut queue, now) = (MarkerQueue::default(), Instant::now());
+            let mut queue = MarkerQueue::default();
+            let now = Instant::now();
             queue.add(marker.clone(), PartitionId(0));
             queue.assign(now, |_| MarkerTarget::Leader(BrokerId(101)));
             let (_, markers) = queue.take_request().unwrap();

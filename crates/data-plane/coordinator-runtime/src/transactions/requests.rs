@@ -129,7 +129,8 @@ impl Transactions {
 
     /// Adds the pool of transactional ids to the metrics `dmq_pool_*`.
     pub fn report_pools(&self, pools: &mut PoolCollector) {
-        let (memory, config) = (self.shared.memory.clone(), self.shared.config.clone());
+        let memory = self.shared.memory.clone();
+        let config = self.shared.config.clone();
         pools.add("transactional_ids", move || memory.usage(secondary_bytes_max(&config)));
     }
 

@@ -154,7 +154,8 @@ impl VerifierTask {
                 let (request, checks) = take_request(&mut destination.waiting);
                 destination.in_flight += 1;
                 let client = self.client.clone();
-                let (topic, broker) = (self.topic.clone(), *broker);
+                let topic = self.topic.clone();
+                let broker = *broker;
                 let ids = request.transactions.iter().map(|transaction| &transaction.transactional_id);
                 let partitions: Vec<PartitionId> = ids.filter_map(|id| topic.partition_of(id)).collect();
                 let sending = async move {
@@ -200,7 +201,8 @@ impl VerifierTask {
 fn take_request(waiting: &mut Vec<PendingCheck>) -> (AddPartitionsToTxnRequest, Vec<PendingCheck>) {
     type Partitions = BTreeMap<(String, TopicId), BTreeSet<i32>>;
     let mut transactions: BTreeMap<String, (ProducerIdentity, bool, Partitions)> = BTreeMap::new();
-    let (mut taken, mut left) = (Vec::new(), Vec::new());
+    let mut taken = Vec::new();
+    let mut left = Vec::new();
     for pending in std::mem::take(waiting) {
         let TransactionCheck { transactional_id, producer, topic, topic_id, partition, adds } =
             &pending.check;
@@ -260,7 +262,8 @@ mod tests {
 
     fn pending(id: &str, epoch: i16, partition: i32, adds: bool) -> PendingCheck {
         let producer = ProducerIdentity { id: ProducerId(7), epoch };
-        let (transactional_id, topic) = (id.to_owned(), "orders".to_owned());
+        let transactional_id = id.to_owned();
+        let topic = "orders".to_owned();
         let check = TransactionCheck {
             transactional_id,
             producer,

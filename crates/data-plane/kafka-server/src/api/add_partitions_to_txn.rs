@@ -97,7 +97,8 @@ fn find_partitions<'a>(
     context: &RequestContext,
     topics: &'a [AddPartitionsToTxnTopic],
 ) -> (Vec<TransactionPartition>, BTreeMap<(&'a str, i32), ErrorCode>) {
-    let (mut partitions, mut refused) = (Vec::new(), BTreeMap::new());
+    let mut partitions = Vec::new();
+    let mut refused = BTreeMap::new();
     for topic in topics {
         let is_refused = match topic.name.as_str() {
             // Clients add this topic with AddOffsetsToTxn instead.

@@ -124,7 +124,8 @@ fn parse_changes(
     entity: &QuotaEntity,
     operations: &[OpData],
 ) -> Result<BTreeMap<QuotaKey, Option<QuotaValue>>, Refusal> {
-    let (mut changes, mut names) = (BTreeMap::new(), BTreeSet::new());
+    let mut changes = BTreeMap::new();
+    let mut names = BTreeSet::new();
     for OpData { key: name, value, remove } in operations {
         if !names.insert(name) {
             return Err(invalid(format!("the request changes `{name}` more than once")));

@@ -41,7 +41,8 @@ fn request_move(context: &RequestContext, path: &str, topic: &str, index: i32) -
     if TopicName::new(topic).is_err() {
         return ErrorCode::INVALID_TOPIC_EXCEPTION;
     }
-    let (log_dirs, path) = (server.partitions.log_dirs(), Path::new(path));
+    let log_dirs = server.partitions.log_dirs();
+    let path = Path::new(path);
     match log_dirs.all().iter().find(|dir| dir.path == path) {
         None => return ErrorCode::LOG_DIR_NOT_FOUND,
         Some(dir) if dir.error.is_some() => return ErrorCode::KAFKA_STORAGE_ERROR,

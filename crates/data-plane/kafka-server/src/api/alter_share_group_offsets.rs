@@ -38,7 +38,9 @@ pub(super) async fn handle(
     let mut responses = Vec::with_capacity(known.len());
     for (topic, request) in known {
         let resets = request.partitions.into_iter().map(|partition| {
-            let (context, group_id, topic) = (&context, &group_id, topic.as_deref());
+            let context = &context;
+            let group_id = &group_id;
+            let topic = topic.as_deref();
             async move {
                 let partition_index = partition.partition_index;
                 let error_code = match topic {
@@ -92,7 +94,8 @@ fn exists(topic: &Topic, partition: i32) -> bool {
 fn shared_topic(topic: &Topic, request: &AlterShareGroupOffsetsRequestTopic) -> Option<SharedTopic> {
     let indexes = request.partitions.iter().map(|partition| partition.partition_index);
     let partitions: Vec<i32> = indexes.filter(|index| exists(topic, *index)).collect();
-    let (topic_id, name) = (topic.topic_id, topic.topic_name.clone());
+    let topic_id = topic.topic_id;
+    let name = topic.topic_name.clone();
     (!partitions.is_empty()).then_some(SharedTopic { topic_id, name, partitions, added: Vec::new() })
 }
 
@@ -108,7 +111,8 @@ async fn reset(
     if partition.start_offset < 0 {
         return Err(ErrorCode::OFFSET_OUT_OF_RANGE);
     }
-    let (index, start) = (PartitionId(partition.partition_index), Offset(partition.start_offset));
+    let index = PartitionId(partition.partition_index);
+    let start = Offset(partition.start_offset);
     let deadline = context.arrived + OWNER_TIMEOUT;
     let name = &topic.topic_name;
     let audited = context.audit(format_args!("partition {name}-{index} to offset {start}, group {group_id}"));

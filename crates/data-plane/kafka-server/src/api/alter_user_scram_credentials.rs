@@ -115,7 +115,8 @@ fn credential(upsertion: &ScramCredentialUpsertion) -> Result<ScramCredential, R
             upsertion.iterations
         )));
     }
-    let (salt, salted_password) = (&upsertion.salt, &upsertion.salted_password);
+    let salt = &upsertion.salt;
+    let salted_password = &upsertion.salted_password;
     Ok(ScramCredential::from_salted_password(mechanism, salted_password, salt, iterations))
 }
 

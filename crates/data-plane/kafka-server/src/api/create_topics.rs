@@ -60,7 +60,8 @@ pub(super) async fn handle(
         context.catch_up().await;
     }
     let duplicates = find_duplicates(request.topics.iter().map(|topic| topic.name.as_str()));
-    let (context, duplicates) = (&*context, &duplicates);
+    let context = &*context;
+    let duplicates = &duplicates;
     let results = request.topics.iter().map(|topic| async move {
         let created = match parse_topic(topic) {
             _ if duplicates.contains(topic.name.as_str()) => Err(duplicate_item()),
@@ -376,7 +377,8 @@ mod tests {
 
     #[test]
     fn assignments_are_sorted_by_partition() {
-        let (first, second) = (vec![BrokerId(101), BrokerId(102)], vec![BrokerId(103)]);
+        let first = vec![BrokerId(101), BrokerId(102)];
+        let second = vec![BrokerId(103)];
         assert_eq!(parse_assignments(&[(1, &[103]), (0, &[101, 102])]), Ok(Some(vec![first, second])));
         assert_eq!(parse_assignments(&[]), Ok(None));
     }

@@ -60,7 +60,8 @@ pub(super) async fn handle(
         }
     });
     let error_codes = run_concurrently(deletions.collect()).await;
-    let (mut responses, mut deleted) = (Vec::with_capacity(topics.len()), Vec::new());
+    let mut responses = Vec::with_capacity(topics.len());
+    let mut deleted = Vec::new();
     for ((topic, known), error_code) in topics.into_iter().zip(known).zip(error_codes) {
         deleted.extend(known.filter(|_| error_code.is_none()).map(|known| known.topic_id));
         responses.push(DeleteShareGroupOffsetsResponseTopic {

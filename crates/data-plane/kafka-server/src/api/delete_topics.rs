@@ -45,7 +45,8 @@ pub(super) async fn handle(
     let requested: Vec<_> = requested.collect();
     let duplicates =
         find_duplicates(requested.iter().filter_map(|(found, _)| Some(found.as_ref().ok()?.topic_id)));
-    let (context, duplicates) = (&*context, &duplicates);
+    let context = &*context;
+    let duplicates = &duplicates;
     let responses = requested.into_iter().map(|(found, topic)| async move {
         let found = match found {
             Ok(found) => found,

@@ -75,7 +75,8 @@ struct Quorum {
 
 impl Quorum {
     async fn fetch(server: &Server, version: i16) -> Result<Self, CallError> {
-        let (http, controller) = (server.http(), server.discovery().find().await?);
+        let http = server.http();
+        let controller = server.discovery().find().await?;
         // The order matters: the applied index in the second response must not be older than the
         // versions in the first.
         let brokers = api::brokers().send(http, &controller.url).await?;
@@ -156,7 +157,8 @@ impl Quorum {
 
 fn node(member: &RaftMember) -> Option<Node> {
     let endpoint = Endpoint::parse_url(&member.url)?;
-    let (name, host) = ("CONTROLLER".to_owned(), endpoint.host().to_owned());
+    let name = "CONTROLLER".to_owned();
+    let host = endpoint.host().to_owned();
     let listeners = vec![Listener { name, host, port: endpoint.port() }];
     Some(Node { node_id: id(member.node_id.0), listeners })
 }

@@ -98,7 +98,8 @@ async fn describe_topic(
 ) -> DescribeShareGroupOffsetsResponseTopic {
     let topic = context.topic_named(&request.topic_name);
     let describe = |partition_index: i32| {
-        let (context, topic) = (Arc::clone(context), topic.clone());
+        let context = Arc::clone(context);
+        let topic = topic.clone();
         async move {
             let unknown = DescribeShareGroupOffsetsResponsePartition {
                 partition_index,

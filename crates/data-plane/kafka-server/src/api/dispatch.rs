@@ -95,7 +95,8 @@ fn request_span(context: &RequestContext) -> Option<Span> {
     if !spans::is_enabled() {
         return None;
     }
-    let (key, client_id) = (context.header.key, context.client_id());
+    let key = context.header.key;
+    let client_id = context.client_id();
     if key != ApiKey::Produce && client_id.starts_with(BROKER_CLIENT_IDS) {
         return None;
     }

@@ -82,7 +82,8 @@ async fn elect_named(
             }
         }
         Err(error) => {
-            let (code, message) = (errors::from_call_error(&error), error.to_string());
+            let code = errors::from_call_error(&error);
+            let message = error.to_string();
             for PartitionRef { topic_name, partition } in partitions {
                 let failed = result(partition.0, code, Some(message.clone()));
                 results.entry(topic_name.as_str().to_owned()).or_default().push(failed);

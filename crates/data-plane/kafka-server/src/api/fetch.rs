@@ -408,7 +408,8 @@ impl Fetch {
         requested: &FetchPartition,
         result: &mut FetchResult,
     ) -> Result<FetchedPartition, ErrorCode> {
-        let (topic, deadline) = (readable.resource().topic, self.context.arrived + ROLE_WAIT);
+        let topic = readable.resource().topic;
+        let deadline = self.context.arrived + ROLE_WAIT;
         let partition = self
             .context
             .server
@@ -437,7 +438,8 @@ impl Fetch {
         let bytes_max = usize::try_from(requested.partition_max_bytes).unwrap_or(0).min(bytes_left);
         let from = Offset(requested.fetch_offset);
         let preferred = self.preferred_replica(partition, from);
-        let (reader, mark) = (self.reader(requested), partition.commit_mark());
+        let reader = self.reader(requested);
+        let mark = partition.commit_mark();
         let planned = partition.plan_client_read(reader, from, bytes_max, self.context.arrived).await?;
         let offsets = planned.offsets.clone();
         result.urgent |= offsets.diverged.is_some() || preferred.is_some();
@@ -604,7 +606,8 @@ mod tests {
     fn consumers_are_redirected_only_to_brokers_with_their_listener() {
         let mut state = State::new(ClusterId("test".to_owned()));
         let listener = |text: &str| text.parse::<Listener>().unwrap();
-        let (internal, external) = (listener("INTERNAL://10.0.0.1:1"), listener("EXTERNAL://example.com:2"));
+        let internal = listener("INTERNAL://10.0.0.1:1");
+        let external = listener("EXTERNAL://example.com:2");
         let registrations = [(1, vec![internal.clone(), external.clone()]), (2, vec![internal.clone()])];
         for (id, listeners) in registrations {
             let broker = Broker {

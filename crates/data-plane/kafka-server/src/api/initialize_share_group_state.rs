@@ -41,7 +41,8 @@ pub(super) async fn handle(
                 state_epoch: data.state_epoch,
                 start: known_offset(data.start_offset),
             };
-            let (context, requester) = (Arc::clone(&context), requester.clone());
+            let context = Arc::clone(&context);
+            let requester = requester.clone();
             context.server.shares.forget_share_state(&request.key, Some(request.state_epoch));
             async move {
                 let started = request.start.map(|_| request.key.clone());

@@ -103,7 +103,8 @@ fn prepare(
             leader_epoch: partition.committed_leader_epoch,
             metadata: partition.committed_metadata.unwrap_or_default(),
         });
-        let (name, topic_id) = (found.topic_name.clone(), Some(found.topic_id));
+        let name = found.topic_name.clone();
+        let topic_id = Some(found.topic_id);
         topics.push(OffsetCommitTopic { name, topic_id, partitions: partitions.collect() });
     }
     let retention =

@@ -237,7 +237,8 @@ async fn append(
     acks: Acks,
     allowance: &ValidationAllowance,
 ) -> Result<AppendResult, AppendError> {
-    let (index, records) = (data.index, &data.records);
+    let index = data.index;
+    let records = &data.records;
     let has_begun = begun.is_some();
     let (partition, guard) = match begun {
         Some(begun) => begun?,

@@ -28,7 +28,8 @@ pub(super) async fn handle(
     context: Arc<RequestContext>,
     request: ShareAcknowledgeRequest,
 ) -> ShareAcknowledgeResponse {
-    let (groups, connection) = (&context.server.shares, context.client.share.id);
+    let groups = &context.server.shares;
+    let connection = context.client.share.id;
     let epoch = request.share_session_epoch;
     let key = session_key(&context, request.group_id.as_deref(), request.member_id.as_deref());
     let begun = key.and_then(|key| {
@@ -46,7 +47,8 @@ pub(super) async fn handle(
         }
     };
     let reader = reader(&context);
-    let (mut pending, mut lock_duration_ms) = (Vec::new(), None);
+    let mut pending = Vec::new();
+    let mut lock_duration_ms = None;
     for topic in request.topics {
         for partition in topic.partitions {
             let batches = partition.acknowledgement_batches.into_iter();
@@ -68,7 +70,8 @@ pub(super) async fn handle(
     if epoch == CLOSE {
         groups.close(&key, connection);
     }
-    let (mut topics, mut nodes) = (BTreeMap::<_, Vec<PartitionData>>::new(), BTreeMap::new());
+    let mut topics = BTreeMap::<_, Vec<PartitionData>>::new();
+    let mut nodes = BTreeMap::new();
     for ((topic_id, partition_index), started) in pending {
         let error_code = started.result().await;
         let leader = Some(error_code).filter(|code| needs_new_leader(*code));

@@ -76,8 +76,10 @@ async fn fetch(
 ) -> (ShareFetchResponse, Reservation) {
     let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0)).min(WAIT_MAX);
     let deadline = context.arrived + wait;
-    let (groups, connection) = (&context.server.shares, context.client.share.id);
-    let (reader, release) = (reader(context), |key: &SessionKey| groups.release(key));
+    let groups = &context.server.shares;
+    let connection = context.client.share.id;
+    let reader = reader(context);
+    let release = |key: &SessionKey| groups.release(key);
     let begun = check(context, &request).and_then(|key| {
         if request.share_session_epoch == OPEN {
             let sessions_max = context.server.config.get(broker_config::GROUP_SHARE_MAX_SHARE_SESSIONS);
@@ -269,7 +271,8 @@ impl ShareFetch<'_> {
     /// Pays for the partitions of the session, which a small request can stand for, and reads them.
     /// Without memory, the response has no records.
     async fn run(&self, partitions: &[SessionPartition], is_urgent: bool) -> FetchResult {
-        let (context, cost) = (self.context, partitions.len() * PARTITION_COST_BYTES);
+        let context = self.context;
+        let cost = partitions.len() * PARTITION_COST_BYTES;
         let is_long = cost >= LONG_WORK_BYTES;
         if is_long && !context.try_raise_cost(cost) {
             return FetchResult::default();

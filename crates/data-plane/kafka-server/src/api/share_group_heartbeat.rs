@@ -62,7 +62,8 @@ async fn start_added_partitions(
         let assigned = assignment.iter().filter(|assigned| assigned.topic_id == topic.topic_id);
         for id in assigned.flat_map(|assigned| &assigned.partitions) {
             if topic.added.binary_search(id).is_ok() {
-                let (topic_id, id) = (topic.topic_id, PartitionId(*id));
+                let topic_id = topic.topic_id;
+                let id = PartitionId(*id);
                 starts.push(context.server.shares.start_share_group(
                     group_id,
                     topic_id,

@@ -56,7 +56,8 @@ pub(super) async fn handle(
     context: Arc<RequestContext>,
     request: TxnOffsetCommitRequest,
 ) -> TxnOffsetCommitResponse {
-    let (mut responses, mut topics) = (Vec::new(), Vec::new());
+    let mut responses = Vec::new();
+    let mut topics = Vec::new();
     for topic in request.topics {
         let (response, commit) = prepare(&context, topic);
         responses.push(response);
@@ -109,7 +110,8 @@ fn prepare(
     });
     let unknown = if found.is_some() { ErrorCode::UNKNOWN_TOPIC_OR_PARTITION } else { named.unknown_error() };
     let count = found.as_ref().map_or(0, |found| found.partitions.len());
-    let (mut responses, mut partitions) = (Vec::new(), Vec::new());
+    let mut responses = Vec::new();
+    let mut partitions = Vec::new();
     for partition in topic.partitions {
         let partition_index = partition.partition_index;
         let exists = usize::try_from(partition_index).is_ok_and(|index| index < count);
@@ -143,7 +145,8 @@ async fn commit_offsets(
     deadline: Instant,
 ) -> Result<Vec<CommittedTopic>, ErrorCode> {
     let groups = &context.server.groups;
-    let (group_id, transaction) = (commit.group_id.clone(), commit.transaction);
+    let group_id = commit.group_id.clone();
+    let transaction = commit.transaction;
     let partition = groups.topic().partition_of(group_id.as_str()).ok_or(ErrorCode::NOT_COORDINATOR)?;
     let adds = context.version() >= ADDS_OFFSETS_SINCE;
     let version = if adds { TransactionVersion::V2 } else { TransactionVersion::V1 };

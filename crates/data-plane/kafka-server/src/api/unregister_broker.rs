@@ -18,7 +18,8 @@ pub(super) async fn handle(
     context: Arc<RequestContext>,
     request: UnregisterBrokerRequest,
 ) -> UnregisterBrokerResponse {
-    let (server, id) = (&context.server, BrokerId(request.broker_id));
+    let server = &context.server;
+    let id = BrokerId(request.broker_id);
     let epoch = |state: &State| state.broker(id).map(|broker| broker.broker_epoch);
     let previous = server.image.read(epoch);
     if let Err(error) = context.call_controller(api::remove_broker(id)).await {

@@ -134,12 +134,14 @@ mod tests {
             };
             check_updates(&updates.iter().map(update).collect::<Vec<_>>(), 1).map_err(|it| it.message)
         };
-        let (share, own) = (("share.version", 2), (FEATURE, level_number(FEATURE_LEVEL_MAX)));
+        let share = ("share.version", 2);
+        let own = (FEATURE, level_number(FEATURE_LEVEL_MAX));
         assert_eq!(check(&[share, ("streams.version", 1)]), Ok(None));
         assert_eq!(check(&[own, share]), Ok(Some(FEATURE_LEVEL_MAX)));
         assert!(check(&[own, ("share.version", 3)]).unwrap_err().starts_with("`share.version` cannot"));
         assert!(check(&[own, own]).unwrap_err().contains("more than once"));
-        let (quorum, replicas) = (("kraft.version", 1), ("eligible.leader.replicas.version", 1));
+        let quorum = ("kraft.version", 1);
+        let replicas = ("eligible.leader.replicas.version", 1);
         assert_eq!(check(&[replicas, quorum, ("metadata.version", 33), share]), Ok(None));
         assert!(check(&[quorum]).unwrap_err().starts_with("`kraft.version` cannot"));
         assert!(check(&[("kraft.version", 0), RELEASE]).unwrap_err().starts_with("`kraft.version` cannot"));

@@ -40,7 +40,8 @@ pub(super) async fn handle(
     request: WriteTxnMarkersRequest,
 ) -> WriteTxnMarkersResponse {
     let deadline = Instant::now() + REPLICATION_WAIT;
-    let (followers, certificate) = (&context.server.followers, context.client.name.as_deref());
+    let followers = &context.server.followers;
+    let certificate = context.client.name.as_deref();
     let origin = followers.identify_marker_origin(&request.proof, certificate).await;
     if origin == Ok(MarkerOrigin::Broker) {
         // Without a certificate, any client can pass for a broker that has no key.
@@ -114,7 +115,8 @@ async fn write(
         },
     };
     let audited = (origin == MarkerOrigin::Client).then(|| {
-        let (producer, topic) = (marker.producer.0, &partition.name().topic);
+        let producer = marker.producer.0;
+        let topic = &partition.name().topic;
         context.audit(format!("aborts the transaction of producer {producer} in partition {topic}-{index}"))
     });
     let written = async {

@@ -77,7 +77,8 @@ struct CachedSession {
 impl FetchSessions {
     /// Creates a cache for `slots` sessions. With 0, it never creates a session.
     pub(crate) fn new(slots: usize, eviction: Duration) -> Self {
-        let (memory, bytes_max) = (Pool::default(), BYTES_MAX.min(memory_limit() / 64));
+        let memory = Pool::default();
+        let bytes_max = BYTES_MAX.min(memory_limit() / 64);
         Self {
             slots,
             memory,
@@ -102,7 +103,8 @@ impl FetchSessions {
         now: Instant,
     ) -> Result<FetchContext, ErrorCode> {
         let by_id = version >= TOPIC_IDS_SINCE;
-        let (id, epoch) = (request.session_id, request.session_epoch);
+        let id = request.session_id;
+        let epoch = request.session_epoch;
         if epoch == FIRST_EPOCH || epoch == FINAL_EPOCH {
             let mut table = self.lock();
             if table.belongs_to(id, &owner) {
@@ -191,7 +193,8 @@ impl FetchSessions {
 
     /// Adds the memory of the sessions to the metrics.
     pub(crate) fn report_pools(&self, pools: &mut PoolCollector) {
-        let (memory, bytes_max) = (self.memory.clone(), self.bytes_max);
+        let memory = self.memory.clone();
+        let bytes_max = self.bytes_max;
         pools.add("fetch_sessions", move || memory.usage(bytes_max));
     }
 

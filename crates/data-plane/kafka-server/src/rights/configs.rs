@@ -33,7 +33,8 @@ impl Guarded for DescribeConfigsRequest {
     fn guard(mut self, guard: &Guard<'_>) -> Verdict<Self> {
         let mut refused = Vec::new();
         self.resources.retain(|resource| {
-            let (resource_type, name) = (resource.resource_type, &resource.resource_name);
+            let resource_type = resource.resource_type;
+            let name = &resource.resource_name;
             let code = denied(guard, Operation::DescribeConfigs, resource_type, name);
             refused.extend(code.map(|error_code| DescribeConfigsResult {
                 error_code,
@@ -55,7 +56,8 @@ macro_rules! alter_requests {
             fn guard(mut self, guard: &Guard<'_>) -> Verdict<Self> {
                 let mut refused = Vec::new();
                 self.resources.retain(|resource| {
-                    let (resource_type, name) = (resource.resource_type, &resource.resource_name);
+                    let resource_type = resource.resource_type;
+                    let name = &resource.resource_name;
                     let code = denied(guard, Operation::AlterConfigs, resource_type, name).or_else(|| {
                         let permissions = guard.permissions();
                         let mut configs = resource.configs.iter().filter(|_| resource_type == GROUP);

@@ -235,7 +235,8 @@ mod tests {
     fn the_table_in_docs_matches_the_code() {
         let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/operate/security.md");
         let text = std::fs::read_to_string(page).unwrap();
-        let (begin, end) = ("<!-- kafka rights: begin -->\n", "<!-- kafka rights: end -->\n");
+        let begin = "<!-- kafka rights: begin -->\n";
+        let end = "<!-- kafka rights: end -->\n";
         let (before, rest) = text.split_once(begin).expect("the page contains both marks");
         let (table, after) = rest.split_once(end).expect("the page contains both marks");
         if std::env::var_os("DMQ_REWRITE").is_some() {

@@ -181,7 +181,8 @@ impl Controller {
             assert_eq!(state.deleted_topics(), self.state.deleted_topics());
             assert!(state.brokers().eq(self.state.brokers()));
             assert_eq!(state.broker_configs(), self.state.broker_configs());
-            let (access, expected) = (state.access(), self.state.access());
+            let access = state.access();
+            let expected = self.state.access();
             assert!(access.acls().iter().eq(expected.acls().iter()));
             assert!(access.users().iter().eq(expected.users().iter()));
             assert!(!access.users().lack_secrets());

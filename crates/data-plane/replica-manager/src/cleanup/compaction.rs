@@ -102,7 +102,8 @@ impl Cleaner {
         let Some(facts) = partition.peek().deletion_facts(partition, tombstones) else { return };
         let (tombstone_limit, _) = deletion_limit(&facts);
         job.keep_for_replicas(tombstone_limit);
-        let (mut read_bytes, mut kept_bytes) = (0, 0);
+        let mut read_bytes = 0;
+        let mut kept_bytes = 0;
         while !stop.is_requested() {
             job.limit_output(compaction_bytes_max(partition));
             let Some(step) = blocking::at_low_priority(|| job.next_step()) else { break };
@@ -228,7 +229,8 @@ mod tests {
         while partition.flush() {}
         assert!(!partition.checkpoint());
         let size = || partition.lock().running().unwrap().log.size_bytes();
-        let (before, other) = (size(), Arc::clone(&partition));
+        let before = size();
+        let other = Arc::clone(&partition);
         let cleaner = Arc::new(Cleaner::default());
         let shared = Arc::clone(&cleaner);
         disk.interrupt_after(1, move || event(&shared, &other));

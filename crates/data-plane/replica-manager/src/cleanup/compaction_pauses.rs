@@ -20,7 +20,8 @@ impl CompactionPauses {
     /// Starts or extends a pause, or ends it if `limit` is zero. Returns whether the pause had
     /// already expired.
     pub fn set(&self, id: Uuid, limit: Duration) -> bool {
-        let (now, mut ends) = (Instant::now(), abort_if_poisoned(self.ends.lock()));
+        let now = Instant::now();
+        let mut ends = abort_if_poisoned(self.ends.lock());
         ends.retain(|_, end| now.saturating_duration_since(*end) < REMEMBERED);
         let previous = if limit.is_zero() { ends.remove(&id) } else { ends.insert(id, now + limit) };
         previous.is_some_and(|end| end <= now)
@@ -40,8 +41,10 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn compaction_continues_after_the_last_pause() {
-        let (pauses, limit) = (CompactionPauses::default(), Duration::from_secs(60));
-        let (first, second) = (Uuid::from_u128(1), Uuid::from_u128(2));
+        let pauses = CompactionPauses::default();
+        let limit = Duration::from_secs(60);
+        let first = Uuid::from_u128(1);
+        let second = Uuid::from_u128(2);
         assert!(!pauses.set(first, limit) && !pauses.set(second, limit));
         assert!(!pauses.set(first, Duration::ZERO));
         assert!(pauses.is_paused(), "another backup is running");

@@ -76,7 +76,8 @@ fn rank_requests(replicas: &[Arc<Partition>], now_ms: i64) -> Vec<RankedRequest>
         // The producers of an import never retry here.
         let is_imported = state.desired.config.read_only;
         let Ok(running) = state.running() else { continue };
-        let (producers, high_watermark) = (&running.producers, running.replica.high_watermark());
+        let producers = &running.producers;
+        let high_watermark = running.replica.high_watermark();
         requests.extend(running.log.request_producers().map(|request| {
             let committed_for_ms = if is_imported {
                 Some(RETRIES_MS)

@@ -125,7 +125,8 @@ impl<E: Send + 'static> RunningChecks<E> {
     ) -> Vec<(PathBuf, DiskState<E>)> {
         for path in &paths {
             self.0.entry(path.clone()).or_insert_with(|| {
-                let (path, check) = (path.clone(), check.clone());
+                let path = path.clone();
+                let check = check.clone();
                 blocking::run(move || check(&path))
             });
         }

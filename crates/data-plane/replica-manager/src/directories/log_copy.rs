@@ -170,7 +170,8 @@ mod tests {
     #[test]
     fn a_completed_copy_equals_a_log_that_changed_meanwhile() {
         let root = tempfile::tempdir().unwrap();
-        let (from, to) = (root.path().join("orders-0"), root.path().join("copy"));
+        let from = root.path().join("orders-0");
+        let to = root.path().join("copy");
         fs::create_dir(&from).unwrap();
         fs::write(from.join("0.log"), vec![7; PIECE_BYTES + 9]).unwrap();
         fs::write(from.join("5.log"), "truncated later").unwrap();

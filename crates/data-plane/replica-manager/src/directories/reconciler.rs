@@ -453,7 +453,8 @@ impl DirectoryReconciler {
                 new_isr: Vec::new(),
             })
         })?;
-        let (broker_id, broker_epoch) = (broker.broker_id, broker.broker_epoch);
+        let broker_id = broker.broker_id;
+        let broker_epoch = broker.broker_epoch;
         Some(AlterIsrRequest { broker_id, broker_epoch, changes: vec![change] })
     }
 
@@ -595,7 +596,8 @@ impl DirectoryReconciler {
             topics.into_iter().filter(|topic| !self.misnamed_topics.contains(&topic.topic_id)).collect();
         let mut created = 0;
         self.has_conflicts = false;
-        let (mut unopened, mut opened) = (Vec::new(), 0);
+        let mut unopened = Vec::new();
+        let mut opened = 0;
         for topic in &topics {
             if created - opened >= CREATED_TOGETHER {
                 self.sync_and_open(&std::mem::take(&mut unopened), is_synced, last_error);

@@ -98,7 +98,8 @@ impl ReplicaDirs {
             unreadable: BTreeSet::new(),
             strays: 0,
         };
-        let (mut copies, journals) = (Vec::new(), StoredJournals::of(roots));
+        let mut copies = Vec::new();
+        let journals = StoredJournals::of(roots);
         let paths: Vec<Arc<Path>> = dirs.roots.paths().cloned().collect();
         for root in paths {
             dirs.scan(&root, &journals, &mut copies)?;
@@ -231,7 +232,8 @@ impl ReplicaDirs {
         broker: BrokerId,
         confirmed: &BTreeSet<TopicId>,
     ) -> Vec<PathBuf> {
-        let (undecided, mut kept) = (std::mem::take(&mut self.undecided), std::mem::take(&mut self.kept));
+        let undecided = std::mem::take(&mut self.undecided);
+        let mut kept = std::mem::take(&mut self.kept);
         let is_paused: bool = state.broker_configs().cluster_value(LOG_CLEANUP_PAUSED);
         let is_kept = |(topic_id, partition): ReplicaId| {
             if is_paused && !confirmed.contains(&topic_id) {

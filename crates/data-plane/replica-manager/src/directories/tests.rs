@@ -67,7 +67,8 @@ fn a_replaced_directory_is_in_the_other_data_directory() {
 #[test]
 fn a_replica_that_moves_back_starts_empty_after_a_restart() {
     let dir = tempfile::tempdir().unwrap();
-    let (roots, topic) = (roots(dir.path()), orders());
+    let roots = roots(dir.path());
+    let topic = orders();
     write_replica(&roots[0].join("orders-0"), "outdated");
     let mut dirs = ReplicaDirs::open(&roots).unwrap();
     dirs.retire_replica(&topic.topic_name, topic.topic_id, PartitionId(0), RenameReason::Deleted).unwrap();
@@ -98,7 +99,8 @@ fn a_replica_stays_if_it_cannot_be_replaced() {
 fn a_copy_of_a_former_log_replaces_no_replica() {
     let dir = tempfile::tempdir().unwrap();
     let roots = roots(dir.path());
-    let (former, current) = (dir.path().join("orders-0"), roots[0].join("orders-0"));
+    let former = dir.path().join("orders-0");
+    let current = roots[0].join("orders-0");
     write_replica(&former, "outdated");
     write_replica(&current, "current");
     let mut dirs = ReplicaDirs::open(&roots).unwrap();
@@ -190,8 +192,8 @@ fn directory_names_have_a_kind() {
 fn renamed_directories_have_unique_names() {
     for topic in ["orders", &"x".repeat(249)] {
         let dir = replica_dir_name(&TopicName::new(topic).unwrap(), PartitionId(i32::MAX));
-        let (deleted, stray) =
-            (renamed_dir_name(&dir, RenameReason::Deleted), renamed_dir_name(&dir, RenameReason::Stray));
+        let deleted = renamed_dir_name(&dir, RenameReason::Deleted);
+        let stray = renamed_dir_name(&dir, RenameReason::Stray);
         assert_eq!((dir_kind(&deleted), dir_kind(&stray)), (DirKind::Deleted, DirKind::Stray));
         assert!(deleted.len() <= 255 && stray.len() <= 255);
         assert_eq!(renamed_partition(&deleted), Some(PartitionId(i32::MAX)));
@@ -233,7 +235,8 @@ fn an_earlier_directory_of_a_log_does_not_replace_the_current_one() {
         for first in [0, 1] {
             let dir = tempfile::tempdir().unwrap();
             let roots = roots(dir.path());
-            let (earlier, current) = (roots[first].join(earlier), roots[1 - first].join(current));
+            let earlier = roots[first].join(earlier);
+            let current = roots[1 - first].join(current);
             write_replica(&earlier, "one");
             write_replica(&current, "one, two");
             fs::copy(earlier.join(PARTITION_METADATA), current.join(PARTITION_METADATA)).unwrap();

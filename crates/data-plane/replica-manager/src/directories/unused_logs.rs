@@ -59,10 +59,13 @@ pub(super) fn replay_unused(
     if !journal.awaits_logs() {
         return Ok(());
     }
-    let (mut existing, mut used, mut unused) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
+    let mut existing = BTreeSet::new();
+    let mut used = BTreeSet::new();
+    let mut unused = Vec::new();
     for entry in fs::read_dir(journal.data_dir())? {
         let entry = entry?;
-        let (dir, kind) = (entry.path(), dir_kind(&entry.file_name().to_string_lossy()));
+        let dir = entry.path();
+        let kind = dir_kind(&entry.file_name().to_string_lossy());
         if matches!(kind, DirKind::Other | DirKind::Copying) || entry.file_type()?.is_file() {
             continue;
         }
@@ -124,7 +127,8 @@ mod tests {
 
     #[test]
     fn a_renamed_log_gets_its_records_and_a_removed_one_is_forgotten() {
-        let (root, files) = (tempfile::tempdir().unwrap(), Arc::new(OpenFiles::default()));
+        let root = tempfile::tempdir().unwrap();
+        let files = Arc::new(OpenFiles::default());
         let options = JournalOptions::within(1 << 20);
         let start = || Arc::new(Journal::new(root.path(), Arc::new(RealDisk), options, 1));
         let journal = start();

@@ -53,7 +53,8 @@ mod tests {
 
     #[test]
     fn only_many_recent_partitions_are_paced() {
-        let (mut pace, now) = (GroupPace::new(48), Instant::now());
+        let mut pace = GroupPace::new(48);
+        let now = Instant::now();
         let mut after = |ids: std::ops::Range<i32>, now| {
             pace.interval_after(ids.map(|id| (TopicId(uuid::Uuid::nil()), PartitionId(id))), now)
         };

@@ -84,7 +84,8 @@ impl JournalWriter {
 
     /// Starts the flushes of the queued partitions, until the group is full.
     fn collect(&mut self, first: Arc<Partition>) {
-        let (mut next, mut locked) = (Some(first), Vec::new());
+        let mut next = Some(first);
+        let mut locked = Vec::new();
         while let Some(partition) = next {
             if self.waits.try_lock(&partition, 0).map(|state| self.add(&partition, state)).is_none() {
                 locked.push(partition);
@@ -170,7 +171,8 @@ mod tests {
 
     /// Returns leaders that share a journal with one file, and its writer.
     fn leaders(disk: &SimDisk, count: u128) -> (Vec<Arc<Partition>>, JournalWriter) {
-        let (root, model) = (tempfile::tempdir().unwrap(), leader(disk, &[]));
+        let root = tempfile::tempdir().unwrap();
+        let model = leader(disk, &[]);
         disk.create_dir(root.path()).unwrap();
         let directory = DirectoryJournal::new(root.path(), Arc::new(disk.clone()));
         model
@@ -182,7 +184,8 @@ mod tests {
             let dir = root.path().join(format!("orders-{id}"));
             fs::create_dir(&dir).and_then(|()| disk.create_dir(&dir)).unwrap();
             fs::write(dir.join("partition.metadata"), LogId(id).to_line()).unwrap();
-            let (name, desired) = (model.name().clone(), model.lock().desired.clone());
+            let name = model.name().clone();
+            let desired = model.lock().desired.clone();
             let partition = Arc::new(Partition::new(name, desired, Arc::clone(&model.services)));
             partition.open(&dir, Default::default());
             partition
@@ -229,7 +232,8 @@ mod tests {
         busy.pop().unwrap().resume();
         writer.collect(writer.directory.queue.pop().unwrap());
         let mut during_sync = produce(&partitions[0], 100);
-        let (results, locked) = (sync(writer.group.write()), partitions[0].lock());
+        let results = sync(writer.group.write());
+        let locked = partitions[0].lock();
         writer.complete(results);
         drop(locked);
         busy.pop().unwrap().resume();
@@ -243,7 +247,9 @@ mod tests {
         let (partitions, mut writer) = leaders(&SimDisk::new(), 1);
         writer.waits = Waits::Simulated { stop: StopSignal::never(), lock_attempts: 0 };
         writer.pace = GroupPace::new(1);
-        let (busy, started, mut had_result) = (Arc::clone(&writer.busy), Instant::now(), Vec::new());
+        let busy = Arc::clone(&writer.busy);
+        let started = Instant::now();
+        let mut had_result = Vec::new();
         let resume = async {
             while let Some(mut partition) = busy.next_in_task(&StopSignal::never()).await {
                 had_result.push(partition.1.get_mut().is_some());

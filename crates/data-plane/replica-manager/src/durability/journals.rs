@@ -133,7 +133,8 @@ impl DirectoryJournal {
         let Some(mut checkpoint) = self.journal.start_checkpoint() else { return false };
         let logs = u32::try_from(checkpoint.log_count()).unwrap_or(u32::MAX);
         let step = (spread / logs.max(1)).min(STEP_MAX);
-        let (mut has_more, mut due) = (true, Instant::now());
+        let mut has_more = true;
+        let mut due = Instant::now();
         while has_more && self.journal.used_percent() < HURRY_PERCENT {
             due = (due + step).max(Instant::now());
             if stop.or(sleep_until(due)).await.is_none() {

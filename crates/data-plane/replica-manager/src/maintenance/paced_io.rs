@@ -36,7 +36,8 @@ fn start_freeing(tasks: &Tasks, services: &Services) {
         while stop.or(sleep(CHECK_INTERVAL)).await.is_some() {
             let busy_since = Instant::now();
             while files.removed().count() > 0 && !stop.is_requested() {
-                let (started, shared) = (Instant::now(), Arc::clone(&files));
+                let started = Instant::now();
+                let shared = Arc::clone(&files);
                 blocking::run(move || shared.removed().free_step()).await;
                 if !files.removed().is_almost_full() && !disks.is_any_short() {
                     sleep(pause_after(started.elapsed(), busy_since.elapsed())).await;

@@ -174,7 +174,8 @@ impl MaintenanceTask {
 
     /// Records the state of a partition. Each later change activates it again.
     fn end_visit(&mut self, partition: &Arc<Partition>) {
-        let (id, mut state) = (partition.name().id(), partition.peek());
+        let id = partition.name().id();
+        let mut state = partition.peek();
         if let Ok(running) = state.running() {
             let before = self.high_watermarks.get(id.0, id.1);
             let current = running.stored_watermark().unwrap_or(before);
@@ -203,7 +204,8 @@ impl MaintenanceTask {
         let has_few = self.partitions.count() <= FEW_PARTITIONS;
         let ids = self.select((retain && has_few) || clock_corrected_ms.is_some());
         self.writing.retain(|_, round| self.rounds.wrapping_sub(*round) <= WRITING_ROUNDS);
-        let (count, writers) = (self.partitions.count(), self.writing.len());
+        let count = self.partitions.count();
+        let writers = self.writing.len();
         self.services.files.allow_rapid_segments(RAPID_SEGMENTS_PER_ROUND);
         for id in ids {
             let is_unchecked = self.unchecked.remove(&id);

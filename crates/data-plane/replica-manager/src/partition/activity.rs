@@ -84,7 +84,8 @@ impl Activity {
 
     /// Makes the tasks for compaction and object storage visit this partition, if it may need them.
     pub(crate) fn list_if_compacted_or_tiered(&self, id: ReplicaId, desired: &DesiredState) {
-        let (config, partition) = (&desired.config, &desired.metadata.partition);
+        let config = &desired.config;
+        let partition = &desired.metadata.partition;
         let has_tier = config.remote_storage_enable || partition.tier.is_some();
         // Recovered metadata may not show that the partition has objects.
         let is_recovered = config.is_cleanup_paused || partition.tier_recovery.is_some();

@@ -41,7 +41,8 @@ impl Confirmations {
     /// Adds a confirmation, and evicts the oldest one if there are too many.
     pub(crate) fn add(&self, partition: &PartitionName, broker_id: Option<BrokerId>, end: Offset) {
         self.history.add(partition, || {
-            let (topic_id, partition) = (partition.topic_id, partition.partition);
+            let topic_id = partition.topic_id;
+            let partition = partition.partition;
             Confirmation { topic_id, partition, broker_id, end, time: Instant::now() }
         });
     }
@@ -135,7 +136,8 @@ mod tests {
     fn forgotten_confirmations_are_not_replaced_by_later_ones() {
         let topic = TopicName::new("orders").unwrap();
         let partition = PartitionName { topic, topic_id: TopicId(Uuid::nil()), partition: PartitionId(0) };
-        let (confirmations, arrived) = (Confirmations::default(), Instant::now());
+        let confirmations = Confirmations::default();
+        let arrived = Instant::now();
         let add = |end: usize| confirmations.add(&partition, Some(ME), Offset(i64::try_from(end).unwrap()));
         let entries_max = confirmations.history.entries_max();
         (1..entries_max).for_each(add);

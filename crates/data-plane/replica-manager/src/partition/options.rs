@@ -98,7 +98,8 @@ pub(crate) fn unsynced_records_max(config: &TopicConfig) -> Option<i64> {
 /// size.
 pub(crate) fn retention(config: &TopicConfig) -> Option<RetentionOptions> {
     let total = total_retention(config)?;
-    let (max_age_ms, max_bytes) = (config.local_retention_ms, config.local_retention_bytes);
+    let max_age_ms = config.local_retention_ms;
+    let max_bytes = config.local_retention_bytes;
     Some(if config.remote_storage_enable {
         RetentionOptions { max_age_ms, max_bytes, ..total }
     } else {

@@ -122,7 +122,8 @@ impl Partition {
             return;
         }
         let options = log_options(&self.lock().desired.config, TAIL_BYTES);
-        let (files, known) = (Arc::clone(&self.services.files), std::mem::take(&mut self.lock().files));
+        let files = Arc::clone(&self.services.files);
+        let known = std::mem::take(&mut self.lock().files);
         let opened = self.services.syncs.journal_link(dir).map_err(LogError::from).and_then(|journal| {
             match Log::open_known(dir, files, options.clone(), journal.clone(), known) {
                 Ok((log, recovered)) => Ok((log, recovered, None)),
@@ -530,7 +531,8 @@ impl Partition {
         if (recovered.clean || recovered.intact) && recovered.damage.is_empty() {
             return;
         }
-        let (scanned_bytes, cut_bytes) = (recovered.scanned_bytes, recovered.cut_bytes);
+        let scanned_bytes = recovered.scanned_bytes;
+        let cut_bytes = recovered.cut_bytes;
         tracing::info!(
             event = "partition.recovered", %partition, scanned_bytes, cut_bytes, log_end = %log.log_end(),
             replayed_bytes = recovered.replayed_bytes, "recovered the log",

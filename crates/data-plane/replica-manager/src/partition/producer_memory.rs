@@ -102,7 +102,8 @@ impl ProducerPools {
 
     /// Checks whether a client can begin a transaction, which it might abort.
     pub(crate) fn admit_transaction(&self, (owner, class): &(Owner, Class)) -> Result<(), PartitionError> {
-        let (held, max_bytes) = (self.aborted.read(|shares| shares.held(owner)), self.aborted_max_bytes);
+        let held = self.aborted.read(|shares| shares.held(owner));
+        let max_bytes = self.aborted_max_bytes;
         if held < max_bytes / ABORTED_GUARANTEED_FRACTION
             || self.aborted.admits(owner, *class, ABORTED_BYTES, max_bytes)
         {
@@ -311,7 +312,8 @@ mod tests {
     fn aborted_transactions_stop_only_their_owner_and_only_until_their_records_are_deleted() {
         let settings = ["producer.state.memory.max.bytes=1048576"];
         let partition = partition(&SimDisk::new(), &settings::Configs::new(), &settings, &[ME], &[ME]);
-        let (pools, version) = (&partition.services.producers, TransactionVersion::V1);
+        let pools = &partition.services.producers;
+        let version = TransactionVersion::V1;
         let result = TransactionResult::Abort;
         let marker = TransactionMarker {
             producer: ProducerId(1),

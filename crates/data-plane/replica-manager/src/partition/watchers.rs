@@ -168,7 +168,8 @@ mod tests {
 
     #[test]
     fn a_mark_reports_only_the_first_event_after_it() {
-        let (watchers, changed) = (Watchers::default(), Arc::default());
+        let watchers = Watchers::default();
+        let changed = Arc::default();
         let outdated = watchers.mark();
         watchers.wake();
         assert!(outdated.watch_once(&changed, 1).is_none());

@@ -178,7 +178,8 @@ mod tests {
     use crate::testing::{SyncNow as _, leader};
 
     fn scrub(partition: &Arc<Partition>, max_bytes: usize) -> usize {
-        let (mut from, mut bytes) = (Offset(0), 0);
+        let mut from = Offset(0);
+        let mut bytes = 0;
         while let Some(piece) = ScrubbedPiece::check(partition, from, max_bytes) {
             assert!(piece.next > from, "each piece makes progress");
             (from, bytes) = (piece.next, bytes + piece.bytes);

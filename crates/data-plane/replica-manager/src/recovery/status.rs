@@ -47,7 +47,8 @@ impl RecoveryStatus {
             ));
         }
         let first = log.missing().first()?;
-        let (start, end) = (first.start, first.end.0 - 1);
+        let start = first.start;
+        let end = first.end.0 - 1;
         let error = abort_if_poisoned(self.repair_errors.lock()).get(&partition.name().id()).cloned();
         let failure = error.map(|error| format!(" has failed so far ({error})")).unwrap_or_default();
         let advice = if start <= log.log_start() {

@@ -155,7 +155,8 @@ impl Fetcher {
             metrics.clone(),
         );
         let mut heartbeat = pin!(sleep(options.heartbeat_interval));
-        let (mut is_heartbeat_due, mut received_at) = (true, Instant::now());
+        let mut is_heartbeat_due = true;
+        let mut received_at = Instant::now();
         loop {
             while let Some(mut frame) = inbox.next_frame()? {
                 let message = LeaderMessage::decode(&mut frame).ok_or_else(invalid_message)?;

@@ -224,7 +224,8 @@ mod tests {
 
     #[test]
     fn a_deletion_is_left_to_another_task_and_reported_once_it_is_stored() {
-        let (disk, replicas) = (SimDisk::new(), [BrokerId(2), ME]);
+        let disk = SimDisk::new();
+        let replicas = [BrokerId(2), ME];
         let follower = partition(&disk, &Default::default(), &[], &replicas, &replicas);
         let reporting = Arc::clone(&follower);
         let log_start = move || match reporting.next_fetch() {

@@ -192,7 +192,8 @@ mod tests {
     #[tokio::test]
     async fn frames_survive_partial_writes_and_reuse_free_buffers() {
         let sizes = [0, 3_000, SMALL_FRAME_BYTES - 1, SMALL_FRAME_BYTES, 900_000, 5, 800_000, 700_000];
-        let (mut outbox, mut wire) = (Outbox::default(), Vec::new());
+        let mut outbox = Outbox::default();
+        let mut wire = Vec::new();
         for (tag, size) in (0..).zip(sizes.into_iter().chain([1 << 20])) {
             outbox.push(|out| out.put_u8(tag), vec![vec![tag; size].into()]);
         }
@@ -200,7 +201,8 @@ mod tests {
             .write_with(|slices| io::Write::write(&mut wire, &slices[0][..slices[0].len().min(999)]))
             .unwrap();
         assert_eq!(outbox.len(), 0);
-        let (mut inbox, mut wire) = (Inbox::new(1 << 20), &wire[..]);
+        let mut inbox = Inbox::new(1 << 20);
+        let mut wire = &wire[..];
         for (tag, size) in (0..).zip(sizes) {
             assert!(receive(&mut inbox, &mut wire).await.unwrap() == vec![tag; size + 1]);
         }

@@ -148,7 +148,8 @@ impl IsrReporter {
 
 /// Takes the changes for one request. `None` after the last one.
 pub(super) fn next_batch(queued: &mut impl Iterator<Item = Arc<Partition>>) -> Option<Vec<PendingChange>> {
-    let (mut batch, mut bytes) = (Vec::new(), 0);
+    let mut batch = Vec::new();
+    let mut bytes = 0;
     while bytes < REQUEST_BYTES_MAX
         && batch.len() < ISR_CHANGES_PER_COMMAND_MAX
         && let Some(partition) = queued.next()

@@ -62,7 +62,8 @@ pub enum LeaderMessage {
 impl FollowerReport {
     pub(super) fn new(position: &FetchPosition, is_throttled: bool) -> Self {
         let FetchPosition { leader_epoch, log_start, high_watermark, .. } = *position;
-        let (durable_end, last_epoch) = (position.fetch_offset, position.last_fetched_epoch);
+        let durable_end = position.fetch_offset;
+        let last_epoch = position.last_fetched_epoch;
         Self { leader_epoch, durable_end, last_epoch, log_start, high_watermark, is_throttled }
     }
 

@@ -320,7 +320,8 @@ impl Receiver {
                 if let NextFetch::Fetch { position, throttled } = subscription.partition.next_fetch()
                     && position.leader == self.leader
                 {
-                    let (key, reported) = (subscription.key, FollowerReport::new(&position, throttled));
+                    let key = subscription.key;
+                    let reported = FollowerReport::new(&position, throttled);
                     subscription.stage = Stage::Active { received: position, reported };
                     self.send(FollowerMessage::Subscribe(id, key, reported));
                 } else if let Some(position) = subscription.partition.witness_position()
@@ -411,7 +412,8 @@ impl Receiver {
 
 impl Interruption {
     fn log(&self, partition: &Partition, position: &FetchPosition) {
-        let (partition, leader) = (partition.name(), position.leader);
+        let partition = partition.name();
+        let leader = position.leader;
         match self {
             Self::Refused { .. } => tracing::debug!(
                 event = "replication.refused", %partition, %leader,

@@ -278,13 +278,15 @@ fn request(partition: &Partition, from: Offset, isolation: Isolation) -> FetchRe
 /// Returns the complete batches in `range`, and the offset up to which they are complete. The first
 /// batch can begin before the range. The log accepts that only at its start.
 fn first_batches(records: &Bytes, range: &Range<Offset>) -> Result<(Offset, Bytes), BatchError> {
-    let (mut until, mut bytes) = (range.start, 0..0);
+    let mut until = range.start;
+    let mut bytes = 0..0;
     for batch in Batch::all(records) {
         let batch = match batch {
             Err(BatchError::Truncated { .. }) => break,
             batch => batch?,
         };
-        let (base, next) = (batch.header().base_offset, batch.header().next_offset());
+        let base = batch.header().base_offset;
+        let next = batch.header().next_offset();
         let size = batch.bytes().len();
         if base >= range.end {
             return Ok((range.end, records.slice(bytes)));

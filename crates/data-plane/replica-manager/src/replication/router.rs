@@ -67,7 +67,8 @@ pub fn start(replication: Replication, tasks: &Tasks) -> ReplicationMetrics {
     // The session starts with the first successful heartbeat.
     services.session.set_end(None);
     tasks.spawn(TaskKind::Replication, "replication.session", {
-        let (services, link) = (Arc::clone(&services), link.clone());
+        let services = Arc::clone(&services);
+        let link = link.clone();
         move |stop| session::watch(services, link, options.session_timeout, stop)
     });
     tasks.spawn(TaskKind::Replication, "replication.isr", {

@@ -237,7 +237,8 @@ impl Sender {
     ) -> Result<(), PartitionError> {
         self.unsubscribe(id);
         let partition = self.host.replica(key.0, key.1).ok_or(PartitionError::Unknown)?;
-        let (accepted, next) = (fetch_of(&self.session, report), report.durable_end);
+        let accepted = fetch_of(&self.session, report);
+        let next = report.durable_end;
         let correction = match partition.accept_fetch(&accepted) {
             Err(PartitionError::OffsetOutOfRange { range, .. }) => {
                 let producers = partition.producer_snapshot(report.leader_epoch, range.start)?;

@@ -119,7 +119,8 @@ mod tests {
 
     #[test]
     fn heartbeats_renew_the_settings_only_when_their_version_is_applied() {
-        let (mut lease, start) = (SettingsLease::default(), Instant::now());
+        let mut lease = SettingsLease::default();
+        let start = Instant::now();
         let at = |seconds| Some(start + Duration::from_secs(seconds));
         assert_eq!(lease.update(versions(4, 4), at(1)), at(1));
         assert_eq!(lease.update(versions(5, 4), at(2)), at(1));

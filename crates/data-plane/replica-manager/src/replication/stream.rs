@@ -59,8 +59,11 @@ pub async fn serve_follower(
     let (mut input, output) = stream.split();
     let mut inbox = Inbox::new(HEAD_BYTES_MAX);
     let mut sender = Sender::new(host, follower, memory);
-    let (mut delay, mut stall_check) = (pin!(sleep(OFFSETS_DELAY)), pin!(sleep(STALL_TIMEOUT)));
-    let (mut is_blocked, mut is_delaying, mut has_sent) = (false, false, false);
+    let mut delay = pin!(sleep(OFFSETS_DELAY));
+    let mut stall_check = pin!(sleep(STALL_TIMEOUT));
+    let mut is_blocked = false;
+    let mut is_delaying = false;
+    let mut has_sent = false;
     loop {
         if sender.has_expired() {
             return Err(io::Error::new(

@@ -367,7 +367,8 @@ impl PlannedRead {
         for segment in read.damaged_indexes {
             self.partition.rebuild_index(segment);
         }
-        let (from, next) = (self.from, read.next);
+        let from = self.from;
+        let next = read.next;
         let aborted = self
             .aborted
             .map(|aborted| if from < next { aborted.overlapping(&(from..next)) } else { Vec::new() });

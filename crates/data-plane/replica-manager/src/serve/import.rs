@@ -120,7 +120,8 @@ impl Import {
         if !state.desired.config.deletion_protection {
             return Ok(start);
         }
-        let (now, retention) = (self.partition.services.now(), retention_limits(&state.desired.config));
+        let now = self.partition.services.now();
+        let retention = retention_limits(&state.desired.config);
         let (log, leader) = state.running()?.serving_leader(&self.partition.services, now)?;
         let expired_end = match retention.filter(|_| self.partition.services.has_current_settings()) {
             Some(retention) => {
@@ -166,7 +167,8 @@ impl Import {
     /// # Errors
     /// Returns [`PartitionError`] if this broker does not lead the partition.
     pub fn is_start_replicated(&self) -> Result<bool, PartitionError> {
-        let (now, mut state) = (self.partition.services.now(), self.partition.lock());
+        let now = self.partition.services.now();
+        let mut state = self.partition.lock();
         let (log, leader) = state.running()?.serving_leader(&self.partition.services, now)?;
         let mut in_sync = leader.followers().filter(|(id, _)| leader.may_be_in_isr(*id));
         Ok(!in_sync.any(|(_, follower)| leader.would_revive(follower, &LogView(log))))
@@ -195,7 +197,8 @@ fn trim_first_batch(records: &[u8], start: Offset) -> Option<Bytes> {
     if start <= header.base_offset || header.last_offset() < start {
         return None;
     }
-    let (mut builder, mut is_empty) = (CompactedBatchBuilder::new(header, None).ok()?, true);
+    let mut builder = CompactedBatchBuilder::new(header, None).ok()?;
+    let mut is_empty = true;
     let mut stream = batch.stream(buffer_bytes_max()).ok()?;
     while let Some(record) = stream.next_with_bytes() {
         let (record, bytes) = record.ok()?;

@@ -178,7 +178,8 @@ impl Partition {
         let mut state = self.lock();
         let Running { log, replica, .. } = state.running()?;
         replica.check_epoch(leader_epoch)?;
-        let (start, end) = (log.log_start(), log.log_end());
+        let start = log.log_start();
+        let end = log.log_end();
         Ok(match spec {
             OffsetSpec::Earliest | OffsetSpec::EarliestLocal => {
                 OffsetLookup::Known(start, log.epoch_at(start))

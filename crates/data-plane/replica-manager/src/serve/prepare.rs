@@ -80,7 +80,8 @@ impl<'a> ClientBatch<'a> {
         let permits = self.partition.work.thread_permits(threads);
         let job =
             DecompressionJob::Append { memory_bytes: self.memory_bytes(), request_bytes, partition: permits };
-        let (partition, sent) = (Arc::clone(self.partition), self.sent.clone());
+        let partition = Arc::clone(self.partition);
+        let sent = self.sent.clone();
         match threads.run(job, move || ClientBatch::new(&partition, &sent).prepare()).await {
             Ok((prepared, _memory)) => prepared,
             Err(busy) => {
@@ -193,7 +194,8 @@ mod tests {
     fn two_records(codec: Compression, change: fn(&mut BatchHeader)) -> Bytes {
         let mut builder = BatchBuilder::new(codec);
         let bytes = builder.record(1_000, None, None).record(2_000, None, None).build(Offset(0)).unwrap();
-        let (mut header, payload) = (BatchHeader::parse(&bytes).unwrap(), &bytes[HEADER_BYTES..]);
+        let mut header = BatchHeader::parse(&bytes).unwrap();
+        let payload = &bytes[HEADER_BYTES..];
         change(&mut header);
         header.crc = header.compute_crc(payload);
         [&header.encode()[..], payload].concat().into()

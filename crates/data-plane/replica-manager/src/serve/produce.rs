@@ -117,7 +117,8 @@ impl Partition {
             }
         };
         let appended = results.pop().ok_or(PartitionError::Unknown)??;
-        let (leader_epoch, log_start) = (leader.leader_epoch(), log.log_start());
+        let leader_epoch = leader.leader_epoch();
+        let log_start = log.log_start();
         let end = appended.last_offset + 1;
         let condition = ack_condition(log, leader, acks, end);
         // Added before the lock is released, because a flush thread could complete it at once.

@@ -170,7 +170,8 @@ impl SchemaCheck<'_> {
             Ok(reported) => return Ok(reported),
             Err(error) => error,
         };
-        let (now, mut state) = (partition.services.now(), partition.lock());
+        let now = partition.services.now();
+        let mut state = partition.lock();
         if state.desired.config.read_only {
             return Err(PartitionError::ReadOnly);
         }
@@ -205,7 +206,8 @@ impl SchemaCheck<'_> {
         let is_enforced = settings.mode != ValidationMode::Report;
         let parsed = single(batch).map_err(invalid)?;
         let mut validation = self.validator.begin(topic, settings);
-        let (mut is_quick, mut is_late) = (is_small(&parsed), false);
+        let mut is_quick = is_small(&parsed);
+        let mut is_late = false;
         let unavailable = |reason: String| match is_enforced {
             true => Err(PartitionError::NothingAppended(reason)),
             false => Ok(Vec::new()),

@@ -45,7 +45,8 @@ impl Partition {
         let mut state = self.lock();
         let running = state.running()?;
         let serving = running.serving_leader(&self.services, now).map(drop);
-        let (Running { log, producers, .. }, pools) = (running, &self.services.producers);
+        let Running { log, producers, .. } = running;
+        let pools = &self.services.producers;
         producers.update(pools, log);
         if let Err(refused) = serving {
             // This broker may have become the leader by the time the connection's next batch
@@ -57,7 +58,8 @@ impl Partition {
             Ok(()) => Ok(None),
             Err(ProducerError::Unverified { .. }) => {
                 // After a refusal, the unused guard keeps the order of the producer's batches.
-                let (guard, client) = (log.transaction_guard(producer, version), current_client());
+                let guard = log.transaction_guard(producer, version);
+                let client = current_client();
                 pools.admit_transaction(&client)?;
                 producers.admit(pools, log, producer, &client, now.monotonic_ms)?;
                 Ok(Some(guard))

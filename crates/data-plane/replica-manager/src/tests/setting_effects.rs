@@ -191,7 +191,9 @@ fn sync(partition: &Arc<Partition>) {
 
 /// Reads everything that a consumer can read.
 fn read(partition: &Arc<Partition>) -> Bytes {
-    let (isolation, leader_epoch, last_fetched_epoch) = (Isolation::ReadUncommitted, None, None);
+    let isolation = Isolation::ReadUncommitted;
+    let leader_epoch = None;
+    let last_fetched_epoch = None;
     let reader = Reader { isolation, leader_epoch, last_fetched_epoch, from_follower: false };
     let planned = partition.plan_read(reader, log_start(partition), 1 << 20).unwrap();
     planned.read().unwrap().pieces.concat().into()
@@ -307,7 +309,8 @@ fn after_local_retention(settings: &Configs) -> String {
     }
     sync(&partition);
     let DesiredState { mut metadata, config } = partition.lock().desired.clone();
-    let (manifest, end) = (Uuid::from_u128(1), Offset(40));
+    let manifest = Uuid::from_u128(1);
+    let end = Offset(40);
     let pointer = TierPointer { manifest, end, ..TierPointer::empty(Offset(0)) };
     metadata.partition.tier = Some(Box::new(pointer));
     partition.assign(DesiredState { metadata, config });

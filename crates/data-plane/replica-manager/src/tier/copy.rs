@@ -75,7 +75,8 @@ impl TieredStorage {
         tasks.spawn(TaskKind::Background, "partition.tier-store", move |_| store.check_store_regularly());
         let guard = self.clone();
         tasks.spawn(TaskKind::Background, "partition.tier-guard", move |_| guard.serve_confirmations());
-        let (requests, purges) = (self.clone(), self.clone());
+        let requests = self.clone();
+        let purges = self.clone();
         tasks.spawn(TaskKind::Background, "partition.tier", move |_| self.check_regularly());
         tasks.spawn(TaskKind::Background, "partition.tier-requests", move |_| requests.serve_requests());
         tasks.spawn(TaskKind::Background, "partition.tier-purges", move |_| purges.purge_regularly());
@@ -273,7 +274,9 @@ async fn step(
     if !plan.tier.copies {
         return Ok(false);
     }
-    let (log_start, limit, now_ms) = (plan.log.start, plan.limit, plan.now_ms);
+    let log_start = plan.log.start;
+    let limit = plan.limit;
+    let now_ms = plan.now_ms;
     if !blocking::run(move || plan.needs_copy()).await? {
         return Ok(false);
     }

@@ -345,7 +345,8 @@ async fn searches_by_timestamp_have_the_same_results_after_a_copy() {
 
 #[tokio::test(start_paused = true)]
 async fn searches_in_a_slow_object_storage_end() {
-    let (partition, storage) = (leader_with_old_records(TIERED), testkit::simulated_storage());
+    let partition = leader_with_old_records(TIERED);
+    let storage = testkit::simulated_storage();
     tier_writer(&partition, storage.clone()).copy(Offset(0), Offset(END), 0).await.unwrap();
     retain(&partition).await;
     storage.set_read_latency(Duration::from_secs(3_600));
@@ -357,7 +358,8 @@ async fn searches_in_a_slow_object_storage_end() {
 
 /// Checks that clients can read each offset from 0 on.
 async fn check_records(partition: &Arc<Partition>) {
-    let (mut next, end) = (Offset(0), Offset(offset(partition, OffsetSpec::Latest)));
+    let mut next = Offset(0);
+    let end = Offset(offset(partition, OffsetSpec::Latest));
     while next < end {
         let batches = read(partition, next.0).await.unwrap();
         for batch in Batch::all(&batches) {
@@ -371,7 +373,8 @@ async fn check_records(partition: &Arc<Partition>) {
 /// redpanda#26052: the outage lasts longer than `local.retention.ms`.
 #[tokio::test]
 async fn an_outage_of_the_object_storage_leaves_no_gap() {
-    let (partition, storage) = (leader_with_old_records(TIERED), testkit::simulated_storage());
+    let partition = leader_with_old_records(TIERED);
+    let storage = testkit::simulated_storage();
     let mut writer = tier_writer(&partition, storage.clone());
     writer.copy(Offset(0), Offset(END / 2), 0).await.unwrap();
     retain(&partition).await;
@@ -563,7 +566,8 @@ async fn the_start_of_a_recovered_log_is_unknown_until_the_store_is_searched() {
     partition.delete_records(Some(Offset(10))).unwrap();
     let _writer = tier_writer(&partition, testkit::simulated_storage());
     let mut desired = partition.lock().desired.clone();
-    let (epoch, log_start) = (LeaderEpoch(0), Some(Offset(10)));
+    let epoch = LeaderEpoch(0);
+    let log_start = Some(Offset(10));
     let recovery = TierRecovery { first_epoch: epoch, end_epoch: epoch, log_start };
     desired.metadata.partition.tier_recovery = Some(Box::new(recovery));
     partition.assign(desired);

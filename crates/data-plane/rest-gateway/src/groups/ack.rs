@@ -133,11 +133,13 @@ async fn acknowledge(
     let deadline = Instant::now() + LEADER_TIMEOUT;
     let refused = not_leased(&sender.context, &lease, request.records.as_deref().unwrap_or_default());
     let mut total = AckResponse { refused, ..AckResponse::default() };
-    let (id, mut remaining) = (lease.id, lease.partitions);
+    let id = lease.id;
+    let mut remaining = lease.partitions;
     // Leases for topics that have since been deleted have no partitions.
     let mut is_expired = true;
     loop {
-        let (mut failed, mut last_problem) = (Vec::new(), None);
+        let mut failed = Vec::new();
+        let mut last_problem = None;
         let parts =
             by_leader(&sender.context, remaining).into_iter().map(|(leader, partitions)| async move {
                 let part = Lease { id, partitions };

@@ -123,7 +123,8 @@ impl FromStr for LetterPosition {
 
     fn from_str(text: &str) -> Result<Self, Problem> {
         let parsed = text.split_once(':').and_then(|(partition, offset)| {
-            let (partition, offset) = (partition.parse().ok()?, offset.parse().ok()?);
+            let partition = partition.parse().ok()?;
+            let offset = offset.parse().ok()?;
             Some(Self { partition: PartitionId(partition), offset: Offset(offset) })
         });
         parsed.ok_or_else(|| {
@@ -274,8 +275,8 @@ impl RecordRange {
                 offset = batch.last + 1;
             }
         }
-        let (id, count) =
-            (LetterPosition { partition, offset }.to_string(), self.next.min(offsets.end) - offset);
+        let id = LetterPosition { partition, offset }.to_string();
+        let count = self.next.min(offsets.end) - offset;
         (count > 0).then_some(UnreadableLetters { id, count, reason })
     }
 
@@ -333,7 +334,8 @@ impl<'a> DeadLetterQueue<'a> {
         is_selected: impl Fn(&Letter) -> bool,
     ) -> Result<LetterPage, Problem> {
         let parts = self.parts(cursor).await?;
-        let (mut page, mut reads) = (LetterPage::default(), 0);
+        let mut page = LetterPage::default();
+        let mut reads = 0;
         for (index, Part { id, log_start, from, end }) in parts.iter().enumerate() {
             let (id, end, state) = (*id, *end, self.state(*id).await?);
             let continue_after = |offset: Offset| Cursor {
@@ -449,7 +451,8 @@ impl<'a> DeadLetterQueue<'a> {
         positions: &[LetterPosition],
         format: RequestedFormat,
     ) -> Result<LetterPage, Problem> {
-        let (mut page, mut states) = (LetterPage::default(), BTreeMap::new());
+        let mut page = LetterPage::default();
+        let mut states = BTreeMap::new();
         for position in positions {
             let LetterPosition { partition, offset } = *position;
             let is_known =

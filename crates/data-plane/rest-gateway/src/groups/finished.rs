@@ -140,7 +140,8 @@ pub(crate) async fn list_share_states(
         let topic = context.image.read(|it| Some(it.topic_by_id(key.topic_id)?.topic_name.to_string()))?;
         let is_visible =
             permissions.sees_group(&key.group_id) && permissions.sees(ResourceType::Topic, &topic);
-        let (ranges, unfinished) = (finished_ranges(state), unfinished_ranges(state));
+        let ranges = finished_ranges(state);
+        let unfinished = unfinished_ranges(state);
         let has_progress = !ranges.is_empty() || !unfinished.is_empty();
         (is_visible && has_progress).then(|| ListedShareState {
             group_id: key.group_id.to_string(),

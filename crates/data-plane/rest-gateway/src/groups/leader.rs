@@ -61,7 +61,8 @@ async fn led_partitions(
     sender: &GroupSender,
     topics: &[String],
 ) -> Result<(Vec<LedPartition>, Option<Problem>), Problem> {
-    let (context, topics) = (&sender.context, topics.iter().collect_tree::<BTreeSet<_>>());
+    let context = &sender.context;
+    let topics = topics.iter().collect_tree::<BTreeSet<_>>();
     let mut led: Vec<(Arc<Topic>, PartitionId)> = Vec::new();
     context.image.read(|state| {
         for topic in topics.iter().filter_map(|name| state.topic(name)) {
@@ -76,7 +77,8 @@ async fn led_partitions(
         Ok::<_, Problem>(LedPartition { topic, id, shared })
     });
     let loaded: Vec<Result<LedPartition, Problem>> = load.buffered(CONCURRENT_LOADS).collect().await;
-    let (mut partitions, mut first_problem) = (Vec::with_capacity(loaded.len()), None);
+    let mut partitions = Vec::with_capacity(loaded.len());
+    let mut first_problem = None;
     for loaded in loaded {
         match loaded {
             Ok(partition) => partitions.push(partition),
@@ -228,7 +230,8 @@ impl LeaderPoll<'_> {
             return Err(from_share_code(self.group_id, *id, code));
         }
         self.bytes += batches.iter().map(bytes::Bytes::len).sum::<usize>();
-        let (format, is_first) = (self.request.format, self.records.is_empty());
+        let format = self.request.format;
+        let is_first = self.records.is_empty();
         let range = LeasedRange { partition: *id, first: first.first, last: last.last, format, is_first };
         let decoder = crate::records::page_decoder(self.context, self.permissions, topic_name, format);
         let converted =
@@ -245,7 +248,8 @@ impl LeaderPoll<'_> {
         shared.give_back(&owner, &split.unread);
         for record in converted.records {
             if let Some(range) = find(&ranges, record.offset) {
-                let (topic, delivery_count) = (topic_name.to_owned(), range.delivery_count);
+                let topic = topic_name.to_owned();
+                let delivery_count = range.delivery_count;
                 self.records.push(PolledRecord { topic, delivery_count, record });
             }
         }
@@ -393,7 +397,8 @@ pub(super) async fn acknowledge(sender: &GroupSender, request: &AckRequest) -> R
     // Each partition waits for its own writes and dead letters. These waits must overlap, not add
     // up.
     let partitions: Vec<_> = lease.partitions.iter().map(|leased| acknowledgement.apply(leased)).collect();
-    let (mut response, mut is_expired) = (AckResponse::default(), false);
+    let mut response = AckResponse::default();
+    let mut is_expired = false;
     for result in join_all(partitions).await {
         let (part, is_part_expired) = result?;
         response.add(part);
@@ -423,7 +428,8 @@ impl LeaderAcknowledgement<'_> {
     async fn apply(&self, leased: &LeasedPartition) -> Result<(AckResponse, bool), Problem> {
         let Self { sender, request, lease } = self;
         let GroupSender { context, permissions, group_id, .. } = sender;
-        let (mut response, partition) = (AckResponse::default(), leased.partition);
+        let mut response = AckResponse::default();
+        let partition = leased.partition;
         let topic = context.image.read(|state| state.topic_by_id(leased.topic_id).cloned());
         let Some(topic) = topic else { return Ok((response, true)) };
         let name = topic.topic_name.as_str();
@@ -440,7 +446,8 @@ impl LeaderAcknowledgement<'_> {
             response.refused.extend(refused);
             return Ok((response, true));
         };
-        let (owner, before) = (lease.owner(), shared.start());
+        let owner = lease.owner();
+        let before = shared.start();
         let reply = if request.reject { LeaseReply::Reject } else { LeaseReply::Accept };
         let result = shared.acknowledge(&owner, &requested, reply, request.error.as_deref()).await;
         let result = result.map_err(|code| from_share_code(group_id, partition, code))?;
@@ -528,7 +535,8 @@ pub(super) async fn finish_records(sender: &GroupSender, finished: &FinishedReco
     // A restore creates the states of all users, which do not fit into one share.
     let is_administrator = permissions.is_unlimited() || permissions.budget_class() == Class::Administrator;
     let requester = if is_administrator { Requester::CLUSTER } else { super::requests::requester() };
-    let (id, is_first) = (finished.partition, MissingStart::Determine(&requester));
+    let id = finished.partition;
+    let is_first = MissingStart::Determine(&requester);
     let is_own = context.shares.dead_letter_topic(group_id).as_ref() == Some(&finished.topic);
     let has_letters = is_own || TopicConfig::new(&topic.configs).accepts_dead_letters;
     let is_redrive = has_letters && finished.unfinished.is_empty();

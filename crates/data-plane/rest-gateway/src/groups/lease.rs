@@ -96,7 +96,8 @@ fn parse_partition(text: &str) -> Option<LeasedPartition> {
     let mut next = 0;
     let ranges = parts.next()?.split(',').map(|range| {
         let (first, last) = range.split_once('-')?;
-        let (first, last): (i64, i64) = (first.parse().ok()?, last.parse().ok()?);
+        let first: i64 = first.parse().ok()?;
+        let last: i64 = last.parse().ok()?;
         let is_ascending = next <= first && first <= last && last < i64::MAX;
         next = last.saturating_add(1);
         is_ascending.then_some(OffsetRange { first: Offset(first), last: Offset(last) })
@@ -124,7 +125,8 @@ mod tests {
         });
         let partition =
             (any::<u128>(), 0..i32::MAX, 0..i32::MAX, ranges).prop_map(|(id, index, epoch, ranges)| {
-                let (topic_id, partition) = (TopicId(Uuid::from_u128(id)), PartitionId(index));
+                let topic_id = TopicId(Uuid::from_u128(id));
+                let partition = PartitionId(index);
                 LeasedPartition { topic_id, partition, state_epoch: epoch, ranges, signature: !id }
             });
         prop::collection::vec(partition, 0..8)
@@ -145,7 +147,8 @@ mod tests {
 
     #[test]
     fn malformed_and_impossible_leases_are_refused() {
-        let (id, topic) = (Uuid::nil().simple(), Uuid::nil().simple());
+        let id = Uuid::nil().simple();
+        let topic = Uuid::nil().simple();
         assert!(format!("{id}/{topic}:0:1:0-999:7f").parse::<Lease>().is_ok());
         assert!(format!("{id}/{topic}:0:1:0-999").parse::<Lease>().is_err());
         // A lease without partitions has expired.

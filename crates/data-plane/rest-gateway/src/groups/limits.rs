@@ -50,7 +50,8 @@ pub(super) fn check_lease_ms(lease_ms: i64) -> Result<(), Problem> {
     if LEASE_MS.contains(&lease_ms) {
         return Ok(());
     }
-    let (min, max) = (LEASE_MS.start(), LEASE_MS.end());
+    let min = LEASE_MS.start();
+    let max = LEASE_MS.end();
     let detail = format!("`leaseMs` is {lease_ms}; use a value from {min} to {max}");
     Err(Problem::new(ErrorCode::InvalidRequest, detail).with("field", "leaseMs").with("value", lease_ms))
 }

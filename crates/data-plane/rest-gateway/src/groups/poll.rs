@@ -205,7 +205,8 @@ impl GroupPoll<'_> {
         for leader in leaders {
             let mut leased = self.lease(leader).await;
             if leased.as_ref().is_err_and(|problem| problem.code == ErrorCode::UnknownGroup) {
-                let (topics, start) = (self.request.topics.clone(), self.request.start);
+                let topics = self.request.topics.clone();
+                let start = self.request.start;
                 start::start(self.sender, &GroupStart { topics, start }, requests::requester()).await?;
                 leased = self.lease(leader).await;
             }
@@ -231,7 +232,9 @@ impl GroupPoll<'_> {
 
     /// Returns the leaders of all partitions, along with a problem if some partition has no leader.
     fn leaders(&self) -> Result<(Vec<BrokerId>, Option<Problem>), Problem> {
-        let (mut leaders, mut problem, mut total) = (Vec::new(), None, 0_usize);
+        let mut leaders = Vec::new();
+        let mut problem = None;
+        let mut total = 0_usize;
         for name in &self.request.topics {
             let topic = self.sender.context.image.read(|state| state.topic(name).cloned());
             let topic = topic.ok_or_else(|| problems::unknown_topic(name))?;
@@ -259,7 +262,8 @@ impl GroupPoll<'_> {
     /// first. If the client disconnects later, it may have received them, and the lease remains
     /// until it expires.
     async fn lease(&self, leader: BrokerId) -> Result<Option<Bytes>, Problem> {
-        let (sender, request) = (self.sender.clone(), PollRequest { max_wait_ms: 0, ..self.request.clone() });
+        let sender = self.sender.clone();
+        let request = PollRequest { max_wait_ms: 0, ..self.request.clone() };
         let (reply_to, reply) = oneshot::channel();
         self.sender.context.tasks.spawn(TaskKind::Request, "group.lease", move |_| async move {
             let leased = sender.lease(leader, request, LEASE_TIMEOUT).await;

@@ -49,7 +49,8 @@ pub(super) fn report_poll(sender: &GroupSender, start: PollStart) {
         return;
     }
     // The group has already started in its topics.
-    let (sender, request) = (sender.clone(), GroupStart { topics: Vec::new(), start });
+    let sender = sender.clone();
+    let request = GroupStart { topics: Vec::new(), start };
     let requester = super::requests::requester();
     context.tasks.spawn(TaskKind::Request, "group.report", move |stop| async move {
         if let Some(Err(problem)) = stop.or(start::start(&sender, &request, requester)).await {

@@ -176,11 +176,13 @@ async fn send_and_mark(
     }
     // Any write can fail, so each step can leave a gap.
     let mut steps = marks.into_steps(letters).into_iter();
-    let (mut results, deadline) = (Vec::new(), Instant::now() + QUOTA_WAIT);
+    let mut results = Vec::new();
+    let deadline = Instant::now() + QUOTA_WAIT;
     while !steps.as_slice().is_empty() {
         let free_gaps = count_free_gaps(queue, steps.as_slice()).await?;
-        let (mut letters, mut marks, mut planned) =
-            (Vec::new(), RedriveMarks::default(), RedriveMarks::default());
+        let mut letters = Vec::new();
+        let mut marks = RedriveMarks::default();
+        let mut planned = RedriveMarks::default();
         for RedriveStep { partition, range, letter } in steps.by_ref().take(free_gaps.max(1)) {
             planned.add_range(partition, range.first, range.last + 1);
             match letter {
@@ -267,7 +269,8 @@ async fn send_sequence(
     letters: Vec<Letter>,
     deadline: Instant,
 ) -> Vec<(LetterPosition, RedrivenLetter)> {
-    let (mut results, mut blocker) = (Vec::new(), None);
+    let mut results = Vec::new();
+    let mut blocker = None;
     for letter in letters {
         let position = letter.position;
         if blocker.is_some() {
@@ -342,7 +345,8 @@ async fn send_back(
 ) -> RedrivenLetter {
     let admitted = wait_for_quota(sender, QuotaKey::ProducerByteRate, deadline).await;
     let target = find_target(sender, &letter.origin);
-    let (id, topic) = (letter.position.to_string(), target_name(&letter.origin, &target));
+    let id = letter.position.to_string();
+    let topic = target_name(&letter.origin, &target);
     let partition = PartitionId(letter.origin.partition);
     let written = async {
         write(sender, dead_letter_topic, target.and_then(|topic| admitted.map(|()| topic))?, letter).await

@@ -91,14 +91,16 @@ impl RedriveMarks {
         queue: &DeadLetterQueue<'_>,
         consequence: &str,
     ) -> Result<Option<Problem>, Problem> {
-        let (config, owner) = (ShareConfig::default(), Owner::from("redrive"));
+        let config = ShareConfig::default();
+        let owner = Owner::from("redrive");
         for (partition, ranges) in &self.0 {
             let state = queue.state(*partition).await?;
             let mut copy = SharePartition::new(state.start.unwrap_or_default(), &state.batches);
             for ranges in ranges.chunks(RANGES_MAX) {
                 let result = copy.acknowledge_lease(&owner, ranges, LeaseReply::Accept, &config);
                 if result.refused.iter().any(|(_, refusal)| *refusal == ReplyRefusal::NoRoom) {
-                    let (topic, gaps_max) = (&queue.topic.topic_name, config.runs_max / 2);
+                    let topic = &queue.topic.topic_name;
+                    let gaps_max = config.runs_max / 2;
                     let detail = format!(
                         "{consequence}, because it would leave more than {gaps_max} gaps between the redriven \
                          dead letters of {topic}-{partition}; redrive the oldest ones first, or \

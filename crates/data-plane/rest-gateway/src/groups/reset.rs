@@ -88,7 +88,8 @@ pub(crate) async fn reset(
         } else if !request.dry_run {
             commit(&context, &group_id, &partitions).await?;
         }
-        let (group_id, dry_run) = (group_id.clone(), request.dry_run);
+        let group_id = group_id.clone();
+        let dry_run = request.dry_run;
         Ok(Json(ResetGroupResponse { group_id, dry_run, partitions }).into_response())
     };
     Ok(coordinator_request.run(local).await?)
@@ -129,7 +130,8 @@ async fn plan(context: &Context, group_id: &str, request: &ResetGroupRequest) ->
         let from = committed.get(&partition).copied();
         let to = new_offset(request.to, &partition, from, &bounds, &offsets_at_time)?;
         let change = from.map(|from| to.saturating_sub(from));
-        let (topic, partition) = (partition.topic, partition.partition.0);
+        let topic = partition.topic;
+        let partition = partition.partition.0;
         planned.push(ResetPartition { topic, partition, from, to, change });
     }
     Ok(ResetPlan { partitions: planned, is_share_group })
@@ -150,7 +152,8 @@ pub(super) fn committed_offsets(committed: Vec<FetchedTopic>) -> BTreeMap<TopicP
 
 /// Returns the partitions in the request, or an error if one of them does not exist.
 fn requested_partitions(context: &Context, topics: &[ResetTopic]) -> Result<Vec<TopicPartition>, Problem> {
-    let (mut partitions, mut complete_topics) = (BTreeSet::new(), BTreeSet::new());
+    let mut partitions = BTreeSet::new();
+    let mut complete_topics = BTreeSet::new();
     for topic in topics {
         let name = topic.topic.as_str();
         let count = context.image.read(|state| state.topic(name).map(|topic| topic.partitions.len()));
@@ -251,7 +254,8 @@ async fn reset_share_group(
     for partition in partitions {
         let topic = context.image.read(|state| state.topic(&partition.topic).cloned());
         let topic = topic.ok_or_else(|| problems::unknown_topic(&partition.topic))?;
-        let (topic_id, name) = (topic.topic_id, topic.topic_name.clone());
+        let topic_id = topic.topic_id;
+        let name = topic.topic_name.clone();
         let none = SharedTopic { topic_id, name, partitions: Vec::new(), added: Vec::new() };
         topics.entry(&partition.topic).or_insert(none).partitions.push(partition.partition);
     }

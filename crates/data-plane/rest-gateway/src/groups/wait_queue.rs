@@ -176,7 +176,8 @@ mod tests {
         let queues = WaitQueues::default();
         let entry = queues.enter("g", &topics(&["a", "b"]));
         let _head = entry.try_head().unwrap();
-        let (mut first, mut second) = (wait(&queues), wait(&queues));
+        let mut first = wait(&queues);
+        let mut second = wait(&queues);
         assert!((&mut first).now_or_never().is_none() && (&mut second).now_or_never().is_none());
         entry.dissolve();
         for mut poll in [first, second] {

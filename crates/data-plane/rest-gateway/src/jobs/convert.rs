@@ -37,7 +37,8 @@ pub(super) fn new_job(id: &str, body: JobBody, options: &JobOptions) -> Result<s
         check_range("maxAttempts", attempts, 1..=ATTEMPTS_MAX)?;
     }
     let start = job_start(options)?.unwrap_or(JobStart::After(0));
-    let (expires_ms, max_attempts) = (options.expires_at, options.max_attempts);
+    let expires_ms = options.expires_at;
+    let max_attempts = options.max_attempts;
     Ok(state::NewJob { id: id.into(), body, priority, start, expires_ms, max_attempts, order_key: None })
 }
 
@@ -191,7 +192,8 @@ fn read_place(text: &str) -> Option<JobPlace> {
         "dead" => state::JobState::Dead,
         _ => return None,
     };
-    let (rank, minor) = (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
+    let rank = parts.next()?.parse().ok()?;
+    let minor = parts.next()?.parse().ok()?;
     let number = parts.next()?.parse().ok()?;
     parts.next().is_none().then_some(JobPlace { state, rank, minor, number })
 }

@@ -60,7 +60,8 @@ pub(crate) async fn list(
 ) -> Result<Response, ProblemResponse> {
     let is_forwarded = request_headers.contains_key(headers::FORWARDED_BY);
     let read = move |after: Option<TopicName>| -> BoxFuture<'static, Result<QueuePage, Problem>> {
-        let (context, permissions) = (Arc::clone(&context), permissions.clone());
+        let context = Arc::clone(&context);
+        let permissions = permissions.clone();
         Box::pin(async move {
             let mut page = find_queues(&context, after.as_ref(), !is_forwarded).await?;
             page.items.retain(|queue| permissions.sees(ResourceType::Topic, &queue.name));
@@ -251,7 +252,8 @@ async fn pause_if_looping(context: &Context, source: &TopicName, target: &TopicN
 }
 
 async fn is_looping(context: &Context, source: &TopicName, target: &TopicName) -> Result<bool, Problem> {
-    let (mut targets, mut after) = (BTreeMap::new(), None);
+    let mut targets = BTreeMap::new();
+    let mut after = None;
     loop {
         let page = find_queues(context, after.as_ref(), true).await?;
         targets.extend(page.items.into_iter().filter_map(|queue| Some((queue.name, queue.deliver_to?))));

@@ -64,7 +64,8 @@ pub(crate) async fn list(
 ) -> Result<Response, ProblemResponse> {
     let request = CoordinatorRequest::for_queue(&context, &queue, &received);
     let local = || async {
-        let (context, queue) = (Arc::clone(&context), queue.clone());
+        let context = Arc::clone(&context);
+        let queue = queue.clone();
         let first = read_page(&context, &queue, None).await?;
         Ok(pages::respond(first, move |after| read_page(&context, &queue, Some(after))))
     };
@@ -76,7 +77,8 @@ fn read_page(
     queue: &TopicName,
     after: Option<JobId>,
 ) -> BoxFuture<'static, Result<Page<ScheduleInfo, JobId>, Problem>> {
-    let (context, queue) = (Arc::clone(context), queue.clone());
+    let context = Arc::clone(context);
+    let queue = queue.clone();
     Box::pin(async move {
         let list = ListSchedules { queue: queue.clone(), after, limit: PAGE_ITEMS };
         let schedules = requests::call(&context.jobs, &queue, list).await?;

@@ -146,7 +146,8 @@ impl Drop for ReturnGuard<'_> {
         let Some(lease) = self.lease else { return };
         // The owner processes these after the take request, because they use the same channel.
         // While its partition is not accepting writes, it can only end the wait.
-        let (queues, queue) = (&self.context.jobs.queues, self.queue);
+        let queues = &self.context.jobs.queues;
+        let queue = self.queue;
         queues.send(queue.as_str(), StopWaiting { queue: queue.clone(), lease });
         queues.send(queue.as_str(), ReturnJobs { queue: queue.clone(), lease });
     }

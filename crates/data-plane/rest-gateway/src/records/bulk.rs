@@ -51,7 +51,8 @@ pub(super) async fn write(
     permissions: &Permissions,
     body: BodyTransfer,
 ) -> Result<BulkProduceResponse, Problem> {
-    let (gateway, mut encoder) = (&*context.records, RecordEncoder::new(context, permissions));
+    let gateway = &*context.records;
+    let mut encoder = RecordEncoder::new(context, permissions);
     let mut lines = LineReader::new(body);
     let mut bulk = Bulk::default();
     let mut default_partition = gateway.next_partition(topic);

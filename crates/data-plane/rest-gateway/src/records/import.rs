@@ -95,7 +95,9 @@ pub(crate) async fn import(
         return Err(ProblemResponse::because(ErrorCode::InvalidRequest, detail));
     };
     let (records, memory) = read?;
-    let (own, end, bytes) = (import.clone(), query.end, records.len());
+    let own = import.clone();
+    let end = query.end;
+    let bytes = records.len();
     let append = move || own.append(end, &own.trim_first(end, start, records));
     let mut log_end = blocking::run(append).await.map_err(problem)?;
     drop(memory);

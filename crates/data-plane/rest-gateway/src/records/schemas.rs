@@ -38,7 +38,8 @@ const GROWTH_BYTES: usize = 64 << 10;
 
 /// Returns a decoder that uses the schemas which the client may read.
 pub(crate) fn schema_decoder(context: &Context, permissions: &Permissions, topic: &str) -> SchemaDecoder {
-    let (reader, follower) = (permissions.clone(), permissions.clone());
+    let reader = permissions.clone();
+    let follower = permissions.clone();
     SchemaDecoder::new(
         &context.schema_cache,
         topic,
@@ -190,7 +191,8 @@ fn encode_all(
     steps: &mut Steps,
 ) -> Result<Vec<PendingData>, InvalidRecord> {
     let bytes_max = GROWTH_FACTOR * json_bytes + GROWTH_BYTES_PER_RECORD * pending.len() + GROWTH_BYTES;
-    let (bytes_max, mut total) = (bytes_max.min(MEMORY_BYTES_MAX / 2), 0);
+    let bytes_max = bytes_max.min(MEMORY_BYTES_MAX / 2);
+    let mut total = 0;
     for (position, PendingData { index, is_key, json, schema }) in pending.iter_mut().enumerate() {
         let invalid = |reason: String| InvalidRecord {
             index: *index,
@@ -254,7 +256,9 @@ pub(super) async fn validate(
 
 /// Returns a batch with the first records, and their number.
 fn build_batch(context: &Context, topic: &Topic, records: &[NewRecord]) -> Result<(Vec<u8>, usize), Problem> {
-    let (mut batch, mut bytes, mut count) = (BatchBuilder::default(), 0, 0);
+    let mut batch = BatchBuilder::default();
+    let mut bytes = 0;
+    let mut count = 0;
     for record in records {
         // A record with invalid base64 gets its own problem when it is written.
         match DecodedRecord::new(record, topic, context.records.wall_clock()) {

@@ -316,7 +316,8 @@ impl EventStream {
         if let Some(error) = error {
             text.push_str(&self.skip_unreadable(&fetched, error)?);
         }
-        let (partition, position) = (fetched.partition, self.next.get(&fetched.partition).copied());
+        let partition = fetched.partition;
+        let position = self.next.get(&fetched.partition).copied();
         match position.filter(|position| has_more && *position < fetched.next) {
             Some(from) => {
                 fetched.from = from;
@@ -499,7 +500,8 @@ pub(super) fn from_consume_error(error: &ConsumeError) -> Problem {
 fn parse_id(id: &str) -> Result<BTreeMap<PartitionId, Offset>, Problem> {
     let position = |part: &str| {
         let (partition, offset) = part.split_once(':')?;
-        let (partition, offset): (i32, i64) = (partition.parse().ok()?, offset.parse().ok()?);
+        let partition: i32 = partition.parse().ok()?;
+        let offset: i64 = offset.parse().ok()?;
         (partition >= 0 && offset >= 0).then_some((PartitionId(partition), Offset(offset)))
     };
     id.split(',').map(position).collect::<Option<_>>().ok_or_else(|| {

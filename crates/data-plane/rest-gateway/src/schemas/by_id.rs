@@ -15,7 +15,9 @@ use super::{Reply, json, request::RegistryRequest};
 /// Returns a schema from the cache of this broker. Each deserializer sends this request.
 pub(super) async fn schema(request: &RegistryRequest) -> Reply {
     let RegistryRequest { context, permissions, query, .. } = request;
-    let (cache, key, hint) = (&context.schema_cache, request.key()?, request.hint());
+    let cache = &context.schema_cache;
+    let key = request.key()?;
+    let hint = request.hint();
     let checks_references = query.format == TextForm::Resolved && !permissions.is_unlimited();
     let mut cached = cache.get(key, &hint).await?;
     let needs_owner = query.fetch_max_id || (checks_references && !cached.details.referenced.is_empty());
@@ -56,7 +58,8 @@ fn holds_on_cached(permissions: &Permissions, cached: &CachedSchema, hint: &Scop
 
 /// Returns the subjects, the versions or the ids that have a schema.
 pub(super) async fn uses(request: &RegistryRequest) -> Reply {
-    let (query, route) = (&request.query, request.route());
+    let query = &request.query;
+    let route = request.route();
     let mut versions = find(request).await?.versions;
     versions.retain(|version| {
         // An id stays valid after a soft deletion.

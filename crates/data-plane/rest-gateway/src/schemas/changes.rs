@@ -19,7 +19,9 @@ use super::{Reply, body, json, permissions::FINDINGS_HIDDEN, reads::shown, reque
 
 /// Adds a version. Read is enough for a schema that the subject already has.
 pub(super) async fn register(request: &RegistryRequest, body: &[u8]) -> Reply {
-    let (service, permissions, form) = (request.service(), &request.permissions, request.query.format);
+    let service = request.service();
+    let permissions = &request.permissions;
+    let form = request.query.format;
     let subject = request.subject()?;
     let is_reader =
         !permissions.holds_on_subject(Write, &subject) && request.holds_version(&subject, None).await?;
@@ -69,8 +71,10 @@ fn registered(request: &RegistryRequest, Registered { version, is_new }: Registe
 
 /// Deletes a subject or a version.
 pub(super) async fn delete(request: &RegistryRequest) -> Reply {
-    let (service, permanent) = (request.service(), request.query.permanent);
-    let (subject, version) = (request.subject()?, request.version()?);
+    let service = request.service();
+    let permanent = request.query.permanent;
+    let subject = request.subject()?;
+    let version = request.version()?;
     request.permissions.require_subject(Delete, &subject)?;
     // This read waits for an owner, because the deletion itself must not be retried.
     let referrers = service.referring_subjects(&subject, version).await?;
@@ -114,7 +118,8 @@ fn inherits(request: &RegistryRequest) -> bool {
 }
 
 pub(super) async fn config(request: &RegistryRequest, body: &[u8]) -> Reply {
-    let (service, scope) = (request.service(), authorized_scope(request)?);
+    let service = request.service();
+    let scope = authorized_scope(request)?;
     Ok(match request.parts.method {
         Method::PUT => {
             let update = ConfigUpdate::from_json(body)?;
@@ -134,7 +139,8 @@ pub(super) async fn config(request: &RegistryRequest, body: &[u8]) -> Reply {
 }
 
 pub(super) async fn mode(request: &RegistryRequest, body: &[u8]) -> Reply {
-    let (service, scope) = (request.service(), authorized_scope(request)?);
+    let service = request.service();
+    let scope = authorized_scope(request)?;
     let mode = match request.parts.method {
         Method::PUT => {
             let ModeSetting { mode } = ModeSetting::from_json(body)?;

@@ -94,7 +94,9 @@ impl RegistryRequest {
         subject: &Subject,
         references: &[SchemaReference],
     ) -> Result<(), RegistryError> {
-        let (mut known, mut pending, mut bytes) = (BTreeSet::new(), Vec::new(), 0);
+        let mut known = BTreeSet::new();
+        let mut pending = Vec::new();
+        let mut bytes = 0;
         pending.push((subject.context().clone(), references.to_vec()));
         while let Some((context, references)) = pending.pop() {
             for reference in references {

@@ -24,8 +24,10 @@ pub(super) fn shown(request: &RegistryRequest, version: SchemaVersion) -> Schema
 
 /// Returns the version with a number or with certain metadata, or its text.
 pub(super) async fn version(request: &RegistryRequest) -> Reply {
-    let (service, query) = (request.service(), &request.query);
-    let (subject, version) = (request.subject()?, request.version()?);
+    let service = request.service();
+    let query = &request.query;
+    let subject = request.subject()?;
+    let version = request.version()?;
     request.require_version(&subject, None).await?;
     let found = match version {
         Some(version) => service.version(&subject, version, query.deleted, query.format).await,
@@ -47,7 +49,8 @@ pub(super) async fn version(request: &RegistryRequest) -> Reply {
 }
 
 pub(super) async fn look_up(request: &RegistryRequest, body: &[u8]) -> Reply {
-    let (subject, query) = (request.subject()?, &request.query);
+    let subject = request.subject()?;
+    let query = &request.query;
     request.require_version(&subject, None).await?;
     let mut schema = body::parse_schema(request, body).await?;
     request.require_references(&subject, &mut schema.references).await?;
@@ -56,7 +59,8 @@ pub(super) async fn look_up(request: &RegistryRequest, body: &[u8]) -> Reply {
 }
 
 pub(super) async fn check_compatibility(request: &RegistryRequest, body: &[u8]) -> Reply {
-    let (subject, version) = (request.subject()?, request.version()?);
+    let subject = request.subject()?;
+    let version = request.version()?;
     request.permissions.require_subject(Read, &subject)?;
     let mut schema = body::parse_schema(request, body).await?;
     match request.require_references(&subject, &mut schema.references).await {
@@ -78,14 +82,17 @@ pub(super) async fn check_compatibility(request: &RegistryRequest, body: &[u8]) 
 }
 
 pub(super) async fn versions(request: &RegistryRequest) -> Reply {
-    let (subject, query) = (request.subject()?, &request.query);
+    let subject = request.subject()?;
+    let query = &request.query;
     request.permissions.require_subject(Read, &subject)?;
     Ok(json(&query.page(request.service().versions(&subject, Deleted::of(query)).await?)))
 }
 
 pub(super) async fn referenced_by(request: &RegistryRequest) -> Reply {
-    let (service, permissions) = (request.service(), &request.permissions);
-    let (subject, version) = (request.subject()?, request.version()?.unwrap_or(VersionSelector::Latest));
+    let service = request.service();
+    let permissions = &request.permissions;
+    let subject = request.subject()?;
+    let version = request.version()?.unwrap_or(VersionSelector::Latest);
     request.require_version(&subject, Some(version)).await?;
     let ids = service.referenced_by(&subject, version).await?;
     if permissions.is_unlimited()
@@ -97,7 +104,8 @@ pub(super) async fn referenced_by(request: &RegistryRequest) -> Reply {
     {
         return Ok(json(&request.query.page(ids)));
     }
-    let (hint, mut visible) = (Scope::Context(subject.context().clone()), Vec::new());
+    let hint = Scope::Context(subject.context().clone());
+    let mut visible = Vec::new();
     for id in ids {
         match service.schema(SchemaKey::Id(id), &hint).await {
             Ok(details) => visible.extend(permissions.sees_schema(&details).then_some(id)),
@@ -115,7 +123,8 @@ pub(super) async fn subjects(request: &RegistryRequest) -> Reply {
 }
 
 pub(super) async fn schemas(request: &RegistryRequest) -> Reply {
-    let (prefix, permissions) = (request.subject_prefix()?, &request.permissions);
+    let prefix = request.subject_prefix()?;
+    let permissions = &request.permissions;
     let versions =
         request.service().list_schemas(&prefix, &request.query, |it| permissions.sees_subject(it)).await?;
     Ok(json(&versions.into_iter().map(|version| shown(request, version)).collect::<Vec<_>>()))

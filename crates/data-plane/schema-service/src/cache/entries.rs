@@ -234,7 +234,8 @@ impl Entries {
         details: SchemaDetails,
         deletions: u64,
     ) -> Arc<CachedSchema> {
-        let (context, now) = (details.context.clone(), Instant::now());
+        let context = details.context.clone();
+        let now = Instant::now();
         let previous = self.by_key.get_mut(&key).and_then(|entries| entries.remove(&context));
         self.bytes -= previous.as_ref().map_or(0, |entry| entry.bytes);
         self.remove_where(key, |entry| entry.confirmed_for(hint).is_some());
@@ -299,7 +300,8 @@ impl Entries {
         let mut newest_first: Vec<_> = entries.filter(|(_, bytes)| *bytes <= small_max).collect();
         newest_first.sort_unstable_by(|a, b| b.cmp(a));
         // The spare room lets many insertions share the cost of one sort.
-        let (room, mut total) = (self.bytes_max - self.bytes_max / 8, 0);
+        let room = self.bytes_max - self.bytes_max / 8;
+        let mut total = 0;
         let kept = newest_first.into_iter().take_while(|(_, bytes)| {
             total += bytes;
             total <= room

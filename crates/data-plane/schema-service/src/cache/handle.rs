@@ -99,10 +99,12 @@ impl SchemaCache {
         version: Option<i32>,
     ) -> Result<Arc<CachedSchema>, RegistryError> {
         let request = || {
-            let (source, name) = (Arc::clone(&self.source), subject.clone());
+            let source = Arc::clone(&self.source);
+            let name = subject.clone();
             let selector = version.map_or(VersionSelector::Latest, VersionSelector::Number);
             self.versions.start((subject.clone(), version), move || {
-                let (source, name) = (Arc::clone(&source), name.clone());
+                let source = Arc::clone(&source);
+                let name = name.clone();
                 async move { source.id_of(&name, selector).await }.boxed()
             })
         };
@@ -196,7 +198,8 @@ impl SchemaCache {
         work: impl FnOnce(&CachedSchema) -> T + Send + 'static,
     ) -> T {
         let turn = self.parsers.take(&current_client().0).await;
-        let (schema, entries) = (schema.clone(), Arc::clone(&self.entries));
+        let schema = schema.clone();
+        let entries = Arc::clone(&self.entries);
         // The thread does all of it, because the caller can be cancelled.
         let derived = blocking::run(move || {
             let derived = work(&schema);
@@ -218,7 +221,8 @@ impl SchemaCache {
 
     /// Starts a request, or joins one that has not been sent yet. Its response updates the entries.
     fn request(self: &Arc<Self>, key: SchemaKey, hint: &Scope) -> PendingReply<Arc<CachedSchema>> {
-        let (cache, hint) = (Arc::clone(self), hint.clone());
+        let cache = Arc::clone(self);
+        let hint = hint.clone();
         self.schemas.start((key, hint.clone()), move || Arc::clone(&cache).load(key, hint.clone()).boxed())
     }
 

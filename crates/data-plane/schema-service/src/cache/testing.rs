@@ -47,7 +47,8 @@ impl FakeOwner {
     }
 
     pub(crate) fn add(&self, subject: &str, id: i32, schema_type: SchemaFormat, text: &str) {
-        let (subject, mut state): (Subject, _) = (subject.parse().unwrap(), self.state());
+        let subject: Subject = subject.parse().unwrap();
+        let mut state = self.state();
         let earlier = state.versions.iter().filter(|(it, _)| it.subject == subject).count();
         let version = i32::try_from(earlier).unwrap() + 1;
         let schema = serde_json::json!({"guid": guid_of(id), "schemaType": schema_type, "schema": text});

@@ -169,7 +169,8 @@ async fn invented_ids_reach_the_owner_at_a_limited_rate() {
 async fn a_schema_is_parsed_once_and_counts_with_its_parsed_form() {
     let (owner, cache) = FakeOwner::with_cache();
     owner.add("a", 1, Avro, r#"{"type":"array","items":"int"}"#);
-    let (key, subject) = (SchemaKey::Id(SchemaId(1)), "a".parse().unwrap());
+    let key = SchemaKey::Id(SchemaId(1));
+    let subject = "a".parse().unwrap();
     assert!(!cache.get(key, &Scope::Global).await.unwrap().is_parsed());
     let unparsed_bytes = cache.memory_bytes();
     assert!(cache.version(&subject, None).await.unwrap().parsed().is_ok());

@@ -76,7 +76,8 @@ impl SchemaDecoder {
             subject: side.subject_of(topic),
             schemas: SchemaSet::new(cache, true, Box::new(select.clone())),
         });
-        let (cache, steps) = (Arc::clone(cache), Steps::for_payloads(0));
+        let cache = Arc::clone(cache);
+        let steps = Steps::for_payloads(0);
         Self {
             cache,
             sides,
@@ -175,7 +176,8 @@ fn tree_reservation(schema: &CachedSchema, framed: &Framed<'_>) -> usize {
 }
 
 fn decode(cached: &CachedSchema, version: usize, framed: &Framed<'_>, steps: &mut Steps) -> DecodedData {
-    let (version, format) = (cached.details.versions.get(version), cached.details.schema.schema_type);
+    let version = cached.details.versions.get(version);
+    let format = cached.details.schema.schema_type;
     let parsed = cached.parsed();
     let protobuf = parsed.as_ref().ok().filter(|_| format == SchemaFormat::Protobuf);
     let message = protobuf.and_then(|schema| schema.record_name(framed));

@@ -107,7 +107,8 @@ impl SchemaSet {
             if index > 0 && Instant::now() >= deadline {
                 return Err(format!("schema {key} could not be loaded in time"));
             }
-            let (select, hint) = (&self.select, Scope::Subject(subject.clone()));
+            let select = &self.select;
+            let hint = Scope::Subject(subject.clone());
             let accepts = |schema: &CachedSchema| select(schema, &subject).is_some();
             let found = match self.cache.resolve(key, &hint, deadline, &accepts).await {
                 Ok(schema) => select(&schema, &subject).map(|it| (schema, it)).ok_or(NoSchema::NoVersion),

@@ -79,7 +79,8 @@ async fn run_in(
     let configs = settings.iter().map(|&(name, value)| (name.to_owned(), value.to_owned())).collect();
     let validator = &SchemaValidator(Arc::clone(cache));
     let check = SchemaCheck { validator, arrived: Instant::now(), request_bytes: 0, allowance };
-    let (topic, batch) = (TopicName::new(topic).unwrap(), batch.build(Offset(0)).unwrap().into());
+    let topic = TopicName::new(topic).unwrap();
+    let batch = batch.build(Offset(0)).unwrap().into();
     let threads = (&Decompression::default(), &Arc::new(Semaphore::new(1)));
     check.run(&topic, SchemaValidation::new(&configs), &batch, threads).await.map(|reported| reported.len())
 }
@@ -136,7 +137,8 @@ async fn keys_have_their_own_subject_and_the_last_header_wins() {
     let (owner, cache) = registry();
     owner.add("orders-key", 5, Avro, r#""string""#);
     let guid = [&[1], guid_of(1).0.as_bytes().as_slice()].concat();
-    let (unknown, mut batch) = (framed(9, &[]), BatchBuilder::default());
+    let unknown = framed(9, &[]);
+    let mut batch = BatchBuilder::default();
     let header = |value| RecordHeader { key: VALUE_SCHEMA_HEADER.as_bytes(), value: Some(value) };
     for headers in [[header(&unknown), header(&guid)], [header(&guid), header(&unknown)]] {
         batch.push(&NewRecord { value: Some(&[2]), headers: &headers, ..NewRecord::default() });
@@ -226,7 +228,8 @@ async fn only_a_very_large_batch_has_more_steps_and_a_compressed_batch_can_be_sp
 
 #[tokio::test(start_paused = true)]
 async fn a_record_takes_its_steps_once_even_if_the_batch_is_checked_again() {
-    let ((_, cache), allowance) = (registry(), ValidationAllowance::default());
+    let (_, cache) = registry();
+    let allowance = ValidationAllowance::default();
     let nulls = framed(4, &MANY_NULLS);
     assert_eq!(run(&cache, "orders", &[VALUES, PAYLOAD], &values(std::slice::from_ref(&nulls))).await, Ok(0));
     // Each part takes 3.3 million steps, and the schema between them is not cached yet.
@@ -237,7 +240,8 @@ async fn a_record_takes_its_steps_once_even_if_the_batch_is_checked_again() {
 
 #[tokio::test(start_paused = true)]
 async fn the_batches_of_a_request_share_their_steps() {
-    let ((_, cache), allowance) = (registry(), ValidationAllowance::default());
+    let (_, cache) = registry();
+    let allowance = ValidationAllowance::default();
     let next = async |batch| run_in(&allowance, &cache, "orders", &[VALUES, PAYLOAD], batch).await;
     let ordinary = values(&vec![framed(1, &[2]); 10]);
     for _ in 0..2_000 {
@@ -258,7 +262,8 @@ async fn a_json_tree_is_built_only_in_reserved_memory() {
     let batch = values(&[framed(3, format!("[{}0]", "{},".repeat(1_000)).as_bytes())]);
     assert_eq!(faults(&cache, &[VALUES, PAYLOAD], &batch).await.len(), 1);
     let configs = [VALUES, PAYLOAD].map(|(name, value)| (name.to_owned(), value.to_owned())).into();
-    let (topic, bytes) = (TopicName::new("orders").unwrap(), batch.build(Offset(0)).unwrap());
+    let topic = TopicName::new("orders").unwrap();
+    let bytes = batch.build(Offset(0)).unwrap();
     let mut validation = SchemaValidator(cache).begin(&topic, SchemaValidation::new(&configs));
     let effort = ValidationEffort::Full { bytes: bytes.len(), steps_max: u64::MAX, tree_bytes: 500_000 };
     let verdict = validation.check(Batch::split_first(&bytes).unwrap().0.stream(0).unwrap(), effort);
@@ -277,10 +282,12 @@ async fn validation_only_reports_while_the_registry_is_mirrored() {
 
 /// Returns the records of a page as the REST API does.
 async fn page(decoder: SchemaDecoder, batch: &BatchBuilder) -> Vec<Value> {
-    let (bytes, mut decoder): (_, PageDecoder) = (batch.build(Offset(0)).unwrap(), Some(Box::new(decoder)));
+    let bytes = batch.build(Offset(0)).unwrap();
+    let mut decoder: PageDecoder = Some(Box::new(decoder));
     loop {
         decoder.as_mut().unwrap().begin_page(bytes.len());
-        let (mut records, mut page) = (Batch::split_first(&bytes).unwrap().0.stream(0).unwrap(), Vec::new());
+        let mut records = Batch::split_first(&bytes).unwrap().0.stream(0).unwrap();
+        let mut page = Vec::new();
         while let Some(view) =
             records.next().and_then(|record| RecordView::new(record.unwrap(), &mut decoder))
         {
@@ -325,7 +332,8 @@ async fn records_are_decoded_or_shown_as_bytes_with_the_reason() {
     let column = |name: &str| records.iter().map(|record| record[name].clone()).collect::<Value>();
     assert_eq!(column("valueFormat"), json!(["decoded", "decoded", "decoded", "base64", "text", "text"]));
     assert_eq!(column("value").as_array().unwrap()[..3], [json!({"n": 1}), json!({"n": 1}), json!(7)]);
-    let (schemas, subject) = (column("valueSchema"), "orders-value");
+    let schemas = column("valueSchema");
+    let subject = "orders-value";
     assert_eq!(
         schemas[1],
         json!({"id": 2, "subject": subject, "version": 2, "schemaType": "PROTOBUF", "message": "shop.Paid"})
@@ -375,8 +383,8 @@ async fn a_page_ends_before_the_record_that_uses_up_its_steps() {
 async fn a_dead_letter_is_decoded_in_the_context_of_its_original_topic() {
     let (owner, cache) = registry();
     owner.add(":.eu:imported-value", 1, Json, COUNT);
-    let (headers, mut batch) =
-        ([RecordHeader { key: b"topic", value: Some(b"imported") }], BatchBuilder::default());
+    let headers = [RecordHeader { key: b"topic", value: Some(b"imported") }];
+    let mut batch = BatchBuilder::default();
     batch.push(&NewRecord { value: Some(&framed(1, b"17")), headers: &headers, ..NewRecord::default() });
     let records =
         page(SchemaDecoder::new(&cache, "dlq", |_| true, |_, _| true).with_topic_header("topic"), &batch)

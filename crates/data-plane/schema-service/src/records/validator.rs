@@ -82,7 +82,9 @@ impl BatchCheck {
         is_reduced: bool,
     ) -> Result<ValidationVerdict, BatchError> {
         let is_quick = effort == ValidationEffort::Quick;
-        let (mut invalid, mut index, mut has_skipped) = (Vec::new(), 0, false);
+        let mut invalid = Vec::new();
+        let mut index = 0;
+        let mut has_skipped = false;
         let codec = records.header().attributes.compression()?;
         while let Some(record) = records.next() {
             let record = record?;

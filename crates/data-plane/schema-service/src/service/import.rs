@@ -42,7 +42,8 @@ impl SchemaService {
 
 /// Parses the first of these versions, and returns their number. It blocks.
 fn add_some(prepared: &mut PreparedImport, versions: &[SchemaVersion]) -> usize {
-    let (time, mut bytes) = (u64::try_from(timestamp_ms()).unwrap_or(0), 0);
+    let time = u64::try_from(timestamp_ms()).unwrap_or(0);
+    let mut bytes = 0;
     for (index, version) in versions.iter().enumerate() {
         if bytes >= STEP_BYTES {
             return index;

@@ -24,7 +24,8 @@ pub(super) fn parse(
     let mut texts = Vec::with_capacity(references.all.len());
     for referenced in &references.all {
         if referenced.schema.format != format {
-            let (name, other) = (&referenced.name, referenced.schema.format);
+            let name = &referenced.name;
+            let other = referenced.schema.format;
             return Err(InvalidSchema(format!("reference `{name}` is {other}, not {format}")));
         }
         texts.push((referenced.name.as_str(), referenced.schema.text.unescape()));

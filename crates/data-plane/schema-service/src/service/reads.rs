@@ -45,7 +45,8 @@ impl SchemaService {
         deleted: bool,
         form: TextForm,
     ) -> Result<SchemaVersion, RegistryError> {
-        let (name, properties) = (subject.clone(), BTreeSet::from_iter(properties));
+        let name = subject.clone();
+        let properties = BTreeSet::from_iter(properties);
         let found = self.store.read(move |it| it.version_with_metadata(&name, &properties, deleted)).await?;
         self.respond(subject, found, form).await
     }
@@ -78,7 +79,9 @@ impl SchemaService {
         query: &RegistryQuery,
         readable: impl Fn(&Subject) -> bool,
     ) -> Result<Vec<SchemaVersion>, RegistryError> {
-        let (prefix, deleted, latest_only) = (prefix.clone(), Deleted::of(query), query.latest_only);
+        let prefix = prefix.clone();
+        let deleted = Deleted::of(query);
+        let latest_only = query.latest_only;
         let all = self.store.scan(move |registry| registry.list(&prefix, deleted, latest_only)).await?;
         let page =
             query.page(all.into_iter().filter(|(subject, _)| readable(subject)).flat_map(with_subject));
@@ -140,7 +143,8 @@ impl SchemaService {
         context: &ContextName,
         references: &[SchemaReference],
     ) -> Result<Vec<SchemaReference>, RegistryError> {
-        let (context, references) = (context.clone(), references.to_vec());
+        let context = context.clone();
+        let references = references.to_vec();
         self.store.read(move |registry| Ok(registry.resolve(&context, &references)?.direct)).await
     }
 
@@ -161,10 +165,12 @@ impl SchemaService {
         version: StoredVersion,
         form: TextForm,
     ) -> Result<SchemaVersion, RegistryError> {
-        let (name, schema) = (subject.clone(), Arc::clone(&version.schema));
+        let name = subject.clone();
+        let schema = Arc::clone(&version.schema);
         let mut response = self.copy(schema.content_bytes(), move || version.to_response(&name)).await;
         let Some(form) = printed_form(schema.format, form) else { return Ok(response) };
-        let (context, direct) = (subject.context().clone(), schema.references.clone());
+        let context = subject.context().clone();
+        let direct = schema.references.clone();
         // References do not change while their referrer exists.
         let Ok(references) = self.store.peek(move |it| it.resolve(&context, &direct)).await? else {
             return Ok(response);

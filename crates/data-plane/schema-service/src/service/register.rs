@@ -144,7 +144,8 @@ impl SchemaService {
         let references = if request.references.is_empty() {
             References::default()
         } else {
-            let (context, request) = (subject.context().clone(), Arc::clone(&request));
+            let context = subject.context().clone();
+            let request = Arc::clone(&request);
             self.store.read(move |registry| registry.resolve(&context, &request.references)).await?
         };
         let subject = subject.clone();

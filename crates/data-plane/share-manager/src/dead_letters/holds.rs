@@ -35,7 +35,8 @@ impl GroupPartition {
         if is_held || !self.settings().holds_records() {
             return;
         }
-        let (holds, name) = (self.services.partitions.cleaner().holds(), self.partition.name());
+        let holds = self.services.partitions.cleaner().holds();
+        let name = self.partition.name();
         let start = self.lock().records.start();
         holds.hold_for_read(name, start);
         holds.wait_for_swap(name).await;
@@ -45,7 +46,8 @@ impl GroupPartition {
 
     /// Finishes the expired records that no consumer has received.
     pub(crate) fn skip_expired(&self) {
-        let (settings, now_ms) = (self.settings(), self.services.now_ms());
+        let settings = self.settings();
+        let now_ms = self.services.now_ms();
         let expired = self.services.partitions.cleaner().holds().expired(&self.partition);
         if !settings.holds_records() || expired.end <= self.lock().records.start() {
             return;

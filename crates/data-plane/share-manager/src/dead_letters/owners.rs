@@ -105,7 +105,8 @@ impl GroupPartition {
     /// # Errors
     /// Returns the reason if the owner is deleted or lacks a permission.
     pub(super) fn letter_owners(&self) -> Result<LetterOwners<'_>, String> {
-        let (services, group_id) = (&*self.services, &*self.key.group_id);
+        let services = &*self.services;
+        let group_id = &*self.key.group_id;
         let rules = &services.owner_rules;
         let Some(topic) = topic_name(group_id, &services.config, &services.image) else {
             return Ok(LetterOwners { rules, users: Vec::new() });

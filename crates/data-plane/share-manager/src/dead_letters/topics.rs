@@ -244,7 +244,9 @@ mod tests {
     fn each_group_id_gives_a_valid_topic_name_of_its_own() {
         assert_eq!(automatic_name("dlq.", "mail.send-2"), "dlq.mail.send-2");
         assert_eq!(automatic_name("dlq.", "a_b"), "dlq.a-b--648fa9b31bc7ff7e");
-        let (long, longer, unicode) = ("a".repeat(245), "a".repeat(246), "ü".repeat(1_000));
+        let long = "a".repeat(245);
+        let longer = "a".repeat(246);
+        let unicode = "ü".repeat(1_000);
         let ids = ["a_b", "a-b", "a.b", "a b", "aüb", "a-b--648fa9b31bc7ff7e", &long, &longer, &unicode];
         let names: BTreeSet<String> = ids.iter().map(|id| automatic_name("dlq.", id)).collect();
         assert_eq!(names.len(), ids.len());

@@ -109,7 +109,8 @@ impl GroupPartition {
                 Ok(()) => failures = 0,
                 Err(reason) => {
                     failures += 1;
-                    let (key, pause) = (&self.key, BACK_OFF.pause(failures));
+                    let key = &self.key;
+                    let pause = BACK_OFF.pause(failures);
                     // Log only the first failure. The metric shows whether the problem persists.
                     if failures == 1 {
                         tracing::warn!(
@@ -202,8 +203,8 @@ impl GroupPartition {
         match self.send(topic, batches, origin.clone(), charge).await? {
             ErrorCode::NONE | ErrorCode::DUPLICATE_SEQUENCE_NUMBER => Ok(()),
             ErrorCode::MESSAGE_TOO_LARGE => {
-                let (bytes_max, name) =
-                    (self.services.config.of_topic(topic).max_message_bytes, &topic.topic_name);
+                let bytes_max = self.services.config.of_topic(topic).max_message_bytes;
+                let name = &topic.topic_name;
                 Err(format!(
                     "a dead letter is larger than {bytes_max} bytes; raise `max.message.bytes` of topic `{name}`"
                 ))
@@ -221,7 +222,8 @@ impl GroupPartition {
     }
 
     fn origin(&self, record: DeadRecord) -> DeadLetterOrigin {
-        let (name, count) = (self.partition.name(), record.delivery_count);
+        let name = self.partition.name();
+        let count = record.delivery_count;
         let own_reason = self.lock().reasons.get(&record.offset.0).map(|reason| reason.to_string());
         let is_limit = count >= self.settings().share.delivery_count_limit;
         let message = own_reason.unwrap_or_else(|| {
@@ -252,15 +254,17 @@ impl GroupPartition {
         charge: &mut LetterCharge<'_>,
     ) -> Result<ErrorCode, String> {
         let services = self.partition.services();
-        let (producer, now_ms) =
-            (origin.producer(self.key.topic_id, self.state_epoch), services.wall_clock().now().ms);
+        let producer = origin.producer(self.key.topic_id, self.state_epoch);
+        let now_ms = services.wall_clock().now().ms;
         let producer = ProducerStamp { epoch: charge.owners.request_source(), ..producer };
         let count = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX).max(1);
         let index = origin.partition.rem_euclid(count);
-        let (offset, mut record_bytes) = (origin.offset, letter::RECORD_BYTES);
+        let offset = origin.offset;
+        let mut record_bytes = letter::RECORD_BYTES;
         let (batch, _memory) = loop {
             let memory_bytes = letter::memory_bytes(&batches, record_bytes);
-            let (batches, origin) = (batches.clone(), origin.clone());
+            let batches = batches.clone();
+            let origin = origin.clone();
             let build = move || letter::build(&batches, record_bytes, &origin, producer, now_ms);
             let built = services.decompression().run(DecompressionJob::Read { memory_bytes }, build).await;
             let (built, mut memory) = built.map_err(|busy| busy.to_string())?;

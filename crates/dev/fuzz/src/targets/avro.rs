@@ -60,7 +60,8 @@ fn run(input: &[u8]) -> u64 {
     fingerprint.add(writer.check_new().is_ok());
     if let Some(reader) = &reader {
         let earlier = [EarlierVersion { version: 1, schema: &writer }];
-        let (level, policy) = (CompatibilityLevel::Full, CompatibilityPolicy::Strict);
+        let level = CompatibilityLevel::Full;
+        let policy = CompatibilityPolicy::Strict;
         let report = check_compatibility(reader, &earlier, level, policy, &mut Steps::for_comparisons());
         report.versions.iter().flat_map(|it| &it.findings).for_each(|finding| fingerprint.add(&finding.code));
     }

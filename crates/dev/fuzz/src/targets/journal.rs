@@ -101,7 +101,8 @@ fn repair_group(group: &mut [u8]) -> Option<()> {
 }
 
 fn run(bytes: &[u8]) -> u64 {
-    let (disk, mut fingerprint) = (sample().disk.fork(), Fingerprint::default());
+    let disk = sample().disk.fork();
+    let mut fingerprint = Fingerprint::default();
     let written = disk.create(&sample().path).and_then(|file| file.append(&mut [IoSlice::new(bytes)]));
     written.expect("a simulated disk without faults");
     let journal = new_journal(&disk);

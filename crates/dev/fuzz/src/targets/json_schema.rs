@@ -47,7 +47,8 @@ fn run(input: &[u8]) -> u64 {
     let new = parse(&second, references.as_slice(), &mut fingerprint);
     if let (Some(old), Some(new)) = (&old, &new) {
         let earlier = [EarlierVersion { version: 1, schema: old }];
-        let (level, policy) = (CompatibilityLevel::Full, CompatibilityPolicy::Strict);
+        let level = CompatibilityLevel::Full;
+        let policy = CompatibilityPolicy::Strict;
         let report = check_compatibility(new, &earlier, level, policy, &mut Steps::for_comparisons());
         report.versions.iter().flat_map(|it| &it.findings).for_each(|it| fingerprint.add(&it.code));
     }

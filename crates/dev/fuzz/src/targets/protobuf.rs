@@ -106,7 +106,8 @@ fn check_schema(text: &str, example: &Schema, json: &str) -> Result<usize, Strin
         assert_eq!(String::from_utf8(serialized.normal_form()), String::from_utf8(schema.normal_form()));
     }
     let compare = |old| {
-        let (earlier, policy) = ([EarlierVersion { version: 1, schema: old }], CompatibilityPolicy::Strict);
+        let earlier = [EarlierVersion { version: 1, schema: old }];
+        let policy = CompatibilityPolicy::Strict;
         check_compatibility(
             &schema,
             &earlier,

@@ -208,7 +208,8 @@ fn recover(files: &Image, trust: Trust) -> u64 {
     fingerprint.add((recovered.clean, recovered.scanned_bytes > 0, recovered.cut_bytes > 0));
     fingerprint.add_count(recovered.indexes_rebuilt.len());
     recovered.damage.iter().for_each(|damage| fingerprint.add_message(&damage.reason));
-    let (start, end) = (log.log_start(), log.log_end());
+    let start = log.log_start();
+    let end = log.log_end();
     assert!(start <= end && log.durable().offset() == end, "{start} to {end}");
     read_all(&log, trust, &mut fingerprint);
     fingerprint.add_count(log.producer_count());

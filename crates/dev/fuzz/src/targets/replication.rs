@@ -18,7 +18,8 @@ fn seeds() -> Vec<Vec<u8>> {
 }
 
 fn run(bytes: &[u8]) -> u64 {
-    let (mut of_follower, mut of_leader) = (Vec::new(), Vec::new());
+    let mut of_follower = Vec::new();
+    let mut of_leader = Vec::new();
     if let Some(message) = FollowerMessage::decode(&mut &*bytes) {
         message.encode(&mut of_follower);
         assert_eq!(FollowerMessage::decode(&mut &*of_follower), Some(message));

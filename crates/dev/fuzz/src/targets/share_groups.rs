@@ -17,7 +17,8 @@ use kafka_wire::{
 
 /// Returns inputs for the targets that read bodies.
 pub(super) fn bodies() -> Vec<Vec<u8>> {
-    let (group_id, member_id) = (Some("g".to_owned()), Some("m".to_owned()));
+    let group_id = Some("g".to_owned());
+    let member_id = Some("m".to_owned());
     let acknowledged = share_fetch::AcknowledgementBatch {
         first_offset: 3,
         last_offset: 5,

@@ -53,7 +53,8 @@ pub(super) async fn measure_commits(
     let mut tasks = JoinSet::new();
     for (connection, view) in views.into_iter().enumerate() {
         for _ in 0..COMMITS_PER_CONNECTION {
-            let (view, partition) = (view.clone(), partition(&topic, connection));
+            let view = view.clone();
+            let partition = partition(&topic, connection);
             tasks.spawn(async move {
                 let mut latencies = Vec::new();
                 let mut refused = 0;
@@ -104,7 +105,8 @@ pub(super) async fn measure_load(
         Arc::new((0..OFFSETS_PER_COMMIT).map(|id| (partition(&topic, id), Offset(1))).collect());
     let begun = Instant::now();
     let commits = stream::iter(groups.clone()).map(|group| {
-        let (view, committed) = (GroupView::new(client.clone(), group), committed.clone());
+        let view = GroupView::new(client.clone(), group);
+        let committed = committed.clone();
         async move { retry(|| view.commit(&committed)).await }
     });
     let mut commits = commits.buffer_unordered(PREPARING_COMMITS);

@@ -102,7 +102,8 @@ async fn measure_part(
                 let what = if part == GroupsPart::Start { "all start" } else { "one more joins" };
                 let mut samples = samples(format!("{what}, {name}"), options.rebalances);
                 while samples.needs_more() {
-                    let (members, partitions) = (options.members, options.partitions);
+                    let members = options.members;
+                    let partitions = options.partitions;
                     let rebalance = rebalance::Rebalance { topic: &topic, protocol, members, partitions };
                     samples.add(match part {
                         GroupsPart::Start => rebalance.start_all(cluster).await?,

@@ -76,7 +76,8 @@ impl Rebalance<'_> {
         client.topic(self.topic).await?;
         let group_id = format!("bench-groups-{}", uuid::Uuid::new_v4().simple());
         let options = GroupOptions::new(group_id, [self.topic.to_owned()], self.protocol);
-        let (assignments, stop) = (watch::Sender::default(), Vec::new());
+        let assignments = watch::Sender::default();
+        let stop = Vec::new();
         Ok(RunningGroup { options, cluster: client, assignments, stop, tasks: JoinSet::new() })
     }
 }

@@ -135,10 +135,12 @@ impl JobsBench {
         let first_ms = unix_ms() + 1_000 * (2 + count / ENQUEUED_PER_SECOND);
         let times = DueTimes { first_ms, duration_ms, count };
         self.enqueue_delayed(times).await?;
-        let (arrivals, brokers) = (Arc::new(Arrivals::new(times)), self.addresses(client).await?);
+        let arrivals = Arc::new(Arrivals::new(times));
+        let brokers = self.addresses(client).await?;
         let mut workers = JoinSet::new();
         for _ in 0..CLIENTS {
-            let (arrivals, queue) = (Arc::clone(&arrivals), self.queue.clone());
+            let arrivals = Arc::clone(&arrivals);
+            let queue = self.queue.clone();
             workers.spawn(DelayedWorker { arrivals, queue, brokers: brokers.clone(), client: None }.run());
         }
         let is_failover = cluster.is_some();
@@ -215,8 +217,10 @@ impl DelayedWorker {
     /// Takes jobs until all have arrived. Returns the lateness of each job in µs, and how many jobs
     /// arrived early.
     async fn run(mut self) -> Result<(Histogram<u64>, u64), DrillError> {
-        let (mut latenesses_us, mut early) = (latency_histogram(), 0);
-        let (take_path, ack_path) = (paths::take_jobs(&self.queue), paths::ack_jobs(&self.queue));
+        let mut latenesses_us = latency_histogram();
+        let mut early = 0;
+        let take_path = paths::take_jobs(&self.queue);
+        let ack_path = paths::ack_jobs(&self.queue);
         while !self.arrivals.has_ended() {
             // If a response is lost, a retry with the same lease id returns the same jobs.
             let lease = Uuid::new_v4();

@@ -132,7 +132,8 @@ impl AcquiredOffsets {
         let skipped = existing.partition_point(|(_, last)| *last < range.first);
         let existing = existing.iter().skip(skipped).take_while(|(first, _)| *first <= range.last);
         for (first, last) in existing {
-            let (first, last) = ((*first).max(range.first), (*last).min(range.last));
+            let first = (*first).max(range.first);
+            let last = (*last).min(range.last);
             if next < first {
                 self.gaps.push((next, first + -1));
             }
@@ -147,7 +148,8 @@ impl AcquiredOffsets {
 
 /// Returns the acquired ranges up to `last_known`, excluding offsets that an earlier range covers.
 fn ascending_ranges(acquired: &[share_fetch::AcquiredRecords], last_known: Offset) -> Vec<AcquiredRange> {
-    let (mut ranges, mut next) = (Vec::with_capacity(acquired.len()), Offset(0));
+    let mut ranges = Vec::with_capacity(acquired.len());
+    let mut next = Offset(0);
     for range in acquired {
         let first = Offset(range.first_offset).max(next);
         let last = Offset(range.last_offset).min(last_known);

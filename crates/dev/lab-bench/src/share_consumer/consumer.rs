@@ -89,7 +89,8 @@ impl ShareConsumer {
         for TopicPartition { topic, partition } in partitions {
             let known = consumer.cluster.topic(topic).await?;
             if known.partition(*partition).is_none() {
-                let (topic, partitions) = (topic.clone(), known.partitions.len());
+                let topic = topic.clone();
+                let partitions = known.partitions.len();
                 return Err(ClusterError::UnknownPartition { topic, partition: *partition, partitions });
             }
             consumer.assigned.insert((known.id, *partition));

@@ -119,7 +119,8 @@ impl ShareConsumer {
     fn partitions_by_leader(&mut self) -> (BTreeMap<BrokerId, BTreeSet<SharePartition>>, bool) {
         let known = self.topics.iter().filter_map(|topic| self.cluster.known_topic(topic));
         let known: BTreeMap<Uuid, Arc<TopicMetadata>> = known.map(|topic| (topic.id, topic)).collect();
-        let (mut by_leader, mut lacks_leader) = (BTreeMap::<_, BTreeSet<SharePartition>>::new(), false);
+        let mut by_leader = BTreeMap::<_, BTreeSet<SharePartition>>::new();
+        let mut lacks_leader = false;
         for (topic_id, partition) in &self.assigned {
             let topic = known.get(topic_id);
             let leader = topic.and_then(|topic| topic.partition(*partition)?.leader);
@@ -127,7 +128,9 @@ impl ShareConsumer {
                 lacks_leader = true;
                 continue;
             };
-            let (topic_id, partition, topic) = (*topic_id, *partition, Arc::clone(&topic.name));
+            let topic_id = *topic_id;
+            let partition = *partition;
+            let topic = Arc::clone(&topic.name);
             let partition = SharePartition { topic_id, partition, topic };
             by_leader.entry(leader.broker).or_default().insert(partition);
         }
@@ -190,7 +193,8 @@ impl ShareConsumer {
         };
         leader.in_flight = if pending.is_empty() { InFlight::Fetch } else { InFlight::Acknowledgements };
         let acknowledged: BTreeSet<SharePartition> = pending.into_keys().collect();
-        let (cluster, connection) = (self.cluster.clone(), leader.connection.clone());
+        let cluster = self.cluster.clone();
+        let connection = leader.connection.clone();
         let fetching = fetch(cluster, broker, connection, request, options.fetch_max_wait);
         self.events
             .push(fetching.map(move |result| ShareEvent::Fetched(broker, acknowledged, result)).boxed());

@@ -42,7 +42,8 @@ impl ShareMember {
         group_id: impl Into<String>,
         topics: impl IntoIterator<Item = String>,
     ) -> Self {
-        let (group_id, member_id) = (group_id.into(), new_member_id());
+        let group_id = group_id.into();
+        let member_id = new_member_id();
         let link = Arc::new(CoordinatorLink::new(cluster.clone(), CoordinatorKey::Group(group_id.clone())));
         let (topics, subscribed) = watch::channel(topics.into_iter().collect::<Vec<_>>());
         let (reported, assigned) = watch::channel(AssignedPartitions::new());
@@ -123,7 +124,8 @@ struct HeartbeatTask {
 impl HeartbeatTask {
     /// Sends heartbeats until a permanent error occurs.
     async fn run(mut self) -> GroupError {
-        let (mut epoch, mut failures) = (JOIN_EPOCH, 0);
+        let mut epoch = JOIN_EPOCH;
+        let mut failures = 0;
         loop {
             let pause = match self.send_heartbeat(epoch).await {
                 Ok(response) => {

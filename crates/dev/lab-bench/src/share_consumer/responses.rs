@@ -100,7 +100,8 @@ impl ShareConsumer {
             topic.partitions.iter().map(result)
         });
         self.apply_results(acknowledged, results);
-        let (mut delivered, mut has_errors) = (Vec::new(), false);
+        let mut delivered = Vec::new();
+        let mut has_errors = false;
         for topic in &response.responses {
             for data in &topic.partitions {
                 let Some(partition) = self.find_partition(topic.topic_id, data.partition_index) else {

@@ -89,7 +89,9 @@ impl State {
         for named in request.topics.iter().flat_map(|topic| &topic.partitions) {
             partitions.insert(named.partition_index);
             for batch in &named.acknowledgement_batches {
-                let (first, last, kind) = (batch.first_offset, batch.last_offset, batch.acknowledge_types[0]);
+                let first = batch.first_offset;
+                let last = batch.last_offset;
+                let kind = batch.acknowledge_types[0];
                 self.acknowledged.push((broker, named.partition_index, first, last, kind));
                 acknowledged.insert(named.partition_index);
             }
@@ -119,7 +121,9 @@ impl State {
                 let mut batch = BatchBuilder::default();
                 batch.record(0, None, Some(b"value"));
                 data.records = bytes::Bytes::from(batch.build(Offset(offset)).unwrap()).into();
-                let (first_offset, last_offset, delivery_count) = (offset, offset, 1);
+                let first_offset = offset;
+                let last_offset = offset;
+                let delivery_count = 1;
                 data.acquired_records =
                     vec![share_fetch::AcquiredRecords { first_offset, last_offset, delivery_count }];
             } else if !is_acknowledged {
@@ -146,11 +150,14 @@ impl State {
         let mut partitions = Vec::new();
         for named in request.topics.iter().flat_map(|topic| &topic.partitions) {
             for batch in &named.acknowledgement_batches {
-                let (first, last, kind) = (batch.first_offset, batch.last_offset, batch.acknowledge_types[0]);
+                let first = batch.first_offset;
+                let last = batch.last_offset;
+                let kind = batch.acknowledge_types[0];
                 assert!(kind != Acknowledgement::Renew as i8 || request.is_renew_ack);
                 self.acknowledged.push((broker, named.partition_index, first, last, kind));
             }
-            let (partition_index, error_code) = (named.partition_index, self.acknowledge_error);
+            let partition_index = named.partition_index;
+            let error_code = self.acknowledge_error;
             let data = share_acknowledge::PartitionData { partition_index, error_code, ..Default::default() };
             partitions.push(data);
         }

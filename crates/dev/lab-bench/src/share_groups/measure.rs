@@ -118,7 +118,8 @@ struct ConsumedRecords {
 
 impl ConsumedRecords {
     fn new() -> Self {
-        let (rounds_us, latencies_us) = (latency_histogram(), latency_histogram());
+        let rounds_us = latency_histogram();
+        let latencies_us = latency_histogram();
         Self { rounds_us, latencies_us, refused: 0, elapsed: Duration::ZERO }
     }
 
@@ -134,7 +135,8 @@ impl ConsumedRecords {
 impl<'a> ShareGroupBench<'a> {
     /// Creates a topic, and a group that starts with its first record.
     async fn prepare(cluster: &BenchCluster, options: &'a ShareGroupsOptions) -> Result<Self, DrillError> {
-        let (name, client) = (cluster.create_topic(options.partitions).await?, cluster.connect_patiently());
+        let name = cluster.create_topic(options.partitions).await?;
+        let client = cluster.connect_patiently();
         for id in client.topic(&name).await?.partition_ids() {
             client.await_leader(&name, id).await?;
         }
@@ -153,7 +155,8 @@ impl<'a> ShareGroupBench<'a> {
             replication_factor: 1,
             configs: BTreeMap::new(),
         };
-        let (producer, value_bytes) = (ProducerOptions::default(), self.options.value_bytes);
+        let producer = ProducerOptions::default();
+        let value_bytes = self.options.value_bytes;
         let load = LoadOptions { producer, value_bytes, rate, producers: 1, append: true };
         let report =
             data::produce(&self.bootstrap, &ProduceOptions { topic, records, warm_up: 0, load }).await?;
@@ -170,7 +173,8 @@ impl<'a> ShareGroupBench<'a> {
     }
 
     async fn consume(&self, records: u64) -> Result<ConsumedRecords, DrillError> {
-        let (mut running, acknowledged) = (JoinSet::new(), Arc::new(AtomicU64::new(0)));
+        let mut running = JoinSet::new();
+        let acknowledged = Arc::new(AtomicU64::new(0));
         let consumers = self.consumers().await?;
         let begun = Instant::now();
         for consumer in consumers {
@@ -225,7 +229,8 @@ async fn consume_until(
     begun: Instant,
 ) -> Result<ConsumedRecords, DrillError> {
     let mut consumed = ConsumedRecords::new();
-    let (mut known, mut known_since) = (0, Instant::now());
+    let mut known = 0;
+    let mut known_since = Instant::now();
     loop {
         let total = acknowledged.load(Ordering::Relaxed);
         if total >= records {

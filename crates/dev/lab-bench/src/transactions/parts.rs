@@ -79,7 +79,8 @@ async fn measure_part(
         }
         TransactionsPart::Concurrent => {
             progress!("measuring transactions of {} producers", options.producers);
-            let (producers, partitions) = (options.producers, PARTITIONS_PER_TRANSACTION);
+            let producers = options.producers;
+            let partitions = PARTITIONS_PER_TRANSACTION;
             let load = SmallTransactions { producers, partitions, duration };
             let name = format!("{producers} producers, {partitions} records");
             Ok(load.measure(cluster, &name).await?.into())

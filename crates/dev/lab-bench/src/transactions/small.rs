@@ -68,7 +68,8 @@ impl SmallTransactions {
         for writer in writers {
             tasks.spawn(writer.run(self.partitions, begun, begun + self.duration).boxed());
         }
-        let (mut transactions_us, mut commits_us) = (latency_histogram(), latency_histogram());
+        let mut transactions_us = latency_histogram();
+        let mut commits_us = latency_histogram();
         let mut aborted = 0;
         while let Some(done) = tasks.join_next().await {
             let results = done.map_err(DrillError::failed)??;
@@ -88,7 +89,8 @@ impl SmallTransactions {
 impl SmallWriter {
     /// Starts a producer with this transactional id.
     pub(super) async fn start(cluster: Cluster, id: &str, topic: &str) -> Result<Self, DrillError> {
-        let (producer, transaction) = (ProducerOptions::default(), TransactionOptions::new(id));
+        let producer = ProducerOptions::default();
+        let transaction = TransactionOptions::new(id);
         let started = TransactionalProducer::init(cluster, producer, transaction).await;
         let producer = started.map_err(DrillError::failed)?;
         Ok(Self { producer, topic: topic.to_owned(), next_partition: 0 })

@@ -62,7 +62,9 @@ pub(super) async fn measure_throughput(
     let transaction = TransactionOptions::new(&topic);
     let started = TransactionalProducer::init(cluster.connect_patiently(), options, transaction).await;
     let mut transactional = Writer::Transactional(Box::new(started.map_err(DrillError::failed)?));
-    let (mut without, mut flushed, mut with) = (Written::new(), Written::new(), Written::new());
+    let mut without = Written::new();
+    let mut flushed = Written::new();
+    let mut with = Written::new();
     for round in 0..=ROUNDS {
         if round == 1 {
             (without, flushed, with) = (Written::new(), Written::new(), Written::new());

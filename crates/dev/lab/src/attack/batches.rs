@@ -74,12 +74,15 @@ fn bomb((window_log, value_bytes): (u8, usize)) -> Result<Vec<u8>, DrillError> {
     let mut add_block = |flags: usize, size: usize, content: &[u8]| {
         frame.extend((size << 3 | flags).to_le_bytes().iter().take(3).chain(content));
     };
-    let (raw, last, repeated) = (0, 1, 2);
+    let raw = 0;
+    let last = 1;
+    let repeated = 2;
     let mut builder = BatchBuilder::default();
     for index in 0..BOMB_RECORDS {
         builder.record(1, None, None);
         // The attributes, the deltas of timestamp and offset, and the lengths of key and value.
-        let (mut start, mut fields) = (Vec::new(), vec![0, 0]);
+        let mut start = Vec::new();
+        let mut fields = vec![0, 0];
         for number in [index.into(), -1, value_bytes as i64] {
             put_varlong(&mut fields, number);
         }

@@ -157,7 +157,8 @@ fn requests_of(
     own: &OwnResources,
     cost_max: usize,
 ) -> Result<Vec<WorstRequest>, DrillError> {
-    let (key, item_bytes) = (api.key, kafka_apis::item_bytes(api.key));
+    let key = api.key;
+    let item_bytes = kafka_apis::item_bytes(api.key);
     let is_login = matches!(key, ApiKey::SaslHandshake | ApiKey::SaslAuthenticate);
     let has_records = matches!(key, ApiKey::Fetch | ApiKey::ShareFetch);
     let mut requests: Vec<WorstRequest> = Vec::new();

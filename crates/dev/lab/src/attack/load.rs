@@ -66,7 +66,9 @@ impl Attack {
         let user = Attacker { tls: None, login: Some(self.login.clone()) };
         let anonymous = Attacker { tls: None, login: None };
         let greetings = [greeting(Port::Kafka)?, greeting(Port::Broker)?, greeting(Port::MetadataNode)?];
-        let (of_user, of_anonymous, entries) = (Cell::new(0), Cell::new(0), Cell::new(0));
+        let of_user = Cell::new(0);
+        let of_anonymous = Cell::new(0);
+        let entries = Cell::new(0);
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let clients: FuturesUnordered<LocalBoxFuture<'_, Result<(), DrillError>>> = FuturesUnordered::new();
         clients.push(self.send_worst(&anonymous, &of_anonymous, 0).boxed_local());

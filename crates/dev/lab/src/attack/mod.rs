@@ -106,7 +106,8 @@ pub enum Abandonment {
 
 impl WorstRequest {
     fn new(name: String, port: Port, line: String, body: Bytes) -> Self {
-        let (admission, response_bytes_max) = (Admission::Unspecified, usize::MAX);
+        let admission = Admission::Unspecified;
+        let response_bytes_max = usize::MAX;
         Self { name, port, line, body, admission, response_bytes_max, unread: 0, is_unfinished: false }
     }
 

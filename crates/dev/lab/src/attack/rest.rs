@@ -52,11 +52,13 @@ fn ports(path: &str) -> &'static [Port] {
 
 fn requests_of(method: &str, path: &str, case: RouteCase, own: &OwnResources) -> Vec<WorstRequest> {
     let single = Shape::single(own);
-    let (repeated, long) = (Shape { repeats: true, ..single }, Shape { has_long_names: true, ..single });
+    let repeated = Shape { repeats: true, ..single };
+    let long = Shape { has_long_names: true, ..single };
     // Deletions name something that does not exist.
     let number = usize::from(method == "DELETE");
     let request = |excess: &str, shape: Shape<'_>, body: Bytes| {
-        let (name, target) = (format!("{method} {path}, {excess}"), target(path, case.query, shape, number));
+        let name = format!("{method} {path}, {excess}");
+        let target = target(path, case.query, shape, number);
         let request = WorstRequest::rest(name, Port::Broker, method, &target, body);
         WorstRequest { response_bytes_max: RESPONSE_BYTES_MAX, ..request }
     };

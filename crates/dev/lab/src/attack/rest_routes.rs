@@ -114,7 +114,8 @@ fn is_deletion(path: &str) -> bool {
 
 #[rustfmt::skip]
 fn metadata_case(method: &str, path: &str) -> Option<RouteCase> {
-    let (setting, partition) = (r#""$key":"""#, r#"{"topicName":"absent","partition":$n}"#);
+    let setting = r#""$key":"""#;
+    let partition = r#"{"topicName":"absent","partition":$n}"#;
     Some(match (method, path) {
         ("POST", paths::TOPICS) => {
             let body = r#"{"topicName":"$topic","numPartitions":1,"replicationFactor":1,"configs":{$items}}"#;
@@ -147,7 +148,8 @@ fn metadata_case(method: &str, path: &str) -> Option<RouteCase> {
 
 #[rustfmt::skip]
 fn data_case(method: &str, path: &str) -> Option<RouteCase> {
-    let (name, offset) = (r#""$key""#, r#"{"topic":"$topic","partition":0,"offset":$n}"#);
+    let name = r#""$key""#;
+    let offset = r#"{"topic":"$topic","partition":0,"offset":$n}"#;
     Some(match (method, path) {
         // Only the first partitions exist, so most distinct items have an error in the response.
         ("POST", paths::RECORDS) => {

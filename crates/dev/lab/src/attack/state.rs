@@ -93,7 +93,8 @@ impl FilledPool {
                 kafka(12, &fetch)
             }
             Self::ShareSessions => {
-                let (group_id, member_id) = (Some(id(&own.group)), Some(format!("member-{number}")));
+                let group_id = Some(id(&own.group));
+                let member_id = Some(format!("member-{number}"));
                 let mut fetch =
                     ShareFetchRequest { group_id, member_id, max_records: 1, ..Default::default() };
                 shape.fill(&mut fetch.topics, |topic, _| {
@@ -139,7 +140,8 @@ impl FilledPool {
 
 /// Returns a request that commits an offset with the largest metadata.
 fn commit(own: &OwnResources, group_id: String) -> Result<WorstRequest, DrillError> {
-    let (shape, mut request) = (Shape::single(own), OffsetCommitRequest { group_id, ..Default::default() });
+    let shape = Shape::single(own);
+    let mut request = OffsetCommitRequest { group_id, ..Default::default() };
     shape.fill(&mut request.topics, |topic, _| {
         topic.name = shape.topic(0);
         shape.fill(&mut topic.partitions, |it, _| it.committed_metadata = Some("x".repeat(4_096)));

@@ -24,7 +24,9 @@ pub(super) fn values(fetched: &FetchedRecords) -> Result<Values, DrillError> {
         true
     });
     read.map_err(|error| {
-        let (topic, partition, from) = (&fetched.topic, fetched.partition, fetched.from);
+        let topic = &fetched.topic;
+        let partition = fetched.partition;
+        let from = fetched.from;
         DrillError::failed(format!(
             "cannot decode the records of {topic}-{partition} at offset {from}: {error}"
         ))

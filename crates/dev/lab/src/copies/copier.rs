@@ -71,7 +71,9 @@ struct Part {
 
 impl Part {
     fn decode(fetched: &FetchedRecords) -> Result<Self, DrillError> {
-        let (topic, partition, next) = (fetched.topic.clone(), fetched.partition, fetched.next);
+        let topic = fetched.topic.clone();
+        let partition = fetched.partition;
+        let next = fetched.next;
         Ok(Self { topic, partition, next, values: values(fetched)? })
     }
 }

@@ -15,7 +15,8 @@ impl CopyWorkload {
     /// Starts to copy the records of `input` to `output`. Both topics have `partitions` partitions.
     pub fn start(bootstrap: Vec<Address>, input: &str, output: &str, partitions: usize) -> Self {
         let ids = (0..i32::try_from(partitions).unwrap_or(i32::MAX)).map(PartitionId);
-        let (input, output) = (input.to_owned(), output.to_owned());
+        let input = input.to_owned();
+        let output = output.to_owned();
         let topics = CopiedTopics { input, output, partitions: ids.collect() };
         // Use KIP-890, because with KIP-98 a delayed request can end its producer's next
         // transaction.

@@ -100,7 +100,8 @@ async fn kill_during<T>(
 
 impl TopicBackups {
     async fn open(run: &DrillRun<'_>) -> Result<Self, DrillError> {
-        let (metadata, http) = (patient_client(&run.observer), run.observer.http().clone());
+        let metadata = patient_client(&run.observer);
+        let http = run.observer.http().clone();
         let directory = tempfile::Builder::new().prefix("dmq-backups-").tempdir()?;
         let storage = ObjectStorage::open(&directory.path().to_string_lossy(), []);
         Ok(Self {
@@ -119,7 +120,8 @@ impl TopicBackups {
 
     /// Creates a backup while all brokers are running. It must contain all current records.
     async fn create_complete(&self, run: &mut DrillRun<'_>) -> Result<Manifest, DrillError> {
-        let (ends, begun) = (run.record_ends().await?, Instant::now());
+        let ends = run.record_ends().await?;
+        let begun = Instant::now();
         let manifest = self.create().await.map_err(DrillError::failed)?;
         run.add_timing("a backup takes", begun.elapsed());
         let backed_up = self.ends(&manifest);
@@ -149,7 +151,8 @@ impl TopicBackups {
     /// Restores the topic under the name `copy`. Resumes after errors, as an operator would with
     /// `--resume`.
     async fn restore(&self, manifest: &Manifest, copy: &str) -> Result<(), DrillError> {
-        let (begun, mut resume) = (Instant::now(), false);
+        let begun = Instant::now();
+        let mut resume = false;
         loop {
             let options = RestoreOptions {
                 topics: vec![self.topic.clone()],
@@ -180,7 +183,8 @@ impl TopicBackups {
         manifest: &Manifest,
         copy: &str,
     ) -> Result<(), DrillError> {
-        let (bootstrap, ends) = (kafka_addresses(&run.observer).await?, self.ends(manifest));
+        let bootstrap = kafka_addresses(&run.observer).await?;
+        let ends = self.ends(manifest);
         let original = TopicContent::read(connect(&bootstrap), &self.topic, &ends, DEADLINE).await?;
         let restored = TopicContent::read(connect(&bootstrap), copy, &ends, DEADLINE).await?;
         progress!("compares {} records with {copy}", original.count());

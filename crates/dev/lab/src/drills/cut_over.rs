@@ -134,7 +134,8 @@ impl MovedTopic {
         copy: &[Address],
         offsets: CopiedOffsets,
     ) -> Result<usize, DrillError> {
-        let (original, copy) = (self.read(original).await?, self.read(copy).await?);
+        let original = self.read(original).await?;
+        let copy = self.read(copy).await?;
         check_copied_topic(run, &original.compare(&copy, offsets));
         Ok(original.count())
     }

@@ -108,8 +108,8 @@ pub(crate) async fn attack(
     let warm = wait_for("the second user can write and read", 2 * DEADLINE, async || {
         let tag = format!("before-{}", fastrand::u32(..));
         Box::pin(bystander.create_resources(&tag)).await?;
-        let (mut kafka, mut rest) =
-            (Box::pin(bystander.kafka_probe(&tag.replace("before", "probe"))).await?, bystander.rest_probe());
+        let mut kafka = Box::pin(bystander.kafka_probe(&tag.replace("before", "probe"))).await?;
+        let mut rest = bystander.rest_probe();
         for number in 0..9 {
             kafka.round(number).await?;
             rest.round(number).await?;
@@ -126,7 +126,8 @@ pub(crate) async fn attack(
     progress!("measuring without an attack");
     let quiet = measure_both(options.duration / 2).await;
     progress!("attacking for {} s", options.duration.as_secs());
-    let (responses, (stop, stopped)) = (Arc::clone(&attack.responses), oneshot::channel());
+    let responses = Arc::clone(&attack.responses);
+    let (stop, stopped) = oneshot::channel();
     let attacking = blocking::run(move || attack.run(stopped));
     let attacked = measure_both(options.duration).await;
     let created = timeout(DEADLINE, Box::pin(bystander.create_resources("after"))).await;
@@ -153,7 +154,8 @@ async fn prepare(
 ) -> Result<(Bystander, Attack), DrillError> {
     // This fails for a cluster that the drill has not started, before anything changes.
     let certificates = run.cluster.security_directory()?;
-    let (client, brokers) = (patient_client(&run.observer), run.cluster.broker_urls()?);
+    let client = patient_client(&run.observer);
+    let brokers = run.cluster.broker_urls()?;
     let bootstrap = kafka_addresses(&run.observer).await?;
     let create = async |name: &str, validates: bool| {
         let request = CreateTopicRequest {
@@ -178,7 +180,8 @@ async fn prepare(
     };
     let mut targets: Vec<_> = bootstrap.iter().map(|address| (Port::Kafka, address.clone())).collect();
     // Only the controller processes changes, so it is the first metadata node.
-    let (controller, mut members) = (run.leader().await?.url, run.cluster.members()?);
+    let controller = run.leader().await?.url;
+    let mut members = run.cluster.members()?;
     members.sort_by_key(|member| member.url != controller);
     for member in members {
         let port = if member.role == Role::Broker { Port::Broker } else { Port::MetadataNode };
@@ -186,7 +189,8 @@ async fn prepare(
     }
     let honest = add_user(run, bystander::USER).await?;
     let bystander = Bystander::new(&honest, &certificates, bootstrap, brokers.clone())?;
-    let (login, named) = (add_user(run, ATTACKER).await?, own.clone());
+    let login = add_user(run, ATTACKER).await?;
+    let named = own.clone();
     let mut requests = blocking::run(move || attack::worst_requests(&named)).await?;
     // A short attack sends a sample of all APIs.
     fastrand::shuffle(&mut requests);
@@ -280,7 +284,8 @@ fn compare(
     for (([quiet_name, name], quiet), attacked) in
         names.into_iter().zip(quiet.latencies).zip(attacked.latencies)
     {
-        let (bound_ms, p99_ms) = (3.0 * Timing::of(&quiet).p99_ms + 10.0, Timing::of(&attacked).p99_ms);
+        let bound_ms = 3.0 * Timing::of(&quiet).p99_ms + 10.0;
+        let p99_ms = Timing::of(&attacked).p99_ms;
         if options.checks_latency {
             run.check("their p99 is at most 3 times the quiet one plus 10 ms", p99_ms <= bound_ms, || {
                 format!("{name}: {p99_ms:.1} ms; the bound is {bound_ms:.1} ms")

@@ -55,7 +55,8 @@ pub(crate) async fn kill_uploaders(run: &mut DrillRun<'_>, kills: usize) -> Resu
 pub(crate) async fn interrupt_storage(run: &mut DrillRun<'_>) -> Result<(), DrillError> {
     start_copying(run).await?;
     let store = ObjectStore::of(run.cluster)?;
-    let (topic, ends) = (run.record_topic().await?.topic_name, run.record_ends().await?);
+    let topic = run.record_topic().await?.topic_name;
+    let ends = run.record_ends().await?;
     let client = connect(&kafka_addresses(&run.observer).await?);
     store.interrupt()?;
     let fault = Instant::now();
@@ -72,7 +73,8 @@ pub(crate) async fn interrupt_storage(run: &mut DrillRun<'_>) -> Result<(), Dril
         observed.map(|()| ended)
     };
     let (read, ended) = tokio::join!(reading, outage);
-    let (ended, (count, read_at)) = (ended?, read?);
+    let ended = ended?;
+    let (count, read_at) = read?;
     if read_at < ended {
         return Err(DrillError::failed("brokers read from object storage during its outage"));
     }
@@ -112,7 +114,8 @@ pub(crate) async fn lose_disks(run: &mut DrillRun<'_>, disks: usize) -> Result<(
     start_copying(run).await?;
     let brokers = run.cluster.brokers()?;
     for (number, victim) in (1..=disks).zip(brokers.into_iter().cycle()) {
-        let (name, partitions) = (broker_name(victim), run.record_partitions());
+        let name = broker_name(victim);
+        let partitions = run.record_partitions();
         progress!("disk {number}/{disks}: {name}");
         run.expect_offline(victim);
         let fault = Instant::now();
@@ -143,7 +146,8 @@ pub(super) fn require_replicas(run: &DrillRun<'_>) -> Result<(), DrillError> {
 
 /// Pauses a broker that has started uploading records but has not published them yet.
 async fn pause_uploader(run: &mut DrillRun<'_>) -> Result<BrokerId, DrillError> {
-    let (store, begun) = (ObjectStore::of(run.cluster)?, Instant::now());
+    let store = ObjectStore::of(run.cluster)?;
+    let begun = Instant::now();
     while begun.elapsed() < DEADLINE {
         let Some(broker) = find_uploaders(&store, &run.record_topic().await?)?.pop_first() else {
             sleep(SEARCH_PAUSE).await;
@@ -179,7 +183,8 @@ fn has_upload(partition: &Partition, objects: &[LogObject]) -> bool {
 
 /// Checks that the object store has one object for each offset.
 async fn check_objects(run: &mut DrillRun<'_>) -> Result<(), DrillError> {
-    let (store, topic) = (ObjectStore::of(run.cluster)?, run.record_topic().await?);
+    let store = ObjectStore::of(run.cluster)?;
+    let topic = run.record_topic().await?;
     let deleted = wait_for("unpublished objects are deleted", DEADLINE, async || {
         let found = find_repeated(&store, &topic).map_err(|error| error.to_string())?;
         if found.is_empty() { Ok(()) } else { Err(found.join("; ")) }

@@ -234,7 +234,8 @@ async fn finalize(run: &mut DrillRun<'_>, program: &Path) -> Result<(), DrillErr
     command.args(["cluster", "upgrade", "finalize", "--metadata", &run.observer.urls().join(",")]);
     let output = tokio::time::timeout(COMMAND_TIMEOUT, command.kill_on_drop(true).output()).await;
     let output = output.map_err(|_| DrillError::failed("`dmq cluster upgrade finalize` timed out"))??;
-    let (stdout, stderr) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    let stderr = String::from_utf8_lossy(&output.stderr);
     progress!("{}{}", stderr, stdout);
     let leader = run.leader().await?;
     let features = run.observer.call(leader.id, &api::feature_level()).await?;
@@ -292,8 +293,10 @@ mod tests {
 
     #[test]
     fn each_order_restarts_every_process_once() {
-        let ([a, b], [follower, controller]) = ([101, 102].map(BrokerId), [1, 2].map(NodeId));
-        let (brokers, nodes) = ([a, b], [follower, controller]);
+        let [a, b] = [101, 102].map(BrokerId);
+        let [follower, controller] = [1, 2].map(NodeId);
+        let brokers = [a, b];
+        let nodes = [follower, controller];
         assert_eq!(
             RestartOrder::ALL.map(|order| order.steps(&brokers, &nodes)),
             [

@@ -85,7 +85,8 @@ impl GroupHistory {
     pub(crate) fn add_consumed(&mut self, partition: PartitionId, from: Offset, next: Offset, records: u64) {
         self.records += records;
         let ranges = self.consumed.entry(partition).or_default();
-        let (mut from, mut next) = (from, next);
+        let mut from = from;
+        let mut next = next;
         while let Some((start, end)) = ranges.range(..=next).next_back().map(|(start, end)| (*start, *end)) {
             if end < from {
                 break;

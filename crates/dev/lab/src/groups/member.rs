@@ -110,7 +110,8 @@ impl RunningMember {
     /// Closes all connections without leaving the group.
     pub(crate) async fn crash(mut self, history: &SharedHistory) {
         self.task.shutdown().await;
-        let (now, session) = (Instant::now(), self.session.lock().unwrap_or_else(PoisonError::into_inner));
+        let now = Instant::now();
+        let session = self.session.lock().unwrap_or_else(PoisonError::into_inner);
         history.lock().end_ownership(&self.name, None, session.ends.map_or(now, |ends| ends.min(now)));
     }
 }
@@ -270,7 +271,8 @@ impl MemberTask {
         if self.operation.is_some() || offsets.is_empty() {
             return;
         }
-        let (response, begun) = (self.member.commit(offsets.clone()), Instant::now());
+        let response = self.member.commit(offsets.clone());
+        let begun = Instant::now();
         self.history.lock().begin_commit(by_id(&offsets));
         self.operation = Some(async move { Completed::Commit(begun, offsets, response.await) }.boxed());
     }
@@ -335,7 +337,9 @@ impl MemberTask {
     }
 
     fn record_offset(&self, partition: &TopicPartition, offset: Offset, is_commit: bool, begun: Instant) {
-        let (partition, client, ended) = (partition.partition, self.name.clone(), Instant::now());
+        let partition = partition.partition;
+        let client = self.name.clone();
+        let ended = Instant::now();
         let observed = ObservedOffset { partition, offset, client, is_commit, begun, ended };
         self.history.lock().offsets.push(observed);
     }

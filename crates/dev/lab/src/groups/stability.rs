@@ -81,7 +81,8 @@ impl SharedHistory {
         ends: &BTreeMap<TopicPartition, Offset>,
         patience: Duration,
     ) -> Result<(), String> {
-        let (mut fewest, mut last_progress) = (i64::MAX, Instant::now());
+        let mut fewest = i64::MAX;
+        let mut last_progress = Instant::now();
         loop {
             let gaps = self.find_gaps(ends);
             let missing = gaps.iter().fold(0_i64, |sum, (_, from, next)| sum.saturating_add(next.0 - from.0));

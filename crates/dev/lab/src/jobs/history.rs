@@ -104,7 +104,8 @@ impl JobHistory {
 
     /// Marks the current end of the history.
     pub(crate) fn mark(&self) -> JobMark {
-        let (enqueued, acknowledged) = (self.enqueued.len(), self.acknowledged.len());
+        let enqueued = self.enqueued.len();
+        let acknowledged = self.acknowledged.len();
         JobMark { at: Instant::now(), enqueued, acknowledged }
     }
 
@@ -151,7 +152,8 @@ impl JobHistory {
             ));
         }
         // These counters cover at most the last minute, and are reset when the queue changes owner.
-        let (enqueued, done) = (queue.last_minute.enqueued, queue.last_minute.done);
+        let enqueued = queue.last_minute.enqueued;
+        let done = queue.last_minute.done;
         if enqueued > self.jobs.len() as u64 || done > finished as u64 {
             let all = self.jobs.len();
             return Err(format!(

@@ -44,7 +44,8 @@ pub(super) async fn produce(state: Arc<WorkloadState>, number: usize, pause: Dur
         if state.is_draining() {
             return;
         }
-        let (begun, now_ms) = (Instant::now(), unix_ms());
+        let begun = Instant::now();
+        let now_ms = unix_ms();
         let plan =
             |position: usize| PlannedJob::new(&format!("{number}-{round}-{position}"), now_ms, &mut random);
         let jobs: Vec<PlannedJob> = (1..=JOBS_PER_REQUEST).map(plan).collect();
@@ -62,7 +63,8 @@ pub(super) async fn produce(state: Arc<WorkloadState>, number: usize, pause: Dur
         for (PlannedJob { id, due_ms, .. }, outcome) in jobs.into_iter().zip(outcomes) {
             match outcome {
                 JobOutcome::Accepted(_) => {
-                    let (client, action) = (client.clone(), JobAction::Enqueue { due_ms });
+                    let client = client.clone();
+                    let action = JobAction::Enqueue { due_ms };
                     state.history().add(&id, JobEvent { client, action, begun, ended });
                 }
                 JobOutcome::Problem { problem } => state.report(&client, &problem),

@@ -101,7 +101,8 @@ impl Worker {
 
     /// Takes jobs. Returns `None` if none are available.
     async fn take(&mut self) -> Option<Lease> {
-        let (id, begun) = (Uuid::new_v4(), Instant::now());
+        let id = Uuid::new_v4();
+        let begun = Instant::now();
         let max_jobs = self.random.usize(1..=JOBS_MAX);
         let request = TakeRequest { max_jobs, max_wait_ms: WAIT_MS, lease_ms: LEASE_MS, lease: Some(id) };
         let jobs = match self.state.rest.call(api::queues::take(&self.state.target, &request)).await {
@@ -139,7 +140,8 @@ impl Worker {
 
     async fn crash_after_acknowledgement(&mut self, mut lease: Lease) {
         lease.jobs.retain(|job| !job.id.starts_with(FAILING_PREFIX));
-        let (begun, request) = (Instant::now(), acknowledgement(&lease, false));
+        let begun = Instant::now();
+        let request = acknowledgement(&lease, false);
         let life = Duration::from_millis(self.random.u64(0..=CRASH_MS_MAX));
         let _ = timeout(life, self.state.rest.call(api::queues::ack(&self.state.target, &request))).await;
         for job in &lease.jobs {
@@ -161,7 +163,8 @@ impl Worker {
             retry_in_ms: i64::try_from(retry_ms).ok(),
             dead: false,
         };
-        let (begun, due_ms) = (Instant::now(), unix_ms() + retry_ms);
+        let begun = Instant::now();
+        let due_ms = unix_ms() + retry_ms;
         match self.state.rest.call(api::queues::fail(&self.state.target, &request)).await {
             // The response omits jobs that the worker no longer holds.
             Ok(failed) => {
@@ -177,7 +180,8 @@ impl Worker {
         if lease.jobs.is_empty() && !release {
             return;
         }
-        let (begun, request) = (Instant::now(), acknowledgement(lease, release));
+        let begun = Instant::now();
+        let request = acknowledgement(lease, release);
         let result = self.state.rest.call(api::queues::ack(&self.state.target, &request)).await;
         for job in &lease.jobs {
             let action = match &result {

@@ -75,7 +75,8 @@ impl JobWorkload {
     /// Starts the clients of a queue. `brokers` contains the base URLs of the brokers.
     pub(crate) fn start(brokers: Vec<String>, queue: String, load: JobLoad) -> Self {
         let state = Arc::new(WorkloadState::new(RestClient::new(brokers, ATTEMPT_TIMEOUT), queue));
-        let (mut producers, mut workers) = (JoinSet::new(), JoinSet::new());
+        let mut producers = JoinSet::new();
+        let mut workers = JoinSet::new();
         for number in 1..=load.producers {
             producers.spawn(produce(Arc::clone(&state), number, load.enqueue_pause));
         }
@@ -139,7 +140,8 @@ impl JobWorkload {
 
     /// Returns all jobs that are in the queue.
     pub(super) async fn list_all(&self) -> Result<Vec<JobInfo>, RestFailure> {
-        let (mut all, mut after) = (Vec::new(), None);
+        let mut all = Vec::new();
+        let mut after = None;
         loop {
             let query = JobsQuery { state: None, limit: Some(LIST_JOBS), after };
             let page = self.state.rest.call(api::queues::jobs(&self.state.target, &query)).await?;

@@ -126,8 +126,8 @@ impl Worker {
                 }
                 Behavior::Crash => self.crash(&records),
                 Behavior::CrashAfterAcknowledgement => {
-                    let (begun, ack) =
-                        (Instant::now(), self.acknowledgement(&lease, &records, &Reply::Accept));
+                    let begun = Instant::now();
+                    let ack = self.acknowledgement(&lease, &records, &Reply::Accept);
                     let life = Duration::from_millis(self.random.u64(0..=CRASH_MS_MAX));
                     let _ = timeout(life, self.state.rest.call(ack)).await;
                     self.add(&records, begun, ShareAction::ReplyWithoutResult);
@@ -200,7 +200,8 @@ impl Worker {
         if records.is_empty() && !matches!(reply, Reply::AcceptAndRelease) {
             return;
         }
-        let (begun, ack) = (Instant::now(), self.acknowledgement(lease, records, &reply));
+        let begun = Instant::now();
+        let ack = self.acknowledgement(lease, records, &reply);
         let result = self.state.rest.call(ack).await;
         let refused = match &result {
             Ok(response) => response.refused.clone(),

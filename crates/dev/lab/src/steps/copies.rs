@@ -16,7 +16,8 @@ const EXAMPLES: usize = 5;
 pub(crate) async fn start_copy_groups(run: &mut DrillRun<'_>) -> Result<Vec<CopyGroup>, DrillError> {
     let bootstrap = kafka_addresses(&run.observer).await?;
     let input = run.record_topic().await?.topic_name.to_string();
-    let (brokers, begun) = (run.cluster.brokers()?.len(), Instant::now());
+    let brokers = run.cluster.brokers()?.len();
+    let begun = Instant::now();
     let mut groups = Vec::new();
     for protocol in CopyProtocol::ALL {
         let output = format!("{input}-{}", protocol.name());

@@ -22,7 +22,8 @@ pub(crate) async fn start_jobs(run: &DrillRun<'_>) -> Result<JobWorkload, DrillE
     let brokers = run.cluster.broker_urls()?;
     let queue = format!("drill-jobs-{}", uuid::Uuid::new_v4().simple());
     let settings = PutQueueRequest { max_attempts: Some(ATTEMPTS_MAX), ..PutQueueRequest::default() };
-    let (http, put) = (HttpClient::default(), api::queues::put(&queue, &settings));
+    let http = HttpClient::default();
+    let put = api::queues::put(&queue, &settings);
     // The first queue of a cluster creates the topic that stores the jobs.
     let created = wait_for("the queue exists", DEADLINE, async || {
         let broker = fastrand::choice(&brokers).map_or("", String::as_str);
@@ -57,7 +58,8 @@ pub(crate) async fn measure_job_outage(
 /// Waits until all jobs are finished, then checks their history. Deletes the queue if no
 /// guarantee was violated.
 pub(crate) async fn check_jobs(run: &mut DrillRun<'_>, jobs: JobWorkload) -> Result<(), DrillError> {
-    let (name, violations) = (jobs.queue().to_owned(), run.observations.count_violations());
+    let name = jobs.queue().to_owned();
+    let violations = run.observations.count_violations();
     let FinishedJobs { history, queue, errors } = jobs.finish().await.map_err(DrillError::failed)?;
     progress!("{} jobs were enqueued", history.count());
     for (guarantee, found) in history.violations() {

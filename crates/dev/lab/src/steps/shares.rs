@@ -16,7 +16,8 @@ const EXAMPLES: usize = 3;
 /// Starts a share group, and waits until it accepts records from each partition.
 pub(crate) async fn start_shares(run: &DrillRun<'_>) -> Result<ShareWorkload, DrillError> {
     let topic = run.record_topic().await?.topic_name.to_string();
-    let (shares, begun) = (ShareWorkload::start(run.cluster.broker_urls()?, topic), Instant::now());
+    let shares = ShareWorkload::start(run.cluster.broker_urls()?, topic);
+    let begun = Instant::now();
     shares.wait_until_resumed(&run.record_partitions(), begun).await.map_err(DrillError::failed)?;
     Ok(shares)
 }
@@ -37,7 +38,8 @@ pub(crate) async fn measure_share_outage(
 pub(crate) async fn check_shares(run: &mut DrillRun<'_>, shares: ShareWorkload) -> Result<(), DrillError> {
     shares.drain();
     let ends = run.record_ends().await?;
-    let (group, before) = (shares.group().to_owned(), run.observations.count_violations());
+    let group = shares.group().to_owned();
+    let before = run.observations.count_violations();
     let FinishedShares { history, errors } = shares.finish(&ends).await.map_err(DrillError::failed)?;
     let (records, letters) = history.counts();
     progress!("{records} records were delivered, and {letters} became dead letters");

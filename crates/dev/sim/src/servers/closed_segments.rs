@@ -98,7 +98,8 @@ impl<'a> ClosedSegments<'a> {
         let segments = self.choose_log(random, |_| true);
         for _ in 0..random.u8(1..=3) {
             let Some(segment) = random.choice(&segments) else { break };
-            let (position, bit) = (random.usize(..segment.replicated_bytes), 1 << random.u8(0..8));
+            let position = random.usize(..segment.replicated_bytes);
+            let bit = 1 << random.u8(0..8);
             let flip = |bytes: &mut Vec<u8>| bytes.get_mut(position).into_iter().for_each(|it| *it ^= bit);
             self.disk.damage(&segment.path, flip)?;
             tracing::info!("byte {position} of {} is damaged", segment.path.display());
@@ -166,7 +167,8 @@ mod tests {
 
     #[test]
     fn only_replicated_batches_of_closed_segments_are_damaged() {
-        let (disk, dir) = (SimDisk::new(), Path::new("table-0"));
+        let disk = SimDisk::new();
+        let dir = Path::new("table-0");
         let batch = |offset| BatchBuilder::default().record(0, None, None).build(Offset(offset)).unwrap();
         disk.create_dir(dir).unwrap();
         for base in [0, 10, 20] {

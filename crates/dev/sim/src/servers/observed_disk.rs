@@ -277,7 +277,8 @@ impl Disk for ObservedDisk {
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        let (from, to) = (&self.linked_file(from)?, &self.linked_file(to)?);
+        let from = &self.linked_file(from)?;
+        let to = &self.linked_file(to)?;
         self.disk.rename(from, to)?;
         self.observer.journal.note_file(to);
         // Without bit rot, recovery finds damage only if the broker has lost durable batches.
@@ -406,7 +407,8 @@ mod tests {
 
     #[test]
     fn a_journaled_batch_replaces_one_that_was_lost_with_the_journal() {
-        let (synced, path) = (SyncedRecords::default(), PathBuf::from(format!("{TOPIC}-0/0.log")));
+        let synced = SyncedRecords::default();
+        let path = PathBuf::from(format!("{TOPIC}-0/0.log"));
         let journal = |broker, epoch| {
             let mut builder = BatchBuilder::default().leader_epoch(common::LeaderEpoch(epoch));
             let header =
@@ -424,7 +426,8 @@ mod tests {
     #[test]
     fn a_log_moves_with_its_real_directory() {
         let root = tempfile::tempdir().unwrap();
-        let (dir, renamed) = (root.path().join("orders-0"), root.path().join("orders-0.delete"));
+        let dir = root.path().join("orders-0");
+        let renamed = root.path().join("orders-0.delete");
         let observer = DiskObserver::new(101, SyncedRecords::default());
         let disk = ObservedDisk { disk: SimDisk::new(), observer };
         disk.create_dir(&dir).unwrap();

@@ -587,7 +587,8 @@ fn features_are_listed_and_cannot_be_downgraded() {
                 UpdateFeaturesRequest { feature_updates: vec![update], validate_only, ..Default::default() };
             cluster.call(&request).await.error_code
         };
-        let (name, max_version) = (supported.name.as_str(), supported.max_version);
+        let name = supported.name.as_str();
+        let max_version = supported.max_version;
         assert_eq!(update(name, max_version, 1, true).await, ErrorCode::NONE);
         assert_eq!(update(name, max_version, 1, false).await, ErrorCode::NONE);
         assert_eq!(update(name, max_version + 1, 1, false).await, ErrorCode::INVALID_UPDATE_VERSION);
@@ -674,7 +675,8 @@ fn resources_with_settings_are_listed() {
                 resources.map(|it| (it.resource_type, it.resource_name)).collect::<Vec<_>>(),
             )
         };
-        let (orders, broker) = ((TOPIC, "orders".to_owned()), (BROKER, "101".to_owned()));
+        let orders = (TOPIC, "orders".to_owned());
+        let broker = (BROKER, "101".to_owned());
         let loggers = (BROKER_LOGGER, "101".to_owned());
         assert_eq!(list(&[]).await, (ErrorCode::NONE, vec![orders.clone(), broker.clone(), loggers.clone()]));
         let set =
@@ -822,7 +824,8 @@ fn results_have_the_order_of_the_topics_in_the_request() {
         let request =
             CreatePartitionsRequest { topics: topics.to_vec(), timeout_ms: 60_000, validate_only: false };
         let codes = cluster.call(&request).await.results.into_iter().map(|topic| topic.error_code);
-        let (success, duplicate) = (ErrorCode::NONE, ErrorCode::INVALID_REQUEST);
+        let success = ErrorCode::NONE;
+        let duplicate = ErrorCode::INVALID_REQUEST;
         let unknown = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
         assert_eq!(codes.collect::<Vec<_>>(), [duplicate, success, duplicate, unknown]);
 

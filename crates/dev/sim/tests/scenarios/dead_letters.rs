@@ -137,8 +137,9 @@ pub(crate) async fn wait_until_blocked(broker: &BrokerFixture, group: &str, reas
 fn dead_letters_and_redrives_count_against_the_quotas_of_the_reader() {
     scenario(async |cluster| {
         let broker = start(cluster).await;
-        let (clients, bytes, partitions) =
-            (all_client_ids(), QuotaKey::ProducerByteRate, QuotaKey::ControllerMutationRate);
+        let clients = all_client_ids();
+        let bytes = QuotaKey::ProducerByteRate;
+        let partitions = QuotaKey::ControllerMutationRate;
         for key in [bytes, partitions] {
             set_quota(cluster, &clients, key, Some(0.001)).await;
         }

@@ -205,7 +205,8 @@ fn a_poll_without_records_returns_after_its_wait_time() {
 /// with the first response first.
 async fn poll_twice_and_write(broker: &BrokerFixture) -> [Vec<(i64, i64)>; 2] {
     let start_poll = || poll(broker, json!({"maxWaitMs": 60_000}));
-    let (mut one, mut other) = (pin!(start_poll()), pin!(start_poll()));
+    let mut one = pin!(start_poll());
+    let mut other = pin!(start_poll());
     let first_response = async {
         tokio::select! {
             first = &mut one => (first, other),
@@ -285,7 +286,8 @@ fn cancelled_polls_do_not_block_others() {
 async fn cancel_some_polls(broker: &BrokerFixture) {
     let start_poll = || poll(broker, json!({"maxWaitMs": 60_000, "leaseMs": 600_000}));
     {
-        let (mut first, mut second) = (pin!(start_poll()), pin!(start_poll()));
+        let mut first = pin!(start_poll());
+        let mut second = pin!(start_poll());
         let mut third = pin!(start_poll());
         for (poll, count) in [(&mut first, 1), (&mut second, 2), (&mut third, 3)] {
             tokio::select! {
@@ -305,7 +307,8 @@ async fn cancel_some_polls(broker: &BrokerFixture) {
 
     // One poll waits behind another that is canceled. It takes the place of the canceled one, and
     // is also notified when a lease is released.
-    let (mut cancelled, mut remaining) = (Box::pin(start_poll()), pin!(start_poll()));
+    let mut cancelled = Box::pin(start_poll());
+    let mut remaining = pin!(start_poll());
     tokio::select! {
         polled = &mut cancelled => panic!("a poll returned without records: {polled}"),
         () = wait_for_polls(broker, 1) => {}

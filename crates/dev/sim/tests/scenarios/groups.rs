@@ -150,7 +150,8 @@ fn members_join_get_assignments_commit_and_leave() {
         })
         .await;
         first.start_join(&first_id).await;
-        let (leader, follower) = (first.finish_join().await, second.finish_join().await);
+        let leader = first.finish_join().await;
+        let follower = second.finish_join().await;
         assert_eq!((leader.members.len(), follower.members.len()), (2, 0));
         assert_eq!((leader.generation_id, follower.generation_id), (2, 2));
         second.send(7, 5, &sync(&follower, &[])).await;
@@ -501,7 +502,8 @@ fn a_waiting_coordinator_does_not_hide_the_metrics_of_others() {
             let mut ids = (0..).map(|number| format!("group-{number}"));
             ids.find(|id| coordinator::partition_of(id, 3) == partition).unwrap()
         };
-        let (waiting, other) = (group_in(0), group_in(1));
+        let waiting = group_in(0);
+        let other = group_in(1);
         let mut client = Client::new(&broker).await;
         for group in [&waiting, &other] {
             assert_eq!(client.commit(8, &commit(group, 4, None)).await, ErrorCode::NONE);

@@ -267,7 +267,8 @@ fn followers_accept_fetches_since_version_11_and_requests_of_debug_consumers() {
         let error_code = async |client: &mut Client, version| {
             client.call(version, &request).await.responses[0].partitions[0].error_code
         };
-        let (none, not_leader) = (ErrorCode::NONE, ErrorCode::NOT_LEADER_OR_FOLLOWER);
+        let none = ErrorCode::NONE;
+        let not_leader = ErrorCode::NOT_LEADER_OR_FOLLOWER;
         eventually("the broker follows the leader", async || error_code(&mut client, 11).await.is_none())
             .await;
         assert_eq!(error_code(&mut client, 10).await, not_leader);

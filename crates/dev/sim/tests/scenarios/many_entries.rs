@@ -96,7 +96,8 @@ fn metrics_and_lists_show_the_lag_of_more_groups_than_the_limit() {
         assert!(listed.iter().all(|group| group["lagMs"].is_i64()));
 
         let first = GroupsQuery { limit: Some(1_000), ..GroupsQuery::FIRST_WITH_LAG };
-        let (url, sizes) = (&broker.url(), &RefCell::new(Vec::new()));
+        let url = &broker.url();
+        let sizes = &RefCell::new(Vec::new());
         let all = api::all_groups(first, |call| async move {
             call.send(&HttpClient::default(), url).await.inspect(|page| sizes.borrow_mut().push(page.len()))
         });

@@ -167,8 +167,8 @@ fn kafka_clients_manage_quotas() {
             entity_name: name.map(str::to_owned),
         };
         let mut alter = async |value: Option<f64>, validate_only| {
-            let (entity, remove) =
-                (vec![part("user", None), part("client-id", Some("app"))], value.is_none());
+            let entity = vec![part("user", None), part("client-id", Some("app"))];
+            let remove = value.is_none();
             let value = value.unwrap_or_default().into();
             let ops = vec![OpData { key: "producer_byte_rate".to_owned(), value, remove }];
             let entries = vec![RequestEntryData { entity, ops }];

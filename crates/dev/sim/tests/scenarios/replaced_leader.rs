@@ -261,7 +261,8 @@ fn a_stream_does_not_wait_for_a_replaced_leader_that_hangs() {
 fn a_write_with_an_idempotency_key_moves_to_the_successor_of_a_leader_that_hangs() {
     scenario(async |cluster| {
         let broker = start_with_remote_leader(cluster, &[101]).await;
-        let (path, records) = ("/api/v1/topics/orders/records", json!({"records": [{"value": "v"}]}));
+        let path = "/api/v1/topics/orders/records";
+        let records = json!({"records": [{"value": "v"}]});
         let write = async |key: u128| {
             let mut request = HttpRequest::post_json(format!("{}{path}", broker.url()), &records);
             let key = uuid::Uuid::from_u128(key).to_string().parse().unwrap();

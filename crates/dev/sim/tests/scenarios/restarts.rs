@@ -56,7 +56,8 @@ async fn is_ready(cluster: &SimCluster, broker: u16) -> bool {
 }
 
 async fn write(cluster: &SimCluster, broker: u16) {
-    let (broker, records) = (BrokerFixture::of(cluster, broker), json!({"records": [{"value": "x"}]}));
+    let broker = BrokerFixture::of(cluster, broker);
+    let records = json!({"records": [{"value": "x"}]});
     let written: Value = broker.post("/api/v1/topics/orders/records", &records).await.json().unwrap();
     assert!(written[0]["offset"].is_i64(), "{written}");
 }

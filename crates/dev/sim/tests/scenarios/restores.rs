@@ -79,7 +79,8 @@ impl Recovery {
     async fn begin_during(cluster: &SimCluster, work: impl Future<Output = ()>) -> Self {
         let store = SimulatedStorage::new();
         let options = CreateOptions { now_ms: unix_ms(), ..CreateOptions::default() };
-        let (source, storage) = (source(cluster).await, store.clone().into());
+        let source = source(cluster).await;
+        let storage = store.clone().into();
         let (created, ()) = tokio::join!(create(&source, &storage, &options), work);
         let manifest = created.unwrap().manifest;
         cluster.crash(101).await;
@@ -212,7 +213,8 @@ fn a_queue_is_not_restored_for_a_delay_topic_from_another_backup() {
         let recovery = Recovery::begin(cluster).await;
         recovery.restore(only_the_delay_topic()).await;
         let other = Manifest { id: "other".to_owned(), ..recovery.manifest };
-        let (target, storage) = (source(cluster).await, recovery.store.into());
+        let target = source(cluster).await;
+        let storage = recovery.store.into();
         let options = RestoreOptions { resume: true, ..RestoreOptions::default() };
         let plan = Box::pin(RestorePlan::new(&target, &storage, &other, &options)).await.unwrap();
         assert!(plan.conflicts.concat().contains("delay topic `later` was restored from backup"), "{plan:?}");
@@ -297,7 +299,8 @@ fn a_resumed_restore_refuses_a_dead_letter_topic_that_a_broker_has_created() {
         recovery.restore(only("work")).await;
         assert_eq!(consume(&recovery.broker, "work", true).await, 1);
 
-        let (target, storage) = (source(cluster).await, recovery.store.clone().into());
+        let target = source(cluster).await;
+        let storage = recovery.store.clone().into();
         let options = RestoreOptions { resume: true, ..RestoreOptions::default() };
         let plan = Box::pin(RestorePlan::new(&target, &storage, &recovery.manifest, &options)).await.unwrap();
         let refused = restore(&target, &storage, &recovery.manifest, &plan, &options, &|_| ()).await;
@@ -435,7 +438,8 @@ fn a_resumed_restore_completes_a_group_with_a_pending_dead_letter() {
         assert_eq!(consume(&broker, "z", true).await, 2);
         let recovery = Recovery::begin(cluster).await;
         // The first attempt restores the group only in `a`, and does not complete this topic.
-        let (target, storage) = (source(cluster).await, recovery.store.clone().into());
+        let target = source(cluster).await;
+        let storage = recovery.store.clone().into();
         let options = RestoreOptions { read_only: true, ..RestoreOptions::default() };
         let mut plan =
             Box::pin(RestorePlan::new(&target, &storage, &recovery.manifest, &options)).await.unwrap();
@@ -493,7 +497,8 @@ fn a_backup_fails_while_groups_have_no_coordinator() {
         cluster.start_brokers(&[102], &[]).await;
         sleep_ms(20_000).await;
 
-        let (source, storage) = (source(cluster).await, SimulatedStorage::new().into());
+        let source = source(cluster).await;
+        let storage = SimulatedStorage::new().into();
         let options = CreateOptions { now_ms: unix_ms(), ..CreateOptions::default() };
         let error = create(&source, &storage, &options).await.unwrap_err().to_string();
         assert!(error.contains("__consumer_offsets-0 has no leader"), "{error}");
@@ -544,7 +549,8 @@ fn a_backup_of_many_groups_has_whole_transactions() {
         let connection = source.cluster.connection(coordinator).await.unwrap();
         let commits =
             stream::iter(1..GROUPS).map(|number| {
-                let (group_id, topics) = (format!("group-{number}"), topics.clone());
+                let group_id = format!("group-{number}");
+                let topics = topics.clone();
                 let request = OffsetCommitRequest { group_id, topics, ..Default::default() };
                 let connection = &connection;
                 async move {
@@ -569,10 +575,11 @@ fn a_backup_waits_for_a_failover_or_a_restart() {
                 let topic = format!("orders-{delay_ms}");
                 create_topic(cluster, &topic, 1, &replicas).await;
                 sleep_ms(500).await;
-                let (path, records) =
-                    (format!("/api/v1/topics/{topic}/records"), json!({"records": [{"value": "v"}]}));
+                let path = format!("/api/v1/topics/{topic}/records");
+                let records = json!({"records": [{"value": "v"}]});
                 assert!(BrokerFixture::of(cluster, 101).post(&path, &records).await.status.is_success());
-                let (source, storage) = (source(cluster).await, SimulatedStorage::new().into());
+                let source = source(cluster).await;
+                let storage = SimulatedStorage::new().into();
                 let options = CreateOptions { topics: [topic].into(), ..CreateOptions::default() };
                 let crash = async {
                     sleep_ms(delay_ms).await;

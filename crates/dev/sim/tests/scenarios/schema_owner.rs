@@ -89,7 +89,9 @@ fn a_new_owner_continues_after_the_highest_id() {
 fn the_first_write_creates_a_topic_that_clients_cannot_change() {
     scenario(async |cluster| {
         let broker = BrokerFixture::start(cluster, &[]).await;
-        let (registry, http, node) = (client(cluster, 101), HttpClient::default(), cluster.url(1));
+        let registry = client(cluster, 101);
+        let http = HttpClient::default();
+        let node = cluster.url(1);
         let creation = api::create_topic(&CreateTopicRequest {
             topic_name: SCHEMA_REGISTRY_TOPIC.to_owned(),
             num_partitions: Some(1),

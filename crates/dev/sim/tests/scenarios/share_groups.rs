@@ -398,7 +398,8 @@ fn partitions_take_turns_if_only_one_batch_fits() {
             let response = broker.call(9, &produce_request(-1, partition, batch(&["a"]))).await;
             assert_eq!(response.responses[0].partition_responses[0].error_code, ErrorCode::NONE);
         }
-        let (mut member, mut read) = (Member::new(&broker, "one").await, BTreeSet::new());
+        let mut member = Member::new(&broker, "one").await;
+        let mut read = BTreeSet::new();
         eventually("the member has a record of each partition", async || {
             let mut request = member.request(200);
             request.max_bytes = 1;

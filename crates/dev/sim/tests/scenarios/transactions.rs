@@ -183,7 +183,8 @@ fn offsets_are_committed_by_topic_id() {
         producer(&broker, 2, NO_TIMEOUT).await;
         let describe = DescribeTransactionsRequest { transactional_ids: vec!["copier".into()] };
         let current = broker.call(0, &describe).await.transaction_states.remove(0);
-        let (producer_id, producer_epoch) = (current.producer_id, current.producer_epoch);
+        let producer_id = current.producer_id;
+        let producer_epoch = current.producer_epoch;
         let partition = TxnOffsetCommitRequestPartition { committed_offset: 5, ..Default::default() };
         let ids = [uuid::Uuid::from_u128(7), id_of_topic(cluster, "orders").await];
         let topic = |topic_id| TxnOffsetCommitRequestTopic {
@@ -280,7 +281,8 @@ fn clients_can_abort_an_open_transaction_in_a_partition() {
             write(&producer, 1, "committed").await;
             let request = DescribeTransactionsRequest { transactional_ids: vec!["copier".into()] };
             let described = broker.call(0, &request).await.transaction_states.remove(0);
-            let (id, epoch) = (described.producer_id, described.producer_epoch);
+            let id = described.producer_id;
+            let epoch = described.producer_epoch;
 
             assert_eq!(
                 write_marker(&broker, (id, epoch), true).await,

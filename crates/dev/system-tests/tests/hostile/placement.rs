@@ -144,7 +144,8 @@ async fn wait_until_replicated(cluster: &Cluster) {
 /// starts.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn topics_and_groups_start_while_a_broker_is_absent() {
-    let (late, killed) = (BROKERS[2], BROKERS[0]);
+    let late = BROKERS[2];
+    let killed = BROKERS[0];
     let mut cluster = start("127.0.0.1", &[late]).await;
     create_without(&cluster, late).await;
     cluster.restart(&broker_name(late)).await;

@@ -90,7 +90,8 @@ impl TestCluster {
             cluster.client().call(&api::create_topic(&topic)).await.unwrap();
         }
         let broker = &cluster.config().brokers[0];
-        let (kafka, rest) = (Address::new("127.0.0.1", broker.kafka_port.unwrap()), broker.url.clone());
+        let kafka = Address::new("127.0.0.1", broker.kafka_port.unwrap());
+        let rest = broker.url.clone();
         let pid = cluster.local().process("broker-101").unwrap().pid().unwrap();
         Self { cluster, kafka, rest, pid }
     }
@@ -120,9 +121,11 @@ impl MemoryPeak {
     fn start(pid: u32) -> Self {
         let resident =
             move || ProcessMetrics::read(Some(pid)).map_or(0, |process| process.resident_memory_bytes);
-        let (stop, bytes, before) =
-            (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)), resident());
-        let (stopped, largest) = (stop.clone(), bytes.clone());
+        let stop = Arc::new(AtomicBool::new(false));
+        let bytes = Arc::new(AtomicU64::new(0));
+        let before = resident();
+        let stopped = stop.clone();
+        let largest = bytes.clone();
         std::thread::spawn(move || {
             while !stopped.load(Ordering::Relaxed) {
                 largest.fetch_max(resident(), Ordering::Relaxed);
@@ -179,7 +182,8 @@ async fn decompression_bombs_do_not_stop_a_broker() {
     let mut senders = JoinSet::new();
     for index in 0..SENDERS {
         let connection = test.connect().await;
-        let ((topic, bomb), stop) = (bombs[index % bombs.len()].clone(), stop.clone());
+        let (topic, bomb) = bombs[index % bombs.len()].clone();
+        let stop = stop.clone();
         senders.spawn(async move {
             let mut sent = 0;
             while !stop.load(Ordering::Relaxed) {

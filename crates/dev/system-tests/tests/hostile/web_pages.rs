@@ -55,7 +55,8 @@ impl Browser {
 }
 
 async fn is_refused(response: Response) -> bool {
-    let (status, headers) = (response.status(), response.headers().clone());
+    let status = response.status();
+    let headers = response.headers().clone();
     let problem: Value = response.json().await.unwrap_or_default();
     let allows_reading = headers.keys().any(|name| name.as_str().starts_with("access-control"));
     status == StatusCode::FORBIDDEN && problem["code"] == "CROSS_SITE" && !allows_reading

@@ -299,7 +299,8 @@ async fn backups_and_restorations_can_stop_at_any_request_to_the_storage() {
     for stop in 0..3 {
         let name = format!("copy-{stop}");
         let attempt = async |resume: bool| {
-            let (topics, new_name) = (vec!["orders".to_owned()], Some(name.clone()));
+            let topics = vec!["orders".to_owned()];
+            let new_name = Some(name.clone());
             let options =
                 RestoreOptions { topics, new_name, resume, with_offsets: true, ..RestoreOptions::default() };
             let plan = RestorePlan::new(&source, &storage, &manifest, &options).await.unwrap();
@@ -385,7 +386,8 @@ async fn check_wait_for_leaders(
     storage: &ObjectStorage,
     manifest: &Manifest,
 ) {
-    let (topics, new_name) = (vec!["orders".to_owned()], Some("frozen".to_owned()));
+    let topics = vec!["orders".to_owned()];
+    let new_name = Some("frozen".to_owned());
     let options = RestoreOptions { topics, new_name, read_only: true, ..RestoreOptions::default() };
     let plan = RestorePlan::new(source, storage, manifest, &options).await.unwrap();
     restore(source, storage, manifest, &plan, &options, &|_| {}).await.unwrap();
@@ -411,12 +413,15 @@ async fn check_wait_for_leaders(
 async fn a_restored_topic_continues_after_the_epochs_and_producers_of_the_backup() {
     let mut cluster =
         Cluster::start(dmq(), Storage::Sqlite, |spec| (spec.nodes, spec.brokers) = (1, 1)).await;
-    let (shell, directory) = (Shell::new(&mut cluster), tempfile::tempdir().unwrap());
-    let (url, epoch) = (directory.path().to_str().unwrap(), LeaderEpoch(7));
+    let shell = Shell::new(&mut cluster);
+    let directory = tempfile::tempdir().unwrap();
+    let url = directory.path().to_str().unwrap();
+    let epoch = LeaderEpoch(7);
     run(&shell, &["topic", "create", "orders", "-p", "1"]).await;
     let request = RaiseLeaderEpochsRequest { topic_name: "orders".to_owned(), leader_epoch: epoch };
     cluster.client().call(&api::raise_leader_epochs(&request)).await.unwrap();
-    let (before, orders) = (client(&cluster), TopicPartition::new("orders", PartitionId(0)));
+    let before = client(&cluster);
+    let orders = TopicPartition::new("orders", PartitionId(0));
     wait_until("the leader has the epoch", DEADLINE, async || {
         matches!(before.end_of_epoch(&orders, epoch).await, Ok(Some(_)))
     })
@@ -447,12 +452,14 @@ async fn a_restored_topic_continues_after_the_epochs_and_producers_of_the_backup
     // After a crash, the broker reads the producers and the epochs from the log.
     cluster.kill("broker-101").await;
     cluster.restart("broker-101").await;
-    let (after, copy) = (client(&cluster), TopicPartition::new("copy", PartitionId(0)));
+    let after = client(&cluster);
+    let copy = TopicPartition::new("copy", PartitionId(0));
     let offset = write_first_batch(&after, "copy", PartitionId(0)).await;
     assert!(offset > Offset(2), "the batch is taken for the one at offset {offset}");
     // A consumer with an offset from before the backup checks this, and finds no truncation.
     assert_eq!(after.end_of_epoch(&copy, epoch).await.unwrap(), Some(Offset(2)));
-    let (written, all) = (records(&shell, "orders").await, records(&shell, "copy").await);
+    let written = records(&shell, "orders").await;
+    let all = records(&shell, "copy").await;
     assert!(all.starts_with(&written) && all.lines().count() == 4, "{all}");
 }
 
@@ -470,7 +477,8 @@ async fn begin_transaction(producer: &mut TransactionalProducer, value: &str, of
 async fn a_transaction_that_is_open_at_the_cut_is_aborted_in_the_restored_topic() {
     let mut cluster =
         Cluster::start(dmq(), Storage::Sqlite, |spec| (spec.nodes, spec.brokers) = (1, 1)).await;
-    let (shell, directory) = (Shell::new(&mut cluster), tempfile::tempdir().unwrap());
+    let shell = Shell::new(&mut cluster);
+    let directory = tempfile::tempdir().unwrap();
     let url = directory.path().to_str().unwrap();
     run(&shell, &["topic", "create", "orders", "-p", "1"]).await;
     let options = TransactionOptions::new("writer");
@@ -536,9 +544,11 @@ async fn a_partial_restore_keeps_the_deny_acls_of_its_topics() {
     let mut cluster =
         Cluster::start(dmq(), Storage::Sqlite, |spec| (spec.nodes, spec.brokers) = (1, 1)).await;
     let shell = Shell::new(&mut cluster);
-    let (directory, key) = (tempfile::tempdir().unwrap(), tempfile::NamedTempFile::new().unwrap());
+    let directory = tempfile::tempdir().unwrap();
+    let key = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(key.path(), "ab".repeat(32)).unwrap();
-    let (url, key_file) = (directory.path().to_str().unwrap(), key.path().to_str().unwrap());
+    let url = directory.path().to_str().unwrap();
+    let key_file = key.path().to_str().unwrap();
     let deny = |pattern_type, name: &str| AclBinding {
         resource_type: ResourceType::Topic,
         resource_name: name.to_owned(),
@@ -580,7 +590,8 @@ async fn a_partial_restore_keeps_the_deny_acls_of_its_topics() {
 async fn jobs_and_keys_of_a_lost_cluster_are_restored() {
     let small = |spec: &mut local_cluster::ClusterSpec| (spec.nodes, spec.brokers) = (1, 1);
     let directory = tempfile::tempdir().unwrap();
-    let (url, body) = (directory.path().to_str().unwrap(), "x".repeat(100_000));
+    let url = directory.path().to_str().unwrap();
+    let body = "x".repeat(100_000);
     let mut old = Cluster::start(dmq(), Storage::Sqlite, small).await;
     let shell = Shell::new(&mut old);
     add_jobs(&shell, &body).await;

@@ -45,7 +45,8 @@ async fn secrets_are_created_once_and_renewed_with_the_same_ca() {
 
     let output = reconcile(&api, &format!("{hosts} --broker-host kafka.example.com")).await.unwrap();
     assert_eq!(changes(&output), ["unchanged", "renewed", "unchanged", "unchanged"]);
-    let (old, new) = (&before["dmq-broker-tls"]["data"], api.secrets()["dmq-broker-tls"]["data"].clone());
+    let old = &before["dmq-broker-tls"]["data"];
+    let new = api.secrets()["dmq-broker-tls"]["data"].clone();
     let files = old.as_object().unwrap().keys();
     assert!(files.filter(|&file| old[file] != new[file]).eq(["tls.crt", "tls.key"]));
 
@@ -75,7 +76,8 @@ fn mount(api: &KubernetesApi, root: &Path) {
 
 #[tokio::test]
 async fn brokers_with_one_certificate_replicate_and_forward_requests() {
-    let (api, root) = (KubernetesApi::start(), tempfile::tempdir().unwrap());
+    let api = KubernetesApi::start();
+    let root = tempfile::tempdir().unwrap();
     reconcile(&api, "--broker-host 127.0.0.1").await.unwrap();
     mount(&api, root.path());
     let reserved = [(); 5].map(|()| ReservedPort::find().unwrap());

@@ -107,7 +107,8 @@ impl Release {
 
 #[test]
 fn the_packaged_chart_is_valid_and_contains_the_dashboards_with_helm() {
-    let (chart, directory) = (deploy("helm/dmq"), tempfile::tempdir().unwrap());
+    let chart = deploy("helm/dmq");
+    let directory = tempfile::tempdir().unwrap();
     stdout(Command::new("helm").args(["lint", "--strict"]).arg(&chart).output().unwrap());
     stdout(Command::new("helm").arg("package").arg(&chart).current_dir(&directory).output().unwrap());
     let version = env!("CARGO_PKG_VERSION");

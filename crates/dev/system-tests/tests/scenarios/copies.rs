@@ -160,7 +160,8 @@ async fn an_incomplete_copy_names_exactly_the_rest() {
     produce(&shell, "orders", "after the end\n").await;
     kill(Pid::from_raw(child.id().unwrap().try_into().unwrap()), Signal::SIGINT).unwrap();
     let output = child.wait_with_output().await.unwrap();
-    let (summary, error) = (serde_json::from_slice::<Value>(&output.stdout).unwrap(), output.stderr);
+    let summary = serde_json::from_slice::<Value>(&output.stdout).unwrap();
+    let error = output.stderr;
     assert_eq!((output.status.code(), &summary["complete"]), (Some(1), &json!(false)));
     assert_eq!(summary["records"], read(&shell, "slow").await.len());
     let rest = command_for_the_rest(std::str::from_utf8(&error).unwrap());
@@ -239,7 +240,8 @@ async fn only_rest_accepts_units(cluster: &Cluster) {
         "{refused:?}"
     );
 
-    let (num_partitions, replication_factor) = (Some(1), Some(1));
+    let num_partitions = Some(1);
+    let replication_factor = Some(1);
     let request = CreateTopicRequest {
         topic_name: topic.name,
         num_partitions,

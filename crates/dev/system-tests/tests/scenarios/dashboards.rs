@@ -47,7 +47,8 @@ fn trim(text: &str) -> &str {
 impl Query {
     /// Returns the metrics with the labels in their selectors.
     fn selectors(&self) -> Vec<(&str, Vec<&str>)> {
-        let (mut end, mut found) = (0, Vec::new());
+        let mut end = 0;
+        let mut found = Vec::new();
         for piece in self.text.split_inclusive(|letter: char| !is_word(letter)) {
             end += piece.len();
             let name = trim(piece);
@@ -75,7 +76,8 @@ impl Query {
 
     /// Returns the metrics and labels that do not exist.
     fn problems(&self, labels: &Labels) -> Vec<String> {
-        let (mut problems, mut known) = (Vec::new(), BTreeSet::from(LABELS_OF_PROMETHEUS));
+        let mut problems = Vec::new();
+        let mut known = BTreeSet::from(LABELS_OF_PROMETHEUS);
         for (name, conditions) in self.selectors() {
             let Some(labels) = labels.get(name) else {
                 problems.push(format!("{name} does not exist: {}", self.text));

@@ -40,7 +40,8 @@ async fn a_broker_logs_controller_changed_but_not_a_flood() {
         spec.brokers = 1;
     })
     .await;
-    let (http, url) = (cluster.client().http(), &cluster.config().brokers[0].url);
+    let http = cluster.client().http();
+    let url = &cluster.config().brokers[0].url;
     let push = MetadataPush {
         update_type: UpdateType::ControllerChanged,
         version: MetadataVersion(0),

@@ -82,8 +82,8 @@ async fn assert_passes(drill: &'static str, times: usize, args: &[&str], storage
         command.stdin(Stdio::null()).output().unwrap()
     });
     let output = run.await.unwrap();
-    let (report, messages) =
-        (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    let report = String::from_utf8_lossy(&output.stdout);
+    let messages = String::from_utf8_lossy(&output.stderr);
     // Failed checks come first, because the report is long.
     assert_eq!(output.status.code(), Some(0), "{}\n{messages}\n{report}", failed_checks(&report));
     assert_complete(&report, times);

@@ -148,7 +148,8 @@ async fn a_running_cluster_changes_to_encrypted_connections_without_errors() {
     config.security.directory = cluster.directory().join("security").display().to_string();
     create_certificates(&config).unwrap();
     let ca: PathBuf = Path::new(&config.security.directory).join("ca.crt");
-    let (plain, encrypted) = (Access::plain(&config), Access::encrypted(&config, &ca));
+    let plain = Access::plain(&config);
+    let encrypted = Access::encrypted(&config, &ca);
 
     let producer = Producer::start(&plain, "plain");
     restart_with(&mut cluster, &mut config, SecurityMode::Optional).await;
@@ -172,7 +173,8 @@ async fn a_running_cluster_changes_to_encrypted_connections_without_errors() {
 async fn check_identities(config: &ClusterConfig, ca: &Path) {
     let directory = Path::new(&config.security.directory);
     let file = |name: &str| directory.join(name).display().to_string();
-    let (certificate, key) = (file("broker-102.crt"), file("broker-102.key"));
+    let certificate = file("broker-102.crt");
+    let key = file("broker-102.key");
     for identity in [&[][..], &["--cert", &certificate, "--key", &key][..]] {
         // Only the controller checks the identity.
         eventually("the controller refuses the request", DEADLINE, async || {

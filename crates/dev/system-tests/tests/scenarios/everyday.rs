@@ -225,7 +225,8 @@ async fn groups(shell: &Shell) {
     assert!(again.stderr.contains("has already processed all records"), "{}", again.stderr);
 
     assert_eq!(shell.run_with_input(&["produce", "events"], "a\nb\nc\nd\ne\n").await.exit, 0);
-    let (first, rest) = (read(&["--count", "2"]).await, read(&[]).await);
+    let first = read(&["--count", "2"]).await;
+    let rest = read(&[]).await;
     assert_eq!((first.sorted().len(), rest.sorted().len()), (2, 3), "{}", rest.stderr);
     let mut both = [first.sorted(), rest.sorted()].concat();
     both.sort_unstable();

@@ -133,7 +133,9 @@ impl Typist {
             });
             text.replace("SPARE", &(102 + number % 3).to_string())
         };
-        let (typed, check, expected) = (fill(guess), fill(job.check), fill(job.expected));
+        let typed = fill(guess);
+        let check = fill(job.check);
+        let expected = fill(job.expected);
         if guess.contains("NEW.yaml") {
             self.write_file(&fill("NEW.yaml"), &fill(CLUSTER_FILE));
         }

@@ -31,7 +31,8 @@ async fn committed_offsets_survive_bit_rot() {
     eventually("bit rot is found and the log is repaired", DEADLINE, async || {
         let metrics = Scrape::fetch(&http, &url).await;
         let of = |name: &str| metrics.value(name).unwrap_or_default();
-        let (found, repaired) = (of("dmq_log_damages_total"), of("dmq_log_repairs_total"));
+        let found = of("dmq_log_damages_total");
+        let repaired = of("dmq_log_repairs_total");
         if found >= 1.0 && repaired >= 1.0 {
             Ok(())
         } else {

@@ -37,7 +37,8 @@ async fn acknowledgements_over_rest_survive_the_loss_of_a_broker() {
     rest.post(0, "topics/jobs/records", &json!({"records": records})).await;
 
     // All brokers return records of the group, and no record twice.
-    let (acknowledged, leased) = (poll(&rest, 0).await, poll(&rest, 1).await);
+    let acknowledged = poll(&rest, 0).await;
+    let leased = poll(&rest, 1).await;
     assert_eq!((record_keys(&acknowledged).len(), record_keys(&leased).len()), (40, 40));
     assert!(record_keys(&acknowledged).is_disjoint(&record_keys(&leased)));
     let acked = rest.post(2, "groups/workers/ack", &json!({"lease": acknowledged["lease"]})).await;

@@ -241,7 +241,8 @@ async fn extend_leases(shell: &Shell) {
 async fn a_worker_runs_several_jobs_and_takes_no_more() {
     let mut cluster =
         Cluster::start(dmq(), Storage::Sqlite, |spec| (spec.nodes, spec.brokers) = (1, 1)).await;
-    let (shell, rest) = (Shell::new(&mut cluster), Rest::new(&mut cluster));
+    let shell = Shell::new(&mut cluster);
+    let rest = Rest::new(&mut cluster);
     let ids = ["a", "b", "c", "d", "e"];
     for id in ids {
         crate::shell::run(&shell, &["job", "add", "mail", id, "--id", id, "--create"]).await;

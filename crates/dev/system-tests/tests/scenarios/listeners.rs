@@ -29,16 +29,20 @@ async fn clients_stay_on_their_listener() {
         spec.brokers = 2;
     })
     .await;
-    let (mut internal, mut external, mut reserved) = (Addresses::new(), Addresses::new(), Vec::new());
+    let mut internal = Addresses::new();
+    let mut external = Addresses::new();
+    let mut reserved = Vec::new();
     for broker in cluster.config().brokers.clone() {
-        let (id, port) = (broker.id.0, ReservedPort::find().unwrap());
+        let id = broker.id.0;
+        let port = ReservedPort::find().unwrap();
         internal.push((id, "127.0.0.1".to_owned(), broker.kafka_port.unwrap().into()));
         external.push((id, "localhost".to_owned(), port.number().into()));
         reserved.push(port);
         let name = cluster::broker_name(broker.id);
         cluster.terminate(&name).await;
         let process = cluster.local().process_mut(&name).unwrap();
-        let (first, second) = (broker.kafka_port.unwrap(), external.last().unwrap().2);
+        let first = broker.kafka_port.unwrap();
+        let second = external.last().unwrap().2;
         process.add_arg("--listeners");
         process.add_arg(format!("INTERNAL://127.0.0.1:{first},EXTERNAL://127.0.0.1:{second}"));
         process.add_arg("--advertised-listeners");

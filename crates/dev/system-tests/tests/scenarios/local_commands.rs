@@ -57,7 +57,8 @@ fn contexts_select_a_cluster() {
     let (_, _, error) = run(&["topic", "list", "--timeout", "1", "--context", "prod"]);
     assert!(error.contains("127.0.0.1:1"), "{error}");
 
-    let (nodes, brokers) = ([("DMQ_METADATA", "127.0.0.1:4")], [("DMQ_BOOTSTRAP", "127.0.0.1:5")]);
+    let nodes = [("DMQ_METADATA", "127.0.0.1:4")];
+    let brokers = [("DMQ_BOOTSTRAP", "127.0.0.1:5")];
     for (variables, line, expected) in [
         (&[][..], "produce t --metadata 127.0.0.1:4", "different cluster"),
         (&[], "produce t --context prod --bootstrap 127.0.0.1:5", "different cluster"),

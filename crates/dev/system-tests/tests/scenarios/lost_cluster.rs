@@ -123,9 +123,11 @@ pub(crate) async fn revoke_acls(cluster: &Cluster) -> usize {
 
 /// Resumes an encrypted backup in the cluster that it was created from.
 async fn check_own_backup(cluster: &Cluster, shell: &Shell) {
-    let (directory, key) = (tempfile::tempdir().unwrap(), tempfile::NamedTempFile::new().unwrap());
+    let directory = tempfile::tempdir().unwrap();
+    let key = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(key.path(), "ab".repeat(32)).unwrap();
-    let (url, key_file) = (directory.path().to_str().unwrap(), key.path().to_str().unwrap());
+    let url = directory.path().to_str().unwrap();
+    let key_file = key.path().to_str().unwrap();
     run(shell, &["allow", "alice", "produce", "orders"]).await;
     run(shell, &["backup", "create", url, "--key-file", key_file]).await;
     assert_eq!(revoke_acls(cluster).await, 1);
@@ -153,7 +155,8 @@ async fn back_up(url: &str, variables: &[(String, String)]) -> String {
     run(&shell, &["allow", "alice", "produce", "orders"]).await;
     set_session_timeout(&shell, "50000").await;
     let cron_job = commands_of("Prepare for a disaster");
-    let (create, expire) = (cron_job[0], cron_job[1]);
+    let create = cron_job[0];
+    let expire = cron_job[1];
     type_command(&shell, create, url).await;
     produce(&shell, "orders", "e\nf\n").await;
     type_command(&shell, create, url).await;

@@ -30,7 +30,8 @@ impl Scrape {
         let response = http.get(format!("{url}/metrics")).send().await.unwrap().error_for_status().unwrap();
         let text = response.text().await.unwrap();
         assert!(text.ends_with("# EOF\n"), "{text}");
-        let (mut values, mut help) = (BTreeMap::new(), BTreeMap::new());
+        let mut values = BTreeMap::new();
+        let mut help = BTreeMap::new();
         for line in text.lines() {
             if let Some((name, words)) = line.strip_prefix("# HELP ").and_then(|rest| rest.split_once(' ')) {
                 let before = help.insert(name.to_owned(), words.to_owned());

@@ -275,7 +275,8 @@ async fn data_that_no_mirror_copies_is_named() {
     let start = format!("mirror start old --from {} --dry-run", addresses(&source));
     expect(&new, &start, 1, &["were written in this cluster"]).await;
     // The promotion does not rely on the plan.
-    let (source, topics) = (vec![addresses(&source)], vec!["mails".to_owned()]);
+    let source = vec![addresses(&source)];
+    let topics = vec!["mails".to_owned()];
     let definition = MirrorDefinition { source, topics, ..MirrorDefinition::default() };
     let controllers = Controllers { metadata: target.client().clone(), http: HttpClient::default() };
     let again = Box::pin(Mirror::connect("old".to_owned(), definition, controllers)).await.unwrap();
@@ -290,7 +291,8 @@ async fn a_hidden_dead_letter_topic_prevents_a_promotion() {
         (spec.security, spec.authorization) = (SecurityMode::Required, AuthorizationMode::Enforce);
     });
     let (mut source, (_target, new)) = tokio::join!(Box::pin(secure), Box::pin(start()));
-    let (old, from) = (Shell::new(&mut source), addresses(&source));
+    let old = Shell::new(&mut source);
+    let from = addresses(&source);
     for line in [
         "topic create mails -p 1",
         "topic create dlq.mailer -p 1",
@@ -359,7 +361,8 @@ async fn no_record_overtakes_one_that_the_source_refuses() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn changes_while_the_mirror_is_stopped_lose_and_revive_nothing() {
-    let ((old, source), (_new, target)) = (start().await, start().await);
+    let (old, source) = start().await;
+    let (_new, target) = start().await;
     for topic in ["replaced", "keys", "lagging"] {
         command(&source, &format!("topic create {topic} -p 1")).await;
         produce(&source, topic, "first\n").await;
@@ -401,8 +404,10 @@ async fn changes_while_the_mirror_is_stopped_lose_and_revive_nothing() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn groups_keep_their_positions_when_offsets_are_copied_again() {
-    let ((old, source), (new, target)) = (start().await, start().await);
-    let (there, here) = (client(&old), client(&new));
+    let (old, source) = start().await;
+    let (new, target) = start().await;
+    let there = client(&old);
+    let here = client(&new);
     command(&source, "topic create orders -p 1").await;
     produce(&source, "orders", "a\nb\n").await;
     for group in [GROUP, "gone"] {
@@ -442,8 +447,10 @@ async fn groups_keep_their_positions_when_offsets_are_copied_again() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_group_that_moved_early_is_not_rewound_at_the_source() {
-    let ((old, source), (new, target)) = (start().await, start().await);
-    let (there, here) = (client(&old), client(&new));
+    let (old, source) = start().await;
+    let (new, target) = start().await;
+    let there = client(&old);
+    let here = client(&new);
     command(&source, "topic create orders -p 1").await;
     produce(&source, "orders", "a\nb\nlast\n").await;
     command(&target, &format!("mirror start old --from {}", addresses(&old))).await;

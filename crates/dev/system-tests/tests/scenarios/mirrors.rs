@@ -98,7 +98,8 @@ async fn runner(shell: &Shell, previous: &str) -> String {
 async fn clients_move_to_another_cluster_without_losses() {
     let mut old = Cluster::start(dmq(), Storage::Sqlite, |_| {}).await;
     let mut new = Cluster::start(dmq(), Storage::Sqlite, |_| {}).await;
-    let (old_shell, new_shell) = (Shell::new(&mut old), Shell::new(&mut new));
+    let old_shell = Shell::new(&mut old);
+    let new_shell = Shell::new(&mut new);
     old.client().call(&api::create_topic(&topic(TOPIC, 4, 3))).await.unwrap();
     run(&old_shell, &["topic", "create", EVENTS, "-p", "1", "-c", "segment.ms=3600000"]).await;
     write_transactions(&old).await;
@@ -197,7 +198,8 @@ async fn conflicts_and_changes_of_the_source_are_reported() {
     let small = |spec: &mut local_cluster::ClusterSpec| (spec.nodes, spec.brokers) = (1, 1);
     let mut old = Cluster::start(dmq(), Storage::Sqlite, small).await;
     let mut new = Cluster::start(dmq(), Storage::Sqlite, small).await;
-    let (old_shell, new_shell) = (Shell::new(&mut old), Shell::new(&mut new));
+    let old_shell = Shell::new(&mut old);
+    let new_shell = Shell::new(&mut new);
     for shell in [&old_shell, &new_shell] {
         run(shell, &["topic", "create", "orders", "-p", "1"]).await;
     }
@@ -252,7 +254,8 @@ async fn a_late_mirror_reports_deleted_records_and_stops_compacted_topics() {
     let small = |spec: &mut local_cluster::ClusterSpec| (spec.nodes, spec.brokers) = (1, 1);
     let mut old = Cluster::start(dmq(), Storage::Sqlite, small).await;
     let mut new = Cluster::start(dmq(), Storage::Sqlite, small).await;
-    let (old_shell, new_shell) = (Shell::new(&mut old), Shell::new(&mut new));
+    let old_shell = Shell::new(&mut old);
+    let new_shell = Shell::new(&mut new);
     let write_state = async |record: &str| {
         let output = old_shell.run_with_input(&["produce", "state", "--json"], record).await;
         assert_eq!(output.exit, 0, "{}", output.stderr);
@@ -310,7 +313,8 @@ async fn the_way_back_keeps_the_records_of_forgotten_producers() {
     let small = |spec: &mut local_cluster::ClusterSpec| (spec.nodes, spec.brokers) = (1, 1);
     let mut old = Cluster::start(dmq(), Storage::Sqlite, small).await;
     let mut new = Cluster::start(dmq(), Storage::Sqlite, small).await;
-    let (old_shell, new_shell) = (Shell::new(&mut old), Shell::new(&mut new));
+    let old_shell = Shell::new(&mut old);
+    let new_shell = Shell::new(&mut new);
     run(&old_shell, &["topic", "create", "orders", "-p", "1"]).await;
     produce(&old_shell, "orders", "a\n").await;
     run(&old_shell, &["user", "add", "alice"]).await;
@@ -409,7 +413,8 @@ async fn groups_that_have_used_this_cluster_keep_their_offsets() {
         spec.settings.push("log.retention.bytes=1000000000".to_owned());
     })
     .await;
-    let (old_shell, new_shell) = (Shell::new(&mut old), Shell::new(&mut new));
+    let old_shell = Shell::new(&mut old);
+    let new_shell = Shell::new(&mut new);
     run(&old_shell, &["topic", "create", "orders", "-p", "1"]).await;
     produce(&old_shell, "orders", "a\nb\nc\nd\n").await;
     let from = addresses(&old);

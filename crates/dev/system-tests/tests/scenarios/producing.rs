@@ -55,7 +55,8 @@ pub(crate) async fn write_first_batch(
     partition: PartitionId,
 ) -> Offset {
     let stamp = ProducerStamp { id: ProducerId(7), epoch: 0, base_sequence: 0 };
-    let (mut batch, now_ms) = (BatchBuilder::default().producer(stamp), i64::try_from(unix_ms()).unwrap());
+    let mut batch = BatchBuilder::default().producer(stamp);
+    let now_ms = i64::try_from(unix_ms()).unwrap();
     for value in ["a", "b"] {
         batch.record(now_ms, None, Some(value.as_bytes()));
     }

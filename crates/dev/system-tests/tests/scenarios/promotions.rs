@@ -69,7 +69,8 @@ async fn state(mirror: &Mirror, name: &str) -> MirroredTopic {
 
 /// Whether the cluster shows the effect of a step.
 async fn is_done(mirror: &Mirror, name: &str, step: Step) -> bool {
-    let (kafka, first) = (&mirror.target.cluster, TopicPartition::new(name, PartitionId(0)));
+    let kafka = &mirror.target.cluster;
+    let first = TopicPartition::new(name, PartitionId(0));
     match step {
         Step::Releasing => state(mirror, name).await.phase != Phase::Copying,
         Step::Released => state(mirror, name).await.phase == Phase::Released,
@@ -101,7 +102,8 @@ async fn advance<F: Future>(mut future: Pin<&mut F>) -> Option<F::Output> {
 /// Runs a promotion one response at a time, and drops it as soon as a step has taken effect.
 async fn interrupt(new: &Cluster, name: &str, step: Step) {
     // A request of the observer must not wait for one of the paused promotion.
-    let (mirror, observer) = (open(new).await, open(new).await);
+    let mirror = open(new).await;
+    let observer = open(new).await;
     let patterns = [name.to_owned()];
     let mut promotion = Box::pin(Promotion::new(&mirror, &patterns).await.unwrap().run(false));
     while !is_done(&observer, name, step).await {
@@ -115,7 +117,8 @@ async fn interrupt(new: &Cluster, name: &str, step: Step) {
 
 /// Promotes a topic as the command does.
 async fn promote(new: &Cluster, name: &str) {
-    let (mirror, patterns) = (open(new).await, [name.to_owned()]);
+    let mirror = open(new).await;
+    let patterns = [name.to_owned()];
     let promotion = Promotion::new(&mirror, &patterns).await.unwrap();
     let checks = Box::pin(promotion.check(Duration::ZERO)).await;
     assert!(checks.iter().all(|check| check.is_met), "{name}: {checks:?}");
@@ -153,7 +156,8 @@ async fn copy_topics(old: &Cluster, new: &Cluster, new_shell: &Shell, names: &[&
 
 /// Checks that a resumed restoration leaves a mirrored topic with the same name unchanged.
 async fn resume_on_mirrored_topic(old_shell: &Shell, new_shell: &Shell, mirror: &Mirror) {
-    let (name, directory) = ("early", tempfile::tempdir().unwrap());
+    let name = "early";
+    let directory = tempfile::tempdir().unwrap();
     let url = directory.path().to_str().unwrap();
     let copied = records(new_shell, name).await;
     run(old_shell, &["backup", "create", url, "--topic", name]).await;
@@ -167,7 +171,8 @@ async fn resume_on_mirrored_topic(old_shell: &Shell, new_shell: &Shell, mirror: 
 
 /// Replaces a topic at the source with a shorter one while the mirror is stopped, and promotes it.
 async fn promote_replaced_topic(old_shell: &Shell, new_shell: &Shell, mirror: &Mirror) {
-    let (name, source) = ("replaced", &mirror.source.cluster);
+    let name = "replaced";
+    let source = &mirror.source.cluster;
     let copied = records(new_shell, name).await;
     run(old_shell, &["topic", "delete", name, "--purge"]).await;
     run(old_shell, &["topic", "create", name, "-p", "2"]).await;
@@ -209,14 +214,16 @@ async fn promotions_can_stop_after_any_step() {
     let small = |spec: &mut local_cluster::ClusterSpec| (spec.nodes, spec.brokers) = (1, 1);
     let mut old = Cluster::start(dmq(), Storage::Sqlite, small).await;
     let mut new = Cluster::start(dmq(), Storage::Sqlite, small).await;
-    let (old_shell, new_shell) = (Shell::new(&mut old), Shell::new(&mut new));
+    let old_shell = Shell::new(&mut old);
+    let new_shell = Shell::new(&mut new);
     // Other brokers that mirror a topic keep its producers, so each cluster needs its own ids.
     let ids = [producer_id(&old).await, producer_id(&new).await];
     assert!(ids[0].abs_diff(ids[1]) > 1_000_000 && ids.iter().all(|id| *id < (1 << 53)), "{ids:?}");
 
     let names: Vec<&str> = STEPS.iter().map(|(_, name)| *name).chain(["early", "late", "replaced"]).collect();
     Box::pin(copy_topics(&old, &new, &new_shell, &names)).await;
-    let (target, mut expected) = (client(&new), CommittedOffsets::new());
+    let target = client(&new);
+    let mut expected = CommittedOffsets::new();
     for (step, name) in STEPS {
         Box::pin(interrupt(&new, name, step)).await;
         Box::pin(promote(&new, name)).await;
@@ -225,7 +232,8 @@ async fn promotions_can_stop_after_any_step() {
         // The copied records have the same producer id and the same sequence numbers.
         let offset = write_first_batch(&target, name, PartitionId(0)).await;
         assert!(offset > END, "{step:?}: the batch is taken for the one at offset {offset}");
-        let (written, all) = (records(&old_shell, name).await, records(&new_shell, name).await);
+        let written = records(&old_shell, name).await;
+        let all = records(&new_shell, name).await;
         assert!(all.starts_with(&written) && all.lines().count() == 4, "{step:?}: {all}");
     }
 

@@ -90,7 +90,8 @@ impl SmallCluster {
     }
 
     async fn stored_logs(&self) -> StoredLogList {
-        let (http, url) = (HttpClient::default(), &self.cluster.config().brokers[0].url);
+        let http = HttpClient::default();
+        let url = &self.cluster.config().brokers[0].url;
         eventually("the broker responds", DEADLINE, async || api::stored_logs().send(&http, url).await).await
     }
 
@@ -159,13 +160,15 @@ async fn the_metadata_is_recovered_from_a_broker() {
     );
 
     cluster.wait_for_metadata().await;
-    let (lost, urls): (Vec<_>, _) = (cluster.observer().nodes().collect(), cluster.observer().urls());
+    let lost: Vec<_> = cluster.observer().nodes().collect();
+    let urls = cluster.observer().urls();
     for node in lost {
         cluster.kill(&node_name(node)).await;
     }
     let services = cluster.local().services_file();
     let nodes = replace_nodes(&services);
-    let (first, second) = (&nodes[0], &nodes[1]);
+    let first = &nodes[0];
+    let second = &nodes[1];
     let mut namesake = Cluster::start(dmq(), Storage::Sqlite, |spec| {
         spec.nodes = 1;
         spec.brokers = 1;
@@ -249,7 +252,8 @@ async fn a_recovery_from_a_backup_pauses_the_cleanup() {
 async fn brokers_refuse_a_restored_database_and_provide_the_lost_changes() {
     let mut own = SmallCluster::start().await;
     own.run("topic create orders -p 1 -c retention.ms=1000").await;
-    let (database, copy) = (own.database(), own.copy_database().await);
+    let database = own.database();
+    let copy = own.copy_database().await;
     own.run("topic config orders -c retention.ms=987654321").await;
     own.run("topic create later -p 1").await;
     for topic in ["orders", "later"] {
@@ -289,7 +293,8 @@ async fn a_broker_that_followed_a_restored_database_does_not_decide_the_recovery
     own.restore_database(&copy).await;
     own.wait_for_refusal().await;
     own.cluster.restart("broker-102").await;
-    let (http, url) = (HttpClient::default(), own.cluster.config().brokers[1].url.clone());
+    let http = HttpClient::default();
+    let url = own.cluster.config().brokers[1].url.clone();
     let refused_at = own.stored_logs().await.metadata_changed_at;
     wait_until("the absent broker joins", DEADLINE, async || {
         api::stored_logs().send(&http, &url).await.is_ok_and(|it| it.metadata_changed_at > refused_at)
@@ -356,7 +361,8 @@ async fn a_tier_that_is_newer_than_the_copy_keeps_exactly_its_records() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_protected_mirror_lacks_the_deleted_records_of_its_first_batch() {
-    let (source, own) = (SmallCluster::start().await, SmallCluster::start().await);
+    let source = SmallCluster::start().await;
+    let own = SmallCluster::start().await;
     source.run("topic create orders -p 1").await;
     produce(&source.shell, "orders", "trimmed\nkept\n").await;
     let partition = kafka_client::TopicPartition::new("orders", common::PartitionId(0));
@@ -370,7 +376,8 @@ async fn a_protected_mirror_lacks_the_deleted_records_of_its_first_batch() {
 
 /// Returns a source with one record in `orders`, and a cluster whose mirror `old` has copied it.
 async fn start_mirror() -> (SmallCluster, SmallCluster) {
-    let (source, own) = (SmallCluster::start().await, SmallCluster::start().await);
+    let source = SmallCluster::start().await;
+    let own = SmallCluster::start().await;
     source.run("topic create orders -p 1").await;
     produce(&source.shell, "orders", "copied\n").await;
     own.run(&format!("mirror start old --from {}", addresses(&source.cluster))).await;

@@ -44,7 +44,8 @@ struct Step {
 
 fn read_transcript(version: &str) -> Vec<Step> {
     let text = fs::read_to_string(fixtures().join(format!("{version}.txt"))).unwrap();
-    let (mut steps, mut phases) = (Vec::<Step>::new(), Vec::new());
+    let mut steps = Vec::<Step>::new();
+    let mut phases = Vec::new();
     for line in text.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
         if let Some(names) = line.strip_prefix("== ") {
             phases = names.split(", ").map(str::to_owned).collect();
@@ -148,8 +149,8 @@ impl FixtureCluster {
         bash.args(["-e", "-o", "pipefail", "-c", &step.command]).current_dir(directory);
         bash.envs(self.variables.iter().cloned()).stdin(Stdio::null()).kill_on_drop(true);
         let output = timeout(2 * DEADLINE, bash.output()).await.map_err(|_| "it does not end")?.unwrap();
-        let (stdout, stderr) =
-            (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+        let stdout = String::from_utf8_lossy(&output.stdout);
+        let stderr = String::from_utf8_lossy(&output.stderr);
         if output.status.success() && stdout == step.output {
             return Ok(());
         }

@@ -153,7 +153,8 @@ async fn the_scrubber_repairs_bit_rot_in_cold_data() {
     eventually("the damage is found and repaired", DEADLINE, async || {
         let metrics = Scrape::fetch(&http, &follower.url).await;
         let of = |name: &str| metrics.value(name).unwrap_or_default();
-        let (found, repaired) = (of("dmq_log_damages_total"), of("dmq_log_repairs_total"));
+        let found = of("dmq_log_damages_total");
+        let repaired = of("dmq_log_repairs_total");
         if found >= 1.0 && repaired >= 1.0 {
             Ok(())
         } else {
@@ -323,7 +324,8 @@ async fn read_at(cluster: &Cluster, broker: BrokerId) -> (usize, ErrorCode) {
     let address = Address::new(config.host.clone(), config.kafka_port.unwrap());
     let connection = Connection::open(&address, &ConnectionOptions::default()).await.unwrap();
     let topic = cluster.client().call(&api::topic(TOPIC)).await.unwrap();
-    let (mut count, mut from) = (0, 0);
+    let mut count = 0;
+    let mut from = 0;
     loop {
         let partition =
             FetchPartition { fetch_offset: from, partition_max_bytes: 1 << 20, ..Default::default() };

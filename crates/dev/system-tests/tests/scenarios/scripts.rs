@@ -28,7 +28,8 @@ async fn run(name: &'static str, cluster: &Cluster) {
         Command::new("bash").arg(path).env("DMQ_METADATA", nodes).output().unwrap()
     });
     let output = run.await.unwrap();
-    let (stdout, stderr) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    let stderr = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{stdout}\n{stderr}");
     assert!(stdout.contains("passed"), "{stdout}\n{stderr}");
 }

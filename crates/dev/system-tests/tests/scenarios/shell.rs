@@ -43,7 +43,8 @@ pub(super) struct Shell {
 
 impl Shell {
     pub(super) fn new(cluster: &mut Cluster) -> Self {
-        let (services, directory) = (cluster.local().services_file(), tempfile::tempdir().unwrap());
+        let services = cluster.local().services_file();
+        let directory = tempfile::tempdir().unwrap();
         Self { services, directory, variables: Vec::new() }
     }
 

@@ -34,7 +34,8 @@ async fn start() -> (Cluster, Shell) {
 }
 
 fn heartbeat(member_epoch: i32) -> StreamsGroupHeartbeatRequest {
-    let (group_id, member_id) = ("app".to_owned(), "thread".to_owned());
+    let group_id = "app".to_owned();
+    let member_id = "thread".to_owned();
     StreamsGroupHeartbeatRequest { group_id, member_id, member_epoch, ..Default::default() }
 }
 

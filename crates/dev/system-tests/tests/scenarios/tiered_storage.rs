@@ -190,7 +190,8 @@ async fn start_upload(cluster: &Cluster, server: &UploadTrap) {
 
 /// Returns the end of the partition.
 async fn end(cluster: &Cluster) -> Option<Offset> {
-    let (kafka, partition) = (client(cluster), TopicPartition::new(TOPIC, PartitionId(0)));
+    let kafka = client(cluster);
+    let partition = TopicPartition::new(TOPIC, PartitionId(0));
     let latest = eventually("the partition has a leader", DEADLINE, async || {
         let found = kafka.offsets([(partition.clone(), OffsetSpec::Latest)]).await;
         found.map_err(|error| error.to_string())

@@ -27,7 +27,8 @@ impl Terminal {
     async fn wait_for(&self, text: &'static str) {
         let mut window = self.window.try_clone().unwrap();
         let read = tokio::task::spawn_blocking(move || {
-            let (mut output, mut byte) = (Vec::new(), [0]);
+            let mut output = Vec::new();
+            let mut byte = [0];
             while !output.ends_with(text.as_bytes()) {
                 window.read_exact(&mut byte).unwrap();
                 output.extend(byte);

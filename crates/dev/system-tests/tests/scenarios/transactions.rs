@@ -60,7 +60,8 @@ async fn write_while_brokers_fail(version: i16) {
     for (name, partitions) in [(NUMBERS, i64::from(PARTITIONS)), (PROGRESS, 1)] {
         cluster.client().call(&api::create_topic(&topic(name, partitions, 3))).await.unwrap();
     }
-    let (kafka, progress) = (client(&cluster), Progress::default());
+    let kafka = client(&cluster);
+    let progress = Progress::default();
     let failures = async {
         for id in 101..=103 {
             let broker = cluster::broker_name(BrokerId(id));

@@ -40,7 +40,8 @@ impl Api {
             versions.max,
             notice(kafka_version),
         );
-        let (request, response) = (self.names(&self.request), self.names(&self.response));
+        let request = self.names(&self.request);
+        let response = self.names(&self.response);
         // If both messages declare a structure with the same name, each gets a prefix.
         let shared: BTreeSet<&str> = request.intersection(&response).copied().collect();
         for (schema, side) in [(&self.request, "Request"), (&self.response, "Response")] {

@@ -55,7 +55,8 @@ pub fn run(root: &Path, check: bool) -> Result<(), String> {
             fs::write(&path, text).map_err(|error| format!("cannot write {}: {error}", path.display()))?;
         }
     }
-    let (apis, records) = (apis.len(), topics.iter().map(|(_, records)| records.len()).sum::<usize>());
+    let apis = apis.len();
+    let records = topics.iter().map(|(_, records)| records.len()).sum::<usize>();
     match changed.as_slice() {
         [] => println!("the messages of {apis} APIs and {records} records match Kafka {KAFKA_VERSION}"),
         names if check => {
@@ -70,8 +71,8 @@ pub fn run(root: &Path, check: bool) -> Result<(), String> {
 fn read_apis(root: &Path) -> Result<Vec<Api>, String> {
     let jar = jar::fetch(root, "kafka-clients", KAFKA_VERSION)?;
     let apis = APIS.iter().map(|name| {
-        let (mut request, mut response) =
-            (read_schema(&jar, &format!("{name}Request"))?, read_schema(&jar, &format!("{name}Response"))?);
+        let mut request = read_schema(&jar, &format!("{name}Request"))?;
+        let mut response = read_schema(&jar, &format!("{name}Response"))?;
         own_fields::add(&mut request)?;
         own_fields::add(&mut response)?;
         Api::new(name, request, response)
@@ -85,8 +86,8 @@ fn read_apis(root: &Path) -> Result<Vec<Api>, String> {
 fn read_records(root: &Path, topic: &InternalTopic) -> Result<Vec<CoordinatorRecord>, String> {
     let jar = jar::fetch(root, topic.artifact, KAFKA_VERSION)?;
     let records = topic.records.iter().map(|name| {
-        let (key, mut value) =
-            (read_schema(&jar, &format!("{name}Key"))?, read_schema(&jar, &format!("{name}Value"))?);
+        let key = read_schema(&jar, &format!("{name}Key"))?;
+        let mut value = read_schema(&jar, &format!("{name}Value"))?;
         own_fields::add(&mut value)?;
         CoordinatorRecord::new(name, key, value)
     });

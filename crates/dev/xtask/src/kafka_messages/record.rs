@@ -30,7 +30,9 @@ impl CoordinatorRecord {
     }
 
     pub(super) fn file(&self, kafka_version: &str) -> Result<String, String> {
-        let (name, number, versions) = (&self.name, self.number, self.value.valid_versions);
+        let name = &self.name;
+        let number = self.number;
+        let versions = self.value.valid_versions;
         let mut text = format!(
             "//! {name} (record type {number}), values v{} to v{}.\n//!\n{}\nuse super::prelude::*;\n\n",
             versions.min,

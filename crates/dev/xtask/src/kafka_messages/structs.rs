@@ -78,7 +78,8 @@ fn decode(members: &[Member<'_>], all: Versions) -> String {
     let mut body = Branches::default();
     let mut tags = String::new();
     for member in members {
-        let (name, field) = (&member.name, &member.field.name);
+        let name = &member.name;
+        let field = &member.field.name;
         let read = match member.nulls_differ() {
             _ if member.is_nullable_tag() => format!("this.{name} = decoder.read_nullable_tag(\"{field}\")?"),
             Some(nulls) => format!(
@@ -117,7 +118,8 @@ fn encode(members: &[Member<'_>], all: Versions) -> Result<String, String> {
     let mut members: Vec<_> = members.iter().collect();
     members.sort_by_key(|member| member.field.tag);
     for member in members {
-        let (name, field) = (&member.name, &member.field.name);
+        let name = &member.name;
+        let field = &member.field.name;
         let condition = member.versions.condition(all);
         let absent = match member.field.ignorable {
             true => String::new(),
@@ -183,7 +185,8 @@ impl Branches {
     }
 
     fn close(&mut self) {
-        let (then, or_else) = (std::mem::take(&mut self.then), std::mem::take(&mut self.or_else));
+        let then = std::mem::take(&mut self.then);
+        let or_else = std::mem::take(&mut self.or_else);
         self.text += &match (self.condition.take(), or_else.as_str()) {
             (None, _) => then,
             (Some(condition), "") => format!("if {condition} {{ {then} }}\n"),

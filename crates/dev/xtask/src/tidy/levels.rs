@@ -24,7 +24,8 @@ fn violations(manifest: &str, tree: &str) -> Vec<String> {
         let overrides = manifest.lines().filter_map(|line| line.split_once(".opt-level = "));
         overrides.filter(|(_, value)| value.starts_with(level)).map(|(name, _)| name).collect()
     };
-    let (warm, edges) = (crates_at("\"s\""), edges(tree));
+    let warm = crates_at("\"s\"");
+    let edges = edges(tree);
     let mut messages = Vec::new();
     if warm.is_empty() {
         messages.push("no level was found; write each as `NAME.opt-level = LEVEL`".to_owned());

@@ -135,7 +135,8 @@ mod tests {
     #[test]
     fn a_mirrored_topic_has_entries_for_its_phases_but_not_for_its_progress() {
         let key = "_mirrors/topics/m/orders";
-        let (copying, promoted) = (r#"{"phase":"copying"}"#, r#"{"phase":"promoted"}"#);
+        let copying = r#"{"phase":"copying"}"#;
+        let promoted = r#"{"phase":"promoted"}"#;
         let back = r#"{"phase":"promoted","returnedAt":[5]}"#;
         assert_eq!(
             entry(key, copying, promoted).unwrap(),

@@ -292,7 +292,8 @@ pub(crate) async fn list(
     let revision = store.revision();
     drop(store);
     let memory = ResponseMemory::in_time(ResponseMemory::for_page(client.responses())).await?;
-    let (mut keys, mut bytes) = (Vec::new(), 0);
+    let mut keys = Vec::new();
+    let mut bytes = 0;
     for (key, entry) in page.iter().take(limit) {
         keys.push(KeyInfo::new(key, entry));
         bytes += ITEM_BYTES + key.as_str().len() + entry.value.get().len();

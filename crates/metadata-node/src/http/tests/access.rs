@@ -25,7 +25,8 @@ fn acl(name: &str, pattern_type: &str) -> Value {
 #[tokio::test]
 async fn acls_are_added_found_and_removed() {
     let node = TestNode::leading().await;
-    let (orders, prefix) = (acl("orders", "LITERAL"), acl("or", "PREFIXED"));
+    let orders = acl("orders", "LITERAL");
+    let prefix = acl("or", "PREFIXED");
     let added = node.post(ACLS, &json!({"add": [orders, prefix, orders]})).await.expect_status(200);
     assert_eq!(added["removed"], json!([]));
     let find =
@@ -77,7 +78,8 @@ async fn quotas_are_changed_per_entity() {
 #[tokio::test]
 async fn users_have_roles() {
     let node = TestNode::leading().await;
-    let (user, role) = (format!("{USERS}/alice"), format!("{USERS}/alice/roles/eu%2Fstaff"));
+    let user = format!("{USERS}/alice");
+    let role = format!("{USERS}/alice/roles/eu%2Fstaff");
     for _ in 0..2 {
         node.send_empty(Method::PUT, &role).await.expect_status(200);
     }
@@ -122,7 +124,8 @@ async fn new_and_deleted_partitions_count_against_the_quota_of_the_user() {
 #[tokio::test]
 async fn only_brokers_receive_the_secrets_of_users() {
     let node = TestNode::leading().await;
-    let (password, user) = (format!("{USERS}/alice/password"), format!("{USERS}/alice"));
+    let password = format!("{USERS}/alice/password");
+    let user = format!("{USERS}/alice");
     let generated = node.call(Method::PUT, &password, &json!({})).await.expect_status(200);
     assert_eq!(generated["password"].as_str().unwrap().len(), 26);
     let set = node.call(Method::PUT, &password, &json!({"password": "hunter2"})).await.expect_status(200);

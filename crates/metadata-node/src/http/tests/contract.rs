@@ -243,7 +243,8 @@ async fn broker_that_shuts_down_loses_its_leaderships() {
 #[tokio::test]
 async fn broker_settings_are_stored_per_broker_and_per_cluster() {
     let node = node_with_brokers().await;
-    let (all, one) = ("/api/v1/metadata/broker-configs", "/api/v1/metadata/brokers/102/configs");
+    let all = "/api/v1/metadata/broker-configs";
+    let one = "/api/v1/metadata/brokers/102/configs";
     assert_eq!(node.get(all).await.expect_status(200)["configs"], json!({}));
     let retention = |ms: Option<&str>| json!({"configs": {"log.retention.ms": ms}});
     let kept = node.call(Method::PATCH, all, &retention(Some("60000"))).await.expect_status(200);
@@ -270,7 +271,8 @@ async fn broker_settings_are_stored_per_broker_and_per_cluster() {
 #[tokio::test]
 async fn group_settings_are_limited_and_do_not_need_the_group() {
     let node = node_with_brokers().await;
-    let (all, one) = ("/api/v1/metadata/group-configs", "/api/v1/metadata/groups/a%2Fb/configs");
+    let all = "/api/v1/metadata/group-configs";
+    let one = "/api/v1/metadata/groups/a%2Fb/configs";
     assert_eq!(node.get(all).await.expect_status(200), json!([]));
     let session = |ms: Option<&str>| json!({"configs": {"consumer.session.timeout.ms": ms}});
     let kept = node.call(Method::PATCH, one, &session(Some("50000"))).await.expect_status(200);

@@ -35,7 +35,8 @@ pub(super) async fn quorum() -> Vec<TestNode> {
 fn follower_names_the_leader_or_redirects() {
     with_network(async |_| {
         let nodes = quorum().await;
-        let (leader, follower) = (&nodes[0], &nodes[1]);
+        let leader = &nodes[0];
+        let follower = &nodes[1];
         let leader_id = leader.consensus.node_id().to_string();
         let writes = [
             (Method::POST, "/api/v1/metadata/topics"),

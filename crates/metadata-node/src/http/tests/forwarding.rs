@@ -92,7 +92,8 @@ fn anonymous_clients_leave_places_for_users() {
 #[test]
 fn client_does_not_use_another_quorum_at_an_advertised_address() {
     with_network(async |_| {
-        let (given, other) = (TestNode::leading().await, TestNode::leading().await);
+        let given = TestNode::leading().await;
+        let other = TestNode::leading().await;
         // A quorum gets its id when the first broker with a disk registers.
         let id = uuid::Uuid::new_v4();
         let broker = json!({

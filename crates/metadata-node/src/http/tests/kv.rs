@@ -87,7 +87,8 @@ fn keys_are_written_read_and_deleted() {
         let revision = written["revision"].as_u64().unwrap();
         let requested = Instant::now();
         let read = node.get(&format!("{KEYS}/app/db?consistency=linearizable")).await.expect_status(200);
-        let (stale_ms, elapsed_ms) = (read["staleMs"].as_u64().unwrap(), clock::as_ms(requested.elapsed()));
+        let stale_ms = read["staleMs"].as_u64().unwrap();
+        let elapsed_ms = clock::as_ms(requested.elapsed());
         assert!(stale_ms <= elapsed_ms + 1, "the state is newer than the request: {read}, {elapsed_ms} ms");
         assert_eq!((&read["key"], &read["value"]), (&json!("app/db"), &json!({"host": "db1"})));
         assert_eq!((&read["revision"], &read["createdRevision"]), (&json!(revision), &json!(revision)));
@@ -164,7 +165,8 @@ fn a_lock_goes_to_the_next_client_when_its_holder_ends() {
         };
         let lock =
             |session: &str| json!({"value": 1, "ifRevision": 0, "session": session, "maxWaitMs": 60_000});
-        let (first, second) = (start(&nodes[1]).await, start(&nodes[2]).await);
+        let first = start(&nodes[1]).await;
+        let second = start(&nodes[2]).await;
         let held = put(&nodes[1], "lock", lock(&first)).await.expect_status(200);
         let mut waiting = Box::pin(put(&nodes[2], "lock", lock(&second)));
         assert!(
@@ -253,7 +255,8 @@ async fn requests_wait_for_changes() {
     let revision = written["revision"].as_u64().unwrap();
     let path = format!("{KEYS}/a?afterRevision={revision}&maxWaitMs=60000");
     let changes = format!("/api/v1/kv/changes?prefix=a&since={revision}&maxWaitMs=60000");
-    let (mut read, mut listed) = (Box::pin(node.get(&path)), Box::pin(node.get(&changes)));
+    let mut read = Box::pin(node.get(&path));
+    let mut listed = Box::pin(node.get(&changes));
     assert!((&mut read).now_or_never().is_none() && (&mut listed).now_or_never().is_none());
     put(&node, "b", json!({"value": 1})).await.expect_status(200);
     node.send_empty(Method::DELETE, &format!("{KEYS}/a")).await.expect_status(200);

@@ -218,7 +218,8 @@ async fn a_list_of_keys_does_not_name_hidden_ones() {
         assert_eq!(status, StatusCode::OK, "{list}");
         list
     };
-    let (first, second) = (list("limit=1").await, list("limit=1&after=app/b").await);
+    let first = list("limit=1").await;
+    let second = list("limit=1&after=app/b").await;
     assert_eq!((&first["keys"][0]["key"], &first["next"]), (&json!("app/b"), &json!("app/b")));
     assert_eq!((&second["keys"][0]["key"], second.get("next")), (&json!("app/d"), None));
 }

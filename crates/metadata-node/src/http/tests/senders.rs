@@ -33,7 +33,9 @@ impl Process {
     async fn start(seed: u8, port: u16) -> Self {
         let listener = runtime::listen::bind("127.0.0.1", port).await.unwrap();
         let port = listener.local_addr().unwrap().port();
-        let (key, incarnation, tasks) = (BrokerKey::new([seed; 32]), Uuid::new_v4(), Tasks::new());
+        let key = BrokerKey::new([seed; 32]);
+        let incarnation = Uuid::new_v4();
+        let tasks = Tasks::new();
         let livez = Livez {
             alive: true,
             role: ProcessRole::Broker,
@@ -69,7 +71,8 @@ async fn send(node: &TestNode, key: Option<&BrokerKey>, path: &str, body: &Value
 #[tokio::test(flavor = "multi_thread")]
 async fn only_the_owner_of_the_key_can_act_for_a_broker() {
     let node = TestNode::leading().await;
-    let (owner, other) = (Process::start(1, 0).await, Process::start(2, 0).await);
+    let owner = Process::start(1, 0).await;
+    let other = Process::start(2, 0).await;
     let registered = owner.register(&node, owner.incarnation, owner.port).await.expect_status(201);
     let epoch = &registered["brokerEpoch"];
     let last_heartbeat =
@@ -110,7 +113,8 @@ async fn only_the_owner_of_the_key_can_act_for_a_broker() {
 #[tokio::test(flavor = "multi_thread")]
 async fn broker_id_can_be_taken_over_with_its_key_or_at_its_address() {
     let node = TestNode::leading().await;
-    let (owner, other) = (Process::start(1, 0).await, Process::start(2, 0).await);
+    let owner = Process::start(1, 0).await;
+    let other = Process::start(2, 0).await;
     owner.register(&node, owner.incarnation, owner.port).await.expect_status(201);
     // The process is alive, so its address and its id are in use.
     other
@@ -155,7 +159,8 @@ async fn create_for(node: &TestNode, key: Option<&BrokerKey>, users: &[&str], na
 #[tokio::test(flavor = "multi_thread")]
 async fn only_a_broker_can_name_the_user_behind_a_request() {
     let node = TestNode::leading().await;
-    let (owner, other) = (Process::start(1, 0).await, Process::start(2, 0).await);
+    let owner = Process::start(1, 0).await;
+    let other = Process::start(2, 0).await;
     owner.register(&node, owner.incarnation, owner.port).await.expect_status(201);
     let author = async |topic: &str| {
         let events = node.get(&format!("/api/v1/metadata/history?topic={topic}")).await.expect_status(200);

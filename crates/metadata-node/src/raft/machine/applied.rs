@@ -129,8 +129,9 @@ impl StateHandle {
         let mut guard = abort_if_poisoned(self.applied.write());
         let (applied, history) = &mut *guard;
         let result = f(applied, history);
-        let (version, revision, progress) =
-            (applied.state.version(), applied.kv.revision(), progress(applied));
+        let version = applied.state.version();
+        let revision = applied.kv.revision();
+        let progress = progress(applied);
         drop(guard);
         self.notify(version, progress);
         self.revision.send_if_modified(|known| std::mem::replace(known, revision) != revision);

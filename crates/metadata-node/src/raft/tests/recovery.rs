@@ -16,7 +16,8 @@ use crate::raft::{
 };
 
 fn put(key: &str, value: &str) -> KvProposal {
-    let (key, value) = (Key::new(key).unwrap(), JsonText::new(value).unwrap());
+    let key = Key::new(key).unwrap();
+    let value = JsonText::new(value).unwrap();
     let put = KvOperation::Put { key, value, session: None, ttl_ms: None };
     let batch = KvBatch { operations: vec![put], ..KvBatch::default() };
     let kv = KvCommand::Batch(batch);
@@ -48,7 +49,8 @@ async fn one_database_is_enough_for_a_new_quorum() {
     let seen = stored.state.version();
     let state = stored.state.recover(seen, 5_000, &[]).unwrap().state;
     let create = || {
-        let (state, keys) = (state.clone(), stored.keys.clone());
+        let state = state.clone();
+        let keys = stored.keys.clone();
         recovery::create(new.clone(), NodeId(4), urls[0].clone(), state, keys, stored.term)
     };
     create().await.unwrap();

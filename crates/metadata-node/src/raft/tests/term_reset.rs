@@ -26,7 +26,8 @@ async fn reset(quorum: &Quorum, id: u64) -> Result<TermChange, ResetError> {
 
 /// Returns the error with which a node refuses to start on its database.
 async fn refusal(quorum: &Quorum, id: u64) -> ConsensusError {
-    let (cluster_id, node_id) = (ClusterId("test".into()), NodeId(id));
+    let cluster_id = ClusterId("test".into());
+    let node_id = NodeId(id);
     let database = format!("sqlite:{}", quorum.file(id).display());
     let config = StoreConfig::new(database, cluster_id.clone(), node_id);
     let (store, writer, opened) = Store::open(config, std::sync::Arc::new(())).await.unwrap();

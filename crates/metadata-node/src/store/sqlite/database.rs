@@ -216,7 +216,8 @@ mod tests {
         let checkpoints = |node| {
             let mut schedule = CheckpointSchedule::new(NodeId(node));
             assert!(schedule.is_due(CHECKPOINT_IDLE_BYTES, true));
-            let (mut wal_bytes, mut begun) = (0, Vec::new());
+            let mut wal_bytes = 0;
+            let mut begun = Vec::new();
             for written in 1..=100 {
                 wal_bytes += STEP;
                 if schedule.is_due(wal_bytes, false) {

@@ -43,7 +43,8 @@ impl WalSpace {
             return;
         }
         self.check_at = wal_bytes + CHECK_BYTES;
-        let (path, known) = (self.path.clone(), self.length);
+        let path = self.path.clone();
+        let known = self.length;
         // If this fails, SQLite extends the file itself and reports a full or broken disk.
         if let Ok(length) = runtime::blocking::run(move || extend(&path, known)).await {
             self.length = length;

@@ -36,7 +36,8 @@ async fn acknowledged_entries_survive_sigkill(database: TestDatabase) {
         drop(database);
         return write_until_killed(url).await;
     }
-    let (mut durable, mut projected) = (0, 0);
+    let mut durable = 0;
+    let mut projected = 0;
     for round in 1..=6 {
         let mut child = Command::new(std::env::current_exe().unwrap())
             .args([

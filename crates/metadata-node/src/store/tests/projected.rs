@@ -161,8 +161,10 @@ fn expected(state: &State) -> [String; 4] {
         ));
         for partition in &topic.partitions {
             let leader = partition.leader.map(|id| id.to_string()).unwrap_or_default();
-            let (epoch, change) = (partition.leader_epoch, partition.partition_epoch);
-            let (all, isr) = (ids(&partition.replicas), ids(&partition.isr));
+            let epoch = partition.leader_epoch;
+            let change = partition.partition_epoch;
+            let all = ids(&partition.replicas);
+            let isr = ids(&partition.isr);
             let eligible = ids(&partition.eligible_leader_replicas);
             let moving = partition.reassignment.as_deref();
             let target = moving.map(|it| format!("[{}]", ids(&it.target))).unwrap_or_default();
@@ -190,11 +192,12 @@ fn expected(state: &State) -> [String; 4] {
         };
         let kafka_port = broker.kafka_port.map(|port| port.to_string()).unwrap_or_default();
         let rack = broker.rack.clone().unwrap_or_default();
-        let (leads, holds) =
-            (state.leader_partitions(broker.broker_id), state.replica_partitions(broker.broker_id));
+        let leads = state.leader_partitions(broker.broker_id);
+        let holds = state.replica_partitions(broker.broker_id);
         let disk = broker.directory_id.map(|id| id.to_string()).unwrap_or_default();
         let lost = broker.disk_lost_at.map(|epoch| epoch.to_string()).unwrap_or_default();
-        let (id, epoch) = (broker.broker_id, broker.broker_epoch);
+        let id = broker.broker_id;
+        let epoch = broker.broker_epoch;
         format!("{id}|{epoch}|{kafka_port}|{rack}|{status}|{leads}|{holds}|{disk}|{lost}")
     };
     let brokers: Vec<_> = state.brokers().map(broker).collect();
@@ -324,7 +327,8 @@ async fn history_is_filtered_by_topic_broker_and_version(database: TestDatabase)
     }
     let of_kind = HistoryQuery { kind: Some("TOPIC_CREATED".into()), ..query(1) };
     assert_eq!(named(&[(4, "TOPIC_CREATED")]), versions(&running, of_kind).await);
-    let (from_ms, to_ms) = (Some(1_700_000_000_005), Some(1_700_000_000_006));
+    let from_ms = Some(1_700_000_000_005);
+    let to_ms = Some(1_700_000_000_006);
     let in_time = HistoryQuery { from_ms, to_ms, ..query(10) };
     assert_eq!(named(&[(5, "TOPIC_CONFIGS_CHANGED")]), versions(&running, in_time.clone()).await);
     for (author, count) in [("st:te", 1), ("", 1), ("TEST", 0), ("%", 0)] {

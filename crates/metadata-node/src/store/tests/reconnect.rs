@@ -37,7 +37,8 @@ async fn write_until(store: crate::store::Store, stop: Arc<AtomicBool>, acknowle
 async fn broken_connections_under_load_lose_nothing() {
     let database = TestDatabase::postgres();
     let running = database.open().await;
-    let (stop, acknowledged) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
+    let stop = Arc::new(AtomicBool::new(false));
+    let acknowledged = Arc::new(AtomicU64::new(0));
     let tasks = Tasks::new();
     let work = write_until(running.store.clone(), Arc::clone(&stop), Arc::clone(&acknowledged));
     let load = tasks.spawn(TaskKind::Coordinator, "load", |_| work);

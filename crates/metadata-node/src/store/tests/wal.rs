@@ -6,7 +6,8 @@ use super::{TestDatabase, at, json, rows};
 
 #[tokio::test]
 async fn busy_wal_is_extended_in_advance_and_survives_a_crash() {
-    let (database, crashed) = (TestDatabase::sqlite(), TestDatabase::sqlite());
+    let database = TestDatabase::sqlite();
+    let crashed = TestDatabase::sqlite();
     let file = |database: &TestDatabase, name: &str| database.dir.as_ref().unwrap().path().join(name);
     let running = database.open().await;
     let mut large = rows(1, 1..=1);

@@ -70,7 +70,8 @@ impl Authorizer {
             return self.audit.record(AuditActivity::LoginRefused, None, session.address(), detail);
         };
         if self.rules().users.get(&name).is_some() {
-            let (name, detail) = (name.as_str(), "the password or the token is wrong");
+            let name = name.as_str();
+            let detail = "the password or the token is wrong";
             self.audit.record(AuditActivity::LoginRefused, Some(name), session.address(), detail);
         } else {
             self.audit.record_unknown_user(&name, session.address());

@@ -172,8 +172,10 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn an_unknown_key_causes_one_request_per_minute() {
-        let (issuer, requests) = (issuer(), Cell::new(0));
-        let (old, new) = (SigningKey::ed25519("old"), SigningKey::ed25519("new"));
+        let issuer = issuer();
+        let requests = Cell::new(0);
+        let old = SigningKey::ed25519("old");
+        let new = SigningKey::ed25519("new");
         let published = RefCell::new(key_set(&[&old]));
         let fetch = || {
             requests.set(requests.get() + 1);
@@ -201,7 +203,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn the_former_keys_stay_while_the_issuer_is_down() {
-        let (issuer, requests) = (issuer(), Cell::new(0));
+        let issuer = issuer();
+        let requests = Cell::new(0);
         let key = SigningKey::ed25519("a");
         let fetch = || {
             requests.set(requests.get() + 1);

@@ -218,8 +218,10 @@ mod tests {
     fn a_connection_reads_the_rules_once_per_version() {
         let security =
             SecurityConfig { authorization: AuthorizationMode::Enforce, ..SecurityConfig::default() };
-        let (version, reads) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicU64::new(0)));
-        let (current, counted) = (Arc::clone(&version), Arc::clone(&reads));
+        let version = Arc::new(AtomicU64::new(0));
+        let reads = Arc::new(AtomicU64::new(0));
+        let current = Arc::clone(&version);
+        let counted = Arc::clone(&reads);
         let rules = move || {
             counted.fetch_add(1, Ordering::Relaxed);
             let mut acls = Acls::default();

@@ -84,7 +84,8 @@ impl Permissions {
         let authorizer = self.authorizer.as_ref();
         if self.is_unlimited() {
             // With authorization off, nothing is denied or cached, so no lock is needed.
-            let (acls, mut cache) = (&authorizer.no_rules.acls, AllowedTopics::default());
+            let acls = &authorizer.no_rules.acls;
+            let mut cache = AllowedTopics::default();
             return check(&mut Gate::new(mode, &authorizer.policy, acls, &self.subject, &mut cache));
         }
         let version = (authorizer.rules_version)();

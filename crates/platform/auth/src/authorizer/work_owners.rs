@@ -72,8 +72,8 @@ mod tests {
             permission: Permission::Allow,
         });
         let check = |authorization, owner: &WorkOwner| {
-            let (security, rules) =
-                (SecurityConfig { authorization, ..SecurityConfig::default() }, rules.clone());
+            let security = SecurityConfig { authorization, ..SecurityConfig::default() };
+            let rules = rules.clone();
             let authorizer = Arc::new(Authorizer::new(&security, move || rules.clone()).unwrap());
             authorizer.check_owner(owner, Operation::Write, ResourceType::Topic, "mail")
         };

@@ -159,7 +159,8 @@ mod tests {
 
     #[test]
     fn keys_are_found_by_their_id_and_verify_only_their_own_algorithm() {
-        let (first, second) = (SigningKey::p256("a"), SigningKey::p256("b"));
+        let first = SigningKey::p256("a");
+        let second = SigningKey::p256("b");
         let token = second.sign(&claims());
         assert_eq!(verify(&key_set(&[&first]), &token, NOW_MS), Err(TokenError::UnknownKey));
         assert_eq!(verify(&KeySet::default(), &token, NOW_MS), Err(TokenError::UnknownKey));

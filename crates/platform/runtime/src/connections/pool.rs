@@ -182,7 +182,8 @@ impl ConnectionTable {
             _ if self.all.len() >= limits.total => (&self.all, ""),
             _ => return None,
         };
-        let (count, ticket) = (ranking.len(), ranking.next_to_close()?);
+        let count = ranking.len();
+        let ticket = ranking.next_to_close()?;
         let (Holder { owner, .. }, connection) = self.remove(ticket)?;
         connection.evicted.notify_one();
         self.closing += 1;
@@ -310,7 +311,8 @@ mod tests {
 
     #[test]
     fn the_idlest_connection_is_closed() {
-        let (pool, limits) = (ConnectionPool::default(), ConnectionLimits { total: 2, ..LIMITS });
+        let pool = ConnectionPool::default();
+        let limits = ConnectionLimits { total: 2, ..LIMITS };
         let [used, idle] = ["User:alice"; 2].map(|client| connect(&pool, limits, 1, client));
         used.0.record_request(&"User:alice".parse().unwrap(), Class::Ordinary);
         let _new = connect(&pool, limits, 1, "");

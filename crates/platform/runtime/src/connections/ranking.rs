@@ -67,7 +67,8 @@ impl Ranking {
 
     /// Returns the idlest connection of the largest holder. Followers come last.
     pub(super) fn next_to_close(&self) -> Option<u64> {
-        let (guest, client) = (self.guests.sizes.last(), self.clients.sizes.last());
+        let guest = self.guests.sizes.last();
+        let client = self.clients.sizes.last();
         let has_many_guests = self.guests.len > (self.len() / GUEST_FRACTION).max(1);
         let largest = if has_many_guests { guest } else { guest.max(client) };
         largest.or_else(|| self.followers.sizes.last()).map(|(_, complement)| !complement)

@@ -168,7 +168,8 @@ pub fn poll_turn(context: &mut Context<'_>) -> Poll<()> {
             return false;
         }
         meter.charge();
-        let (now, is_paced) = (meter.charged_until, meter.credit.is_zero());
+        let now = meter.charged_until;
+        let is_paced = meter.credit.is_zero();
         let must_wait = meter.share.as_ref().is_some_and(|share| share.must_wait(is_paced, now));
         if must_wait && !meter.waiting.iter().any(|it| it.will_wake(context.waker())) {
             meter.waiting.push(context.waker().clone());

@@ -63,7 +63,8 @@ pub(super) struct UserLoad {
 
 impl UserLoad {
     pub(super) fn new(owner: &Owner, class: Class) -> Self {
-        let (has_login, is_guest) = (matches!(owner, Owner::User(_)), class == Class::Guest);
+        let has_login = matches!(owner, Owner::User(_));
+        let is_guest = class == Class::Guest;
         // Without logins, an address can also be that of a broker, which works for all clients.
         let is_exempt = !(is_guest || (has_login && class == Class::Ordinary));
         Self { has_login, is_guest, is_exempt, ..Self::default() }

@@ -79,7 +79,8 @@ impl CpuShare {
 
     /// Adds work that has ended at `now`. The part `exempt` counts only for turns.
     pub(super) fn charge(&self, spent: Duration, exempt: Duration, now: Instant) {
-        let (mut time, paced) = (self.lock(), spent.saturating_sub(exempt));
+        let mut time = self.lock();
+        let paced = spent.saturating_sub(exempt);
         time.of_turn += spent;
         time.of_period.total += spent;
         time.of_period.paced += paced;

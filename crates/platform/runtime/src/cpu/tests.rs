@@ -48,8 +48,10 @@ fn connection<F: Future<Output = ()>>(
 
 #[tokio::test(start_paused = true)]
 async fn a_thousand_busy_connections_delay_another_user_like_one() {
-    let (scheduler, mut tasks) = (Arc::new(CpuScheduler::new(false)), JoinSet::new());
-    let (served, started) = (Arc::new(AtomicUsize::new(0)), Instant::now());
+    let scheduler = Arc::new(CpuScheduler::new(false));
+    let mut tasks = JoinSet::new();
+    let served = Arc::new(AtomicUsize::new(0));
+    let started = Instant::now();
     for _ in 0..1_000 {
         let served = Arc::clone(&served);
         tasks.spawn(connection(&scheduler, "mallory", async move {
@@ -90,7 +92,8 @@ async fn turns_are_longer_while_no_other_user_works() {
 
 #[tokio::test(start_paused = true)]
 async fn a_wait_that_is_no_longer_polled_stops_no_other_connection() {
-    let (scheduler, mut tasks) = (Arc::new(CpuScheduler::new(false)), JoinSet::new());
+    let scheduler = Arc::new(CpuScheduler::new(false));
+    let mut tasks = JoinSet::new();
     tasks.spawn(connection(&scheduler, "alice", async {
         compute(MS);
         let mut turn = Box::pin(take_turn());
@@ -107,7 +110,8 @@ async fn a_wait_that_is_no_longer_polled_stops_no_other_connection() {
 #[tokio::test(start_paused = true)]
 async fn a_paced_user_pauses_except_for_its_records() {
     for (record_bytes, expected) in [(0, 50 * MS), (1 << 20, 5 * MS)] {
-        let (scheduler, started) = (Arc::new(CpuScheduler::new(false)), Instant::now());
+        let scheduler = Arc::new(CpuScheduler::new(false));
+        let started = Instant::now();
         scheduler.share_of(&user("alice"), Class::Ordinary).unwrap().set_limit(Some(0.1), started);
         let request = async {
             credit_records(record_bytes);
@@ -121,7 +125,8 @@ async fn a_paced_user_pauses_except_for_its_records() {
 
 #[tokio::test(start_paused = true)]
 async fn a_login_passes_the_pause_of_others_until_it_forfeits_its_credit() {
-    let (scheduler, started) = (Arc::new(CpuScheduler::new(false)), Instant::now());
+    let scheduler = Arc::new(CpuScheduler::new(false));
+    let started = Instant::now();
     let share = scheduler.share_of(&user("alice"), Class::Ordinary).unwrap();
     share.set_limit(Some(0.1), started);
     share.charge(5 * MS, Duration::ZERO, started);
@@ -139,7 +144,8 @@ async fn a_login_passes_the_pause_of_others_until_it_forfeits_its_credit() {
 
 #[tokio::test(start_paused = true)]
 async fn an_expensive_request_causes_a_pause_of_at_most_a_second() {
-    let (share, started) = (Arc::new(CpuShare::new(user("alice"), Class::Ordinary, 1)), Instant::now());
+    let share = Arc::new(CpuShare::new(user("alice"), Class::Ordinary, 1));
+    let started = Instant::now();
     share.set_limit(Some(0.04), started);
     share.charge(500 * MS, Duration::ZERO, started);
     share.wait_for_turn(true).await;
@@ -153,7 +159,8 @@ fn work(load: f64, has_paused: bool) -> PeriodWork {
 /// Returns the loads that a user who wants one thread gets in 400 periods. Each of its threads adds
 /// `weight` to the utilization `base`. `other` returns the load of a second user in a period.
 fn granted(class: Class, base: f64, weight: f64, other: fn(usize) -> Option<f64>) -> Vec<f64> {
-    let (mut pacer, mut limit) = (Pacer::default(), None::<f64>);
+    let mut pacer = Pacer::default();
+    let mut limit = None::<f64>;
     let mut users = [UserLoad::new(&user("heavy"), class), UserLoad::new(&user("other"), Class::Ordinary)];
     let period = |number| {
         let load = limit.filter(|_| users[0].is_paced()).map_or(1.0, |limit| limit.min(1.0));
@@ -196,7 +203,8 @@ fn pacing_gives_up_if_the_load_has_another_source() {
 fn bursts_and_exempt_work_of_others_do_not_push_a_heavy_user_out() {
     for (exempt_load, usual_utilization) in [(0.0, 0.3), (0.6, 0.75)] {
         let mut users = ["heavy", "light", "other"].map(|name| UserLoad::new(&user(name), Class::Ordinary));
-        let (mut pacer, mut limit) = (Pacer::default(), None);
+        let mut pacer = Pacer::default();
+        let mut limit = None;
         for number in 0..80 {
             users[0].record(work(0.1, true), PERIOD);
             users[1].record(work(0.01, false), PERIOD);

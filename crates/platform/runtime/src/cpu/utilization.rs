@@ -37,7 +37,8 @@ impl CpuTimes {
 pub(super) fn idle_seconds(stat: &str) -> Option<f64> {
     let mut lines = stat.lines().take_while(|line| line.starts_with("cpu"));
     let mut fields = lines.next()?.split_whitespace().skip(4).map(|field| field.parse::<u64>().ok());
-    let (idle, waiting_for_disks) = (fields.next()??, fields.next()??);
+    let idle = fields.next()??;
+    let waiting_for_disks = fields.next()??;
     let seconds = (idle as f64 + waiting_for_disks as f64) / TICKS_PER_SECOND / lines.count().max(1) as f64;
     // Some sandboxes report only zeros.
     (seconds > 0.0).then_some(seconds)

@@ -71,7 +71,8 @@ async fn a_secret_is_replaced_without_a_restart() {
     for file in ["ca.crt", "tls.crt", "tls.key"] {
         symlink(format!("..data/{file}"), mount.path().join(file)).unwrap();
     }
-    let (server, client) = (load(Required, mount.path(), Some(broker())), load(Required, mount.path(), None));
+    let server = load(Required, mount.path(), Some(broker()));
+    let client = load(Required, mount.path(), None);
     assert!(connect(&client, &server).await.0.is_err());
     publish("..2", "127.0.0.1");
     assert!(server.reload().unwrap());

@@ -56,9 +56,11 @@ impl RegistryQuery {
     /// Reads decoded parameters. A flag is set if its value is `true` in any case.
     pub fn from_pairs<S: AsRef<str>>(pairs: impl IntoIterator<Item = (S, S)>) -> Result<Self, RegistryError> {
         let mut query = Self::default();
-        let (mut keys, mut values) = (Vec::new(), Vec::new());
+        let mut keys = Vec::new();
+        let mut values = Vec::new();
         for (name, value) in pairs {
-            let (name, value) = (name.as_ref(), value.as_ref());
+            let name = name.as_ref();
+            let value = value.as_ref();
             let is_set = value.eq_ignore_ascii_case("true");
             match name {
                 "key" => keys.push(value.to_owned()),

@@ -44,7 +44,8 @@ fn rewritten(golden: &Golden, key: &Bytes, value: &Bytes) -> Option<(Vec<u8>, Ve
         value: &Bytes,
         version: i16,
     ) -> Option<(Vec<u8>, Vec<u8>)> {
-        let (key, value) = (K::from_bytes(key).ok()?, K::Value::from_bytes(value).ok()?);
+        let key = K::from_bytes(key).ok()?;
+        let value = K::Value::from_bytes(value).ok()?;
         Some((key.to_bytes().unwrap(), value.to_bytes(version).unwrap()))
     }
     let rewrite = match golden.name {

@@ -21,7 +21,8 @@ proptest! {
         let bodies: Vec<Vec<u8>> = sizes.iter().zip(0_u8..).map(|(size, fill)| vec![fill; *size]).collect();
         let stream: Vec<u8> = bodies.iter().flat_map(|body| with_length(body)).collect();
         let mut reader = FrameReader::new(60_000);
-        let (mut rest, mut frames) = (stream.as_slice(), Vec::new());
+        let mut rest = stream.as_slice();
+        let mut frames = Vec::new();
         for read in reads.iter().cycle() {
             if rest.is_empty() {
                 break;

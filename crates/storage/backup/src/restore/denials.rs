@@ -69,7 +69,8 @@ pub(super) async fn plan(
         }
     }
     for topic in plan.topics.iter().filter(|topic| !topic.exists) {
-        let (original, name) = (&topic.original_name, &topic.name);
+        let original = &topic.original_name;
+        let name = &topic.name;
         let mut denials = known.denials(original, name);
         denials.extend(known.inherited_denial(original, name));
         plan.warnings.extend(denials.iter().map(warning));
@@ -91,7 +92,8 @@ fn warning(acl: &AclBinding) -> String {
 impl KnownPermissions {
     /// Takes the ACLs and roles from a backup. Returns `None` if some ACLs cannot be read.
     fn of_backup(records: Vec<Record>) -> Option<Self> {
-        let (mut known, mut expected_acls) = (Self::default(), 0);
+        let mut known = Self::default();
+        let mut expected_acls = 0;
         for record in records {
             match record {
                 Record::Header { acls, .. } => expected_acls = acls,

@@ -78,7 +78,8 @@ pub(super) fn memory_conflicts(
     for &(id, capacity, held) in brokers {
         let Some(capacity) = capacity else { continue };
         let load = BrokerLoad { image_bytes, replicas: held + new_replicas.div_ceil(brokers.len()) };
-        let (needed, memory_bytes) = (load.memory_bytes(capacity), capacity.memory_bytes);
+        let needed = load.memory_bytes(capacity);
+        let memory_bytes = capacity.memory_bytes;
         if needed > memory_bytes {
             conflicts.push(format!(
                 "broker {id} has no memory for the restored partitions; raise `partition.memory.max.bytes` \

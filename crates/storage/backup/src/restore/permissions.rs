@@ -69,7 +69,9 @@ fn ordered_changes(
     with_login: &BTreeSet<&str>,
     skipped: &mut Vec<String>,
 ) -> Result<Vec<PermissionChange>, BackupError> {
-    let (mut denied, mut allowed, mut expected_acls) = (Vec::new(), Vec::new(), 0);
+    let mut denied = Vec::new();
+    let mut allowed = Vec::new();
+    let mut expected_acls = 0;
     let mut users = Vec::new();
     for record in records {
         match record {
@@ -146,7 +148,8 @@ mod tests {
 
     #[test]
     fn access_is_restricted_before_it_is_granted() {
-        let (allow, deny) = (acl("User:*", Permission::Allow), acl("Role:guests", Permission::Deny));
+        let allow = acl("User:*", Permission::Allow);
+        let deny = acl("Role:guests", Permission::Deny);
         let role = RoleName::new("guests").unwrap();
         let credential = ScramCredential::from_password(ScramMechanism::Sha256, b"secret", b"salt", 1);
         let user =

@@ -87,7 +87,8 @@ impl RestorePlan {
                 plan.warnings.extend(replicas.warning(&topic.name, topic.replication_factor, &topic.configs));
             }
             for partition in topic.partitions.iter().filter(|partition| !partition.missing.is_empty()) {
-                let (name, id) = (&topic.original_name, partition.partition);
+                let name = &topic.original_name;
+                let id = partition.partition;
                 plan.warnings.push(format!("the backup is missing records of partition {name}-{id}"));
             }
         }

@@ -91,8 +91,8 @@ mod tests {
     use super::*;
 
     async fn read(storage: &ObjectStorage, object: &ObjectRef, from: i64) -> Result<Vec<u8>, BackupError> {
-        let (mut reader, mut all) =
-            (BatchReader::new(storage, slice::from_ref(object), Offset(from)), Vec::new());
+        let mut reader = BatchReader::new(storage, slice::from_ref(object), Offset(from));
+        let mut all = Vec::new();
         while let Some(batches) = reader.next().await? {
             all.extend_from_slice(&batches.records);
         }
@@ -105,7 +105,8 @@ mod tests {
         let batch =
             |offset| BatchBuilder::default().record(0, None, Some(&value)).build(Offset(offset)).unwrap();
         let batches: Vec<Vec<u8>> = (0..6).map(batch).collect();
-        let (mut builder, data) = (LogObjectBuilder::new(Offset(0), &[]), batches.concat());
+        let mut builder = LogObjectBuilder::new(Offset(0), &[]);
+        let data = batches.concat();
         Batch::all(&data).for_each(|batch| builder.push(&batch.unwrap()).unwrap());
         let bytes = [data.as_slice(), &builder.finish().encode()].concat();
         let object = ObjectRef {

@@ -181,7 +181,8 @@ impl PartitionImport<'_> {
 
     /// Imports all records from `end` on. Returns the new end of the log.
     async fn import_objects(&mut self, mut end: Offset) -> Result<Offset, BackupError> {
-        let (storage, partition) = (self.storage, self.partition);
+        let storage = self.storage;
+        let partition = self.partition;
         let mut reader = BatchReader::new(storage, &partition.objects, end);
         let mut next = reader.next().await?;
         while let Some(request) = next {

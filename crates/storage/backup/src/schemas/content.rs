@@ -82,7 +82,8 @@ impl RegistryContent {
 
     /// Returns the versions so that each follows its references and its subject's earlier versions.
     pub(crate) fn in_order(&self) -> Vec<&SchemaVersion> {
-        let (mut ordered, mut visited) = (Vec::new(), BTreeSet::new());
+        let mut ordered = Vec::new();
+        let mut visited = BTreeSet::new();
         // A chain of references can be too long for recursion. The flag marks finished entries.
         let mut stack: Vec<_> = self.versions.iter().rev().map(|entry| (entry, false)).collect();
         while let Some((entry @ (key, version), is_finished)) = stack.pop() {
@@ -117,7 +118,8 @@ impl RegistryContent {
         let ambiguous = self.versions.values().filter_map(|version| {
             let first = *firsts.entry((version.subject.context(), version.id)).or_insert(version);
             (!has_same_text(first, version)).then(|| {
-                let (subject, number) = (&first.subject, first.version);
+                let subject = &first.subject;
+                let number = first.version;
                 ImportProblem::new(
                     version,
                     format!("the source has another schema with this id in `{subject}` version {number}"),

@@ -129,7 +129,8 @@ async fn is_same_schema(
 /// Returns the changes in their order.
 fn plan<'a>(content: &'a RegistryContent, existing: &RegistryContent) -> Vec<Change<'a>> {
     let referenced: BTreeSet<_> = content.versions.values().flat_map(references).collect();
-    let (mut changes, mut last) = (Vec::new(), Vec::new());
+    let mut changes = Vec::new();
+    let mut last = Vec::new();
     for version in content.in_order() {
         let found = existing.versions.get(&key(version));
         changes.extend(found.is_none().then_some(Change::Add(version)));
@@ -148,7 +149,8 @@ fn plan<'a>(content: &'a RegistryContent, existing: &RegistryContent) -> Vec<Cha
 async fn change_subject(target: &SchemaRegistry, changes: &[Change<'_>]) -> Result<(), BackupError> {
     let Some(subject) = changes.first().map(|change| change.subject()) else { return Ok(()) };
     let scope = Scope::Subject(subject.clone());
-    let (path, before) = (paths::mode(&scope), target.own_mode(&scope).await?);
+    let path = paths::mode(&scope);
+    let before = target.own_mode(&scope).await?;
     let set_mode = async |mode: &str| {
         target
             .send::<IgnoredAny>(Method::PUT, &format!("{path}?force=true"), &json!({"mode": mode}))

@@ -91,7 +91,8 @@ async fn send_versions(
 
 /// Splits versions into requests.
 fn divide(versions: Vec<&SchemaVersion>) -> Vec<Vec<&SchemaVersion>> {
-    let (mut batches, mut bytes) = (Vec::<Vec<_>>::new(), 0);
+    let mut batches = Vec::<Vec<_>>::new();
+    let mut bytes = 0;
     for version in versions {
         match batches.last_mut() {
             Some(last) if last.len() < REQUEST_ENTRIES && bytes < REQUEST_BYTES => last.push(version),

@@ -274,7 +274,9 @@ impl SchemaRegistry {
         live: &BTreeSet<Subject>,
         known: &KnownVersions,
     ) -> Result<RegistryContent, RegistryFailure> {
-        let (mut content, mut requested, mut bytes) = (RegistryContent::default(), BTreeSet::new(), 0);
+        let mut content = RegistryContent::default();
+        let mut requested = BTreeSet::new();
+        let mut bytes = 0;
         while !subjects.is_empty() {
             let is_needed = |key: &(Subject, i32)| {
                 !content.versions.contains_key(key) && (listed.contains_key(key) || !known.contains_key(key))

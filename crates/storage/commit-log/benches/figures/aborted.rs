@@ -75,7 +75,9 @@ pub(crate) fn aborted(dir: &Path) -> BenchResult {
 
 /// Reads the whole log like a consumer. Returns MB per second.
 fn scan(log: &Log, is_committed: bool) -> Result<f64> {
-    let (mut next, end, mut bytes) = (log.log_start(), log.last_stable(log.log_end()), 0);
+    let mut next = log.log_start();
+    let end = log.last_stable(log.log_end());
+    let mut bytes = 0;
     let start = Instant::now();
     while next < end {
         let plan = log.plan_read(next, end, MIB)?;

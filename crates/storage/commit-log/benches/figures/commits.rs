@@ -22,15 +22,19 @@ const WRITERS: usize = 64;
 pub(crate) fn group_commit(dir: &Path) -> BenchResult {
     let disks = [("4 ms a sync", Duration::from_millis(4), 20.0), ("this disk", Duration::ZERO, 3.0)];
     for (name, sync, times) in disks {
-        let (mut one, mut many, mut gain, mut median, mut p99) =
-            (Vec::new(), Vec::new(), Vec::new(), Vec::new(), Vec::new());
+        let mut one = Vec::new();
+        let mut many = Vec::new();
+        let mut gain = Vec::new();
+        let mut median = Vec::new();
+        let mut p99 = Vec::new();
         for round in 0..=ROUNDS {
             let dir = dir.join(format!("{sync:?}-{round}"));
             let alone = commit_times(&dir.join("alone"), sync, 1)?;
             let together = commit_times(&dir.join("together"), sync, WRITERS)?;
             std::fs::remove_dir_all(dir)?;
             if round > 0 {
-                let (rate, all) = (alone.len() as f64 / SECONDS, together.len() as f64 / SECONDS);
+                let rate = alone.len() as f64 / SECONDS;
+                let all = together.len() as f64 / SECONDS;
                 // The duration of one sync, measured with a single writer.
                 let wait = alone.median();
                 one.push(rate);

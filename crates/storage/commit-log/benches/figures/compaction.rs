@@ -59,7 +59,8 @@ pub(crate) fn memory(dir: &Path) -> BenchResult {
 fn copy(path: &Path) -> Result<f64> {
     let mut target = File::create(path.join("copy"))?;
     let mut source = File::open(path.join("00000000000000000000.log"))?;
-    let (mut buffer, mut bytes) = (vec![0; MIB], 0);
+    let mut buffer = vec![0; MIB];
+    let mut bytes = 0;
     let start = Instant::now();
     loop {
         match source.read(&mut buffer)? {
@@ -83,15 +84,18 @@ fn compact(log: &mut Log) -> Result<([f64; 3], f64)> {
     let end = log.log_end();
     reset_peak()?;
     let before = resident_kib()?;
-    let (start, worked) = (Instant::now(), processor_seconds()?);
+    let start = Instant::now();
+    let worked = processor_seconds()?;
     let mut job = log.plan_compaction(&settings, 0, end)?.ok_or("nothing to compact")?;
-    let (mut read, mut kept) = (0, 0);
+    let mut read = 0;
+    let mut kept = 0;
     while let Some(step) = job.next_step() {
         let step = step?;
         (read, kept) = (read + step.read_bytes, kept + step.kept_bytes);
         log.install_compacted(step)?;
     }
-    let (took, worked) = (start.elapsed().as_secs_f64(), processor_seconds()? - worked);
+    let took = start.elapsed().as_secs_f64();
+    let worked = processor_seconds()? - worked;
     let megabytes = read as f64 / 1e6;
     let peak = (peak_kib()? - before) / 1_024.0;
     Ok(([100.0 * kept as f64 / read as f64, megabytes / took, megabytes / worked], peak))

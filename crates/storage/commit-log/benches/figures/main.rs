@@ -67,7 +67,8 @@ fn main() -> BenchResult {
     println!("on {}, {} processors", base().display(), std::thread::available_parallelism()?);
     println!("medians of several rounds, which alternate with those of the baseline, and their ranges");
     let only = arguments.iter().find(|name| !name.starts_with("--"));
-    let (mut met, mut missed) = (0, 0);
+    let mut met = 0;
+    let mut missed = 0;
     for (name, _) in BENCHMARKS {
         if only.is_none_or(|only| name.contains(only.as_str())) {
             println!("\n{name}");

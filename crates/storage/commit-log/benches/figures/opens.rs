@@ -116,7 +116,8 @@ pub(crate) fn idle(dir: &Path) -> BenchResult {
     make_logs(dir, &files, COUNT, true)?;
     drop(files);
     let files = Arc::new(OpenFiles::default());
-    let (kib, open) = (resident_kib()?, open_files()?);
+    let kib = resident_kib()?;
+    let open = open_files()?;
     let mut logs = open_all(dir, &files, COUNT, true)?;
     figure(
         "memory of a log that was opened, 4 segments",

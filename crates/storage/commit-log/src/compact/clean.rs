@@ -91,7 +91,8 @@ impl Cleaner {
                 .zip(self.now_ms)
                 .is_some_and(|(horizon_ms, now_ms)| horizon_ms <= now_ms);
         let is_obsolete = is_unneeded && (!is_control || horizon_passed);
-        let (mut kept, mut has_tombstones) = (0, false);
+        let mut kept = 0;
+        let mut has_tombstones = false;
         if !is_obsolete {
             let mut records = stream(batch)?;
             while let Some(record) = records.next() {

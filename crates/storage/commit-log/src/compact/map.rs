@@ -62,7 +62,8 @@ impl OffsetMap {
     /// Adds a record. Offsets must be increasing. Returns `false` if the map is full.
     pub(crate) fn put(&mut self, key: &[u8], offset: Offset) -> bool {
         let Some(at) = self.find(key) else { return false };
-        let (room, [high, low]) = (self.has_room(1), self.hash(key));
+        let room = self.has_room(1);
+        let [high, low] = self.hash(key);
         let Some(slot) = self.slots.get_mut(at) else { return false };
         if slot[2] == 0 {
             if !room {

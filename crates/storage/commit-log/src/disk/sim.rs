@@ -334,7 +334,8 @@ impl Inode {
     }
 
     fn crash(&mut self, random: &mut Random) {
-        let (low, high) = (self.bytes.len().min(self.synced.len()), self.bytes.len().max(self.synced.len()));
+        let low = self.bytes.len().min(self.synced.len());
+        let high = self.bytes.len().max(self.synced.len());
         let len = low + random.below(high - low + 1);
         let mut left = Vec::with_capacity(len);
         for at in (0..len).step_by(SECTOR_BYTES) {
@@ -344,7 +345,8 @@ impl Inode {
                 part.resize(sector.len(), 0);
                 part
             };
-            let (written, synced) = (pick(&self.bytes), pick(&self.synced));
+            let written = pick(&self.bytes);
+            let synced = pick(&self.synced);
             // Data that did not change was not being written during the crash.
             left.extend(match random.below(8) {
                 _ if written == synced && sector.end <= low => synced,
@@ -532,7 +534,9 @@ mod tests {
 
     #[test]
     fn synced_data_survives_and_unsynced_data_can_be_lost() {
-        let (mut lost_name, mut lost_bytes, mut kept_bytes) = (false, false, false);
+        let mut lost_name = false;
+        let mut lost_bytes = false;
+        let mut kept_bytes = false;
         for seed in 0..200 {
             let disk = SimDisk::new();
             disk.create_dir(Path::new("d")).unwrap();

@@ -128,7 +128,8 @@ impl SegmentReader {
     fn new(inspector: &Inspector, base: Offset, sizes: Sizes, from: Offset) -> Result<Self, LogError> {
         let indexed = inspector.indexed(base, sizes)?;
         let file = indexed.open_log(&inspector.files)?;
-        let (mut frame, mut position) = (0, 0);
+        let mut frame = 0;
+        let mut position = 0;
         if from > base
             && let Ok(index) = indexed.find_offset(&inspector.files, from)
         {
@@ -142,7 +143,8 @@ impl SegmentReader {
     }
 
     fn next(&mut self, inspector: &Inspector) -> Result<Option<LogItem>, LogError> {
-        let (segment, position) = (self.indexed.base, self.position);
+        let segment = self.indexed.base;
+        let position = self.position;
         let left = self.log_bytes.saturating_sub(position);
         if left == 0 {
             return Ok(None);
@@ -219,7 +221,8 @@ impl SegmentReader {
 
     /// Skips damaged bytes up to the next batch in the index.
     fn skip_damage(&mut self, inspector: &Inspector, reason: String) -> Result<LogItem, LogError> {
-        let (segment, position) = (self.indexed.base, self.position);
+        let segment = self.indexed.base;
+        let position = self.position;
         let mut next = self.log_bytes;
         while let Some(frame) = self.frame(inspector, self.frame)? {
             if u64::from(frame.position) > position {

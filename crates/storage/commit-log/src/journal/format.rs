@@ -125,9 +125,11 @@ impl Entry {
 
     fn decode(reader: &mut Reader<'_>) -> Option<Self> {
         let log = LogId(u128::from_be_bytes(reader.take()?));
-        let (link, incarnation) = (EpochLink(reader.u32()?), reader.u32()?);
+        let link = EpochLink(reader.u32()?);
+        let incarnation = reader.u32()?;
         let [segment, start, end] = [reader.i64()?, reader.i64()?, reader.i64()?].map(Offset);
-        let (bytes, crc) = (reader.u32()?, reader.u32()?);
+        let bytes = reader.u32()?;
+        let crc = reader.u32()?;
         // A recovery makes entries obsolete with a higher incarnation, so one must exist.
         let is_valid = Offset(0) <= segment && segment <= start && start < end && incarnation < u32::MAX;
         is_valid.then_some(Self { log, incarnation, link, segment, offsets: start..end, bytes, crc })
@@ -169,7 +171,9 @@ impl GroupHeader {
     /// Decodes the group at the start of `file`. The caller checks the salt.
     pub(super) fn decode(file: &[u8]) -> Option<Self> {
         let mut reader = Reader::new(file.get(SALT_BYTES..)?);
-        let (crc, bytes, count) = (reader.u32()?, reader.u32()? as usize, reader.u32()? as usize);
+        let crc = reader.u32()?;
+        let bytes = reader.u32()? as usize;
+        let count = reader.u32()? as usize;
         let [run, sequence] = [reader.take()?, reader.take()?].map(u64::from_be_bytes);
         let checked = file.get(..bytes)?.get(CHECKSUM.end..HEADER_BYTES + count * ENTRY_BYTES)?;
         if !bytes.is_multiple_of(SECTOR_BYTES) || crc32c::crc32c(checked) != crc {

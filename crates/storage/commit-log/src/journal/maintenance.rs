@@ -53,7 +53,8 @@ impl Journal {
     /// Whether [`grow`](Self::grow) should be called.
     pub fn needs_file(&self) -> bool {
         let state = self.state();
-        let (used, spare) = (state.used_files(), state.spare.len());
+        let used = state.used_files();
+        let spare = state.spare.len();
         let wanted = used.clamp(1, SPARE_FILES_MAX);
         state.is_needed && !state.is_closed && spare < wanted && used + spare < self.options.files_max
     }
@@ -131,9 +132,11 @@ impl Journal {
 
     /// Reuses or removes those of `files` that no log has to replay.
     fn free(&self, files: &BTreeSet<FileName>) -> Result<(), DiskError> {
-        let (_scanning, mut names) = (lock(&self.scanning), lock(&self.naming));
+        let _scanning = lock(&self.scanning);
+        let mut names = lock(&self.naming);
         let state = self.state();
-        let (unpinned, is_closed) = (state.unpinned(), state.is_closed);
+        let unpinned = state.unpinned();
+        let is_closed = state.is_closed;
         drop(state);
         let mut renamed = Vec::new();
         for (name, kind) in unpinned.into_iter().filter(|(name, _)| files.contains(name)) {

@@ -69,7 +69,9 @@ impl Scan {
     fn add_file(&mut self, name: FileName, file: &[u8]) {
         self.report.files += 1;
         let salt = name.salt.to_be_bytes();
-        let (mut position, mut valid_end, mut has_remains) = (0, 0, false);
+        let mut position = 0;
+        let mut valid_end = 0;
+        let mut has_remains = false;
         while let Some(rest) = file.get(position..).filter(|rest| !rest.is_empty()) {
             let is_start = rest.starts_with(&salt);
             if let Some(group) = is_start.then(|| GroupHeader::decode(rest)).flatten() {

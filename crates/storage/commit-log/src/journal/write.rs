@@ -51,7 +51,8 @@ impl Group {
     /// # Errors
     /// Returns an error if that read fails. The flush is then canceled.
     pub fn add(&mut self, flush: JournalFlush) -> Result<(), DiskError> {
-        let (entries, bytes) = (self.entries.len(), self.batches.len());
+        let entries = self.entries.len();
+        let bytes = self.batches.len();
         let copied = flush.copy_to(&mut self.entries, &mut self.batches);
         if copied.is_err() {
             self.entries.truncate(entries);
@@ -65,7 +66,8 @@ impl Group {
     /// has no room. Then, and after an error, the flushes are canceled.
     pub fn write(&mut self) -> Result<Option<WrittenGroup<'_>>, DiskError> {
         let journal = &*self.journal;
-        let (jobs, entries) = (std::mem::take(&mut self.jobs), std::mem::take(&mut self.entries));
+        let jobs = std::mem::take(&mut self.jobs);
+        let entries = std::mem::take(&mut self.entries);
         let bytes =
             group_bytes(entries.len(), self.batches.len()).next_multiple_of(journal.options.block_bytes);
         let Some((place, number)) = journal.reserve(&jobs, bytes) else {

@@ -204,8 +204,8 @@ impl Log {
         let mut batches = Vec::new();
         let mut lacks_batches = false;
         let begins_at = self.begins_within(records);
-        let (mut end, mut latest) =
-            (begins_at.unwrap_or_else(|| self.end_of_segments()), self.latest_epoch());
+        let mut end = begins_at.unwrap_or_else(|| self.end_of_segments());
+        let mut latest = self.latest_epoch();
         for batch in Batch::all(records) {
             let batch = match batch {
                 Err(BatchError::Truncated { .. }) => break,

@@ -258,7 +258,8 @@ impl CompactionJob {
     /// Returns consecutive segments that fit into one, so that small segments are merged.
     fn next_group(&self, end: Offset) -> Vec<Segment> {
         let left = self.segments.iter().skip(self.processed).take_while(|segment| segment.base < end);
-        let (mut group, mut bytes) = (Vec::new(), 0_u64);
+        let mut group = Vec::new();
+        let mut bytes = 0_u64;
         for segment in left {
             let base = group.first().map_or(segment.base, |first: &Segment| first.base);
             bytes += u64::from(segment.size);
@@ -451,7 +452,9 @@ impl Log {
         settings: &CompactionOptions,
         now_ms: Option<i64>,
     ) -> Result<bool, LogError> {
-        let (mut clean, mut dirty, mut exceeds_max_lag) = (0_u64, 0_u64, false);
+        let mut clean = 0_u64;
+        let mut dirty = 0_u64;
+        let mut exceeds_max_lag = false;
         for segment in segments {
             if segment.end <= first_dirty {
                 clean += u64::from(segment.size);

@@ -57,7 +57,8 @@ pub(super) struct ListingVerdict {
 pub(super) fn compare_listing(checkpoint: &Checkpoint, files: &BTreeMap<Offset, Sizes>) -> ListingVerdict {
     let mut verdict = ListingVerdict::default();
     let Some(segments) = &checkpoint.segments else { return verdict };
-    let (point, is_clean) = (checkpoint.recovery_point, checkpoint.state == State::Clean);
+    let point = checkpoint.recovery_point;
+    let is_clean = checkpoint.state == State::Clean;
     // If the last segment of a closed log has grown, the checkpoint may be the older file.
     let mut is_continued = false;
     for (&base, sizes) in files {

@@ -57,7 +57,8 @@ impl UnsyncedFiles {
             known.with_frames |= with_frames;
             return;
         }
-        let (bytes, file) = (segment.synced..segment.size, file.map(Arc::downgrade));
+        let bytes = segment.synced..segment.size;
+        let file = file.map(Arc::downgrade);
         self.segments.reserve_exact(1);
         self.segments.push(UnsyncedSegment { base: segment.base, bytes, with_frames, file });
     }

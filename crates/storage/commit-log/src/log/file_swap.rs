@@ -38,7 +38,8 @@ impl FileSwap {
         }
         for base in &self.new {
             rename(&path(base, "frames.new"), &path(base, "frames"))?;
-            let (new, log) = (path(base, "log.new"), path(base, "log"));
+            let new = path(base, "log.new");
+            let log = path(base, "log");
             if self.keep_damaged && files.disk().open(&new).is_ok() {
                 rename(&log, &path(base, "damaged"))?;
             }
@@ -67,7 +68,8 @@ impl FileSwap {
             let count = reader.u32()?;
             (0..count).map(|_| reader.i64().map(Offset)).collect::<Option<Vec<_>>>()
         };
-        let (old, new) = (bases()?, bases()?);
+        let old = bases()?;
+        let new = bases()?;
         reader.is_empty().then_some(Self { old, new, keep_damaged })
     }
 }

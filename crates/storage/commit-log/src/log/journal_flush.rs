@@ -42,7 +42,8 @@ impl JournalFlush {
     ) -> Result<(LogId, FlushJob), DiskError> {
         let Self { job, log, incarnation, link, parts } = self;
         for (segment, (offsets, cached)) in job.unsynced_segments().zip(parts) {
-            let (start, bytes) = (batches.len(), segment.size - segment.synced);
+            let start = batches.len();
+            let bytes = segment.size - segment.synced;
             if let Some(pieces) = cached {
                 pieces.iter().for_each(|piece| batches.extend_from_slice(piece));
             } else {

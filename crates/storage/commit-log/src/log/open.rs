@@ -164,7 +164,8 @@ impl Log {
 
 impl LogRecovery {
     fn run(self, options: LogOptions) -> Result<(Log, RecoveryReport), LogError> {
-        let (files, dir) = (Arc::clone(&self.files), Arc::clone(&self.dir));
+        let files = Arc::clone(&self.files);
+        let dir = Arc::clone(&self.dir);
         let release = |(log, _): &(Log, _)| log.journal_link().into_iter().for_each(JournalLink::release);
         self.recover_all(options).inspect(release).inspect_err(|error| {
             if let LogError::Disk(error) = error {
@@ -348,12 +349,14 @@ impl LogRecovery {
         sizes: Sizes,
         next: Option<Offset>,
     ) -> Result<Segment, DiskError> {
-        let (base, point) = (segment.base, self.checkpoint.recovery_point);
+        let base = segment.base;
+        let point = self.checkpoint.recovery_point;
         let described = segment.clone().load_valid_frames(&self.files, sizes.frames)?;
         if let Some(listed) = self.checkpoint.listed(base)
             && self.truncated_below(&described, point)?.listing() != listed
         {
-            let (file, bytes) = (segment.open_log(&self.files)?, sizes.log.unwrap_or(0));
+            let file = segment.open_log(&self.files)?;
+            let bytes = sizes.log.unwrap_or(0);
             segment.extend_from_log(file, bytes.min(listed.size.into()), |_, _| Ok(Ok(())))?;
             // An empty file is the same as a missing one.
             if segment.listing() == listed || bytes == 0 {
@@ -559,7 +562,8 @@ impl LogRecovery {
     /// Whether the next batch of `segment` is valid without a frame. Kafka's CRC covers neither the
     /// offset nor the epoch. If they were not predictable, the flush would have synced the frame.
     fn is_predictable(&mut self, segment: &Segment, header: &BatchHeader) -> Result<bool, DiskError> {
-        let (offset, point) = (header.base_offset, self.checkpoint.recovery_point);
+        let offset = header.base_offset;
+        let point = self.checkpoint.recovery_point;
         if offset != segment.end || offset < point || self.lacks_checkpoint() {
             return Ok(offset == segment.end);
         }
@@ -568,7 +572,8 @@ impl LogRecovery {
         {
             return Ok(false);
         }
-        let (latest, epoch) = (self.derived.epochs.predict(offset), Some(header.leader_epoch));
+        let latest = self.derived.epochs.predict(offset);
+        let epoch = Some(header.leader_epoch);
         // The epoch may have begun in a lost batch.
         let follows_loss =
             offset > point && self.checkpoint.missing.iter().any(|missing| missing.end == offset);

@@ -76,7 +76,8 @@ impl Positions {
 
     /// Records a truncation to `end`. This is the only method that moves positions backward.
     pub(super) fn truncate(&mut self, end: Offset) {
-        let (log_start, durable) = (self.log_start.min(end), self.durable.min(end));
+        let log_start = self.log_start.min(end);
+        let durable = self.durable.min(end);
         *self = Self { log_start, durable, end }.checked();
     }
 

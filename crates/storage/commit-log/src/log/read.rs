@@ -255,7 +255,8 @@ impl ReadPlan {
             self.limit = end.map_or(self.limit, |end| end.min(self.limit));
         }
         let mut all = Vec::new();
-        let (mut next, mut left) = (self.from, self.max_bytes);
+        let mut next = self.from;
+        let mut left = self.max_bytes;
         for segment in &mut self.segments {
             if segment.end <= next {
                 continue;
@@ -424,7 +425,8 @@ impl TimestampQuery {
 
     /// Reads all batches in the readable range of a segment.
     fn max_by_reading(&mut self, segment: &mut Segment) -> Result<Option<TimestampMatch>, LogError> {
-        let (files, Range { start: mut next, end }) = (&Arc::clone(&self.files), self.range.clone());
+        let files = &Arc::clone(&self.files);
+        let Range { start: mut next, end } = self.range.clone();
         let mut best: Option<TimestampMatch> = None;
         while let Some(located) = with_index(files, segment, &mut Vec::new(), |segment| {
             segment.locate(files, next, end, READ_BYTES)

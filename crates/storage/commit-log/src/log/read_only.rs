@@ -45,7 +45,8 @@ impl Log {
         let mut recovery = LogRecovery::new(dir, Arc::new(OpenFiles::closing(Arc::new(overlay))), journal)?;
         recovery.is_temporary = true;
         let (mut log, report) = recovery.recover_all(options)?;
-        let (start, end) = (log.log_start(), log.log_end());
+        let start = log.log_start();
+        let end = log.log_end();
         // The recovery synced only the copy in memory.
         let is_durable = !was_fenced
             && report.damage.is_empty()

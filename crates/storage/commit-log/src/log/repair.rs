@@ -392,13 +392,15 @@ impl Log {
 
 /// Validates the CRC, the order and the range of the batches. Returns their headers.
 fn check_records(range: &Range<Offset>, records: &[u8]) -> Result<Vec<BatchHeader>, FillError> {
-    let (mut next, mut headers) = (range.start, Vec::new());
+    let mut next = range.start;
+    let mut headers = Vec::new();
     for batch in Batch::all(records) {
         let batch = batch?;
         batch.check_crc()?;
         let header = batch.header();
         header.check_offsets()?;
-        let (base, end) = (header.base_offset, header.next_offset());
+        let base = header.base_offset;
+        let end = header.next_offset();
         if base < next || end > range.end {
             return Err(FillError::Outside { base, end, range: range.clone() });
         }

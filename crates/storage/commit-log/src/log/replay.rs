@@ -63,7 +63,8 @@ impl Replay {
         // The file of a torn entry. The later entries of the same flush prove nothing.
         let mut torn = None;
         for loaded in entries {
-            let (base, offsets) = (loaded.entry.segment, loaded.entry.offsets);
+            let base = loaded.entry.segment;
+            let offsets = loaded.entry.offsets;
             self.written_end = self.written_end.max(offsets.end);
             if !loaded.was_synced && (loaded.batches.is_none() || torn == Some(loaded.file)) {
                 torn = Some(loaded.file);
@@ -134,7 +135,8 @@ impl BatchCopy {
         let known = batches.take_while(|batch| batch.header().base_offset < segment.end);
         let known_bytes: usize = known.map(|batch| batch.bytes().len()).sum();
         let new = self.batches.get(known_bytes..).unwrap_or_default();
-        let (path, position) = (segment.log_path(), u64::from(segment.size));
+        let path = segment.log_path();
+        let position = u64::from(segment.size);
         let mut found = vec![0; new.len()];
         let read = segment.open_log(files)?.read_at(&mut found, position);
         found.truncate(read.map_err(DiskError::during("read", &path))?);

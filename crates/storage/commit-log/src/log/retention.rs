@@ -98,7 +98,8 @@ impl AgeCheck {
     /// Returns an error if the segment is damaged or was deleted, or if the disk failed.
     pub fn run(self) -> Result<AgeCheckResult, LogError> {
         let Self { files, segment, since_ms } = self;
-        let (base, end) = (segment.base, segment.end);
+        let base = segment.base;
+        let end = segment.end;
         let mut next = base;
         while let Some(located) =
             segment.locate(&files, next, end, READ_BYTES).map_err(|error| segment.index_damage(error))?

@@ -62,7 +62,8 @@ pub(super) fn copy_valid(
         Ok::<_, DiskError>(())
     };
     let mut header_check = 0;
-    let (mut missing, mut applied) = (Vec::new(), Vec::new());
+    let mut missing = Vec::new();
+    let mut applied = Vec::new();
     let mut from = valid.base;
     let mut last_position = valid.size;
     let copies = copies.iter().flat_map(|copy| Batch::all(&copy.batches).map_while(Result::ok));
@@ -99,7 +100,8 @@ pub(super) fn copy_valid(
         from = end;
         last_position = last_position.max(frame.position);
     }
-    let (path, framed_end) = (valid.log_path(), from);
+    let path = valid.log_path();
+    let framed_end = from;
     let file = valid.open_log(files)?;
     let unframed = find_unframed(&*file, u64::from(last_position)..log_bytes)
         .map_err(DiskError::during("read", &path))?;

@@ -62,7 +62,8 @@ impl Log {
 
     /// Removes these segments. This needs no space, so it also works while the log is fenced.
     pub fn remove_old_copy(&mut self) -> Result<(), LogError> {
-        let (disk, dir) = (self.files.disk(), &self.dir);
+        let disk = self.files.disk();
+        let dir = &self.dir;
         let entries = disk.list(dir).map_err(DiskError::during("list", dir))?;
         for entry in entries.iter().filter(|entry| entry.name.ends_with(OLD_SUFFIX)) {
             let path = dir.join(&entry.name);

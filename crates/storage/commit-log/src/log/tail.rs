@@ -95,7 +95,8 @@ impl Tail {
             None => self.batches.partition_point(|batch| batch.end <= from),
         };
         let mut pieces = Vec::new();
-        let (mut end, mut bytes) = (from, 0);
+        let mut end = from;
+        let mut bytes = 0;
         for batch in self.batches.range(first..).take_while(|batch| batch.end <= limit) {
             bytes += batch.len();
             if bytes > bytes_max && !pieces.is_empty() {

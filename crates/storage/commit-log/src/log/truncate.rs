@@ -193,7 +193,9 @@ impl Log {
         derived: &mut DerivedState,
     ) -> Result<(), LogError> {
         let files = &self.files;
-        let (mut segment, mut next, mut max_bytes) = (segment.clone(), range.start, READ_BYTES);
+        let mut segment = segment.clone();
+        let mut next = range.start;
+        let mut max_bytes = READ_BYTES;
         loop {
             let located = with_index(files, &mut segment, &mut Vec::new(), |segment| {
                 segment.locate(files, next, range.end, max_bytes)

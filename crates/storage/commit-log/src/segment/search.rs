@@ -145,7 +145,8 @@ impl Segment {
         before: impl Fn(&Frame) -> bool,
     ) -> Result<(u32, Page), IndexError> {
         // `before` holds for all frames below `low`, and for none from `high` on.
-        let (mut low, mut high) = (0_u32, self.frame_count());
+        let mut low = 0_u32;
+        let mut high = self.frame_count();
         if let Some(first) = self.tail.first() {
             // Use the frames in memory to decide, without I/O, whether the file must be read.
             if before(first) || self.stored == 0 {
@@ -154,7 +155,8 @@ impl Segment {
             }
             high = self.stored;
         }
-        let (mut at, mut step) = (estimate.saturating_sub(FRAMES_BEFORE_ESTIMATE), STEP);
+        let mut at = estimate.saturating_sub(FRAMES_BEFORE_ESTIMATE);
+        let mut step = STEP;
         loop {
             let lowest = low.saturating_sub(1);
             let first = at.clamp(lowest, high.saturating_sub(1).max(lowest));
@@ -201,7 +203,8 @@ mod tests {
     /// last `tail` frames are not stored.
     fn segment(files: &OpenFiles, count: u32, tail: u32, step: impl Fn(u32) -> u32) -> Segment {
         let mut segment = Segment::empty(Path::new("d").into(), Offset(100));
-        let (mut position, mut delta) = (0, 0);
+        let mut position = 0;
+        let mut delta = 0;
         let mut frames = Vec::new();
         for index in 0..count {
             delta += step(index);

@@ -62,7 +62,8 @@ impl LogObjectBuilder {
         let summary = BatchSummary::of(batch)?;
         let header = &summary.header;
         header.check_offsets()?;
-        let (base, end) = (header.base_offset, self.footer.end_offset);
+        let base = header.base_offset;
+        let end = self.footer.end_offset;
         // The first batch can begin before the start of the log.
         if base < end && self.footer.data_bytes > 0 {
             return Err(ObjectError::NotNext { base, end });

@@ -202,7 +202,8 @@ impl LogObjectFooter {
         let (batches, footer) = rest.split_at(position);
         let footer = Self::parse(footer, trailer)?;
         if footer.data_bytes != batches.len() as u64 {
-            let (expected, found) = (footer.data_bytes, batches.len());
+            let expected = footer.data_bytes;
+            let found = batches.len();
             return Err(FooterError::Mismatch(format!(
                 "the batches total {found} bytes, but the footer specifies {expected}"
             )));
@@ -225,7 +226,8 @@ impl LogObjectFooter {
                 return Err(FooterError::Mismatch(format!("the bytes from position {position} are damaged")));
             }
         }
-        let (mut position, mut next) = (0, self.first_offset);
+        let mut position = 0;
+        let mut next = self.first_offset;
         for batch in Batch::all(batches) {
             let batch = batch.map_err(|source| FooterError::Batch { position, source })?;
             batch.check_crc().map_err(|source| FooterError::Batch { position, source })?;

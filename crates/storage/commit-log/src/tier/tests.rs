@@ -100,7 +100,8 @@ fn a_log_object_of_format_1_can_be_read() {
 #[test]
 fn batches_must_be_in_order() {
     let mut builder = LogObjectBuilder::new(Offset(0), &[]);
-    let (later, earlier) = (record(3, 1, b"b"), record(2, 1, b"a"));
+    let later = record(3, 1, b"b");
+    let earlier = record(2, 1, b"a");
     builder.push(&Batch::split_first(&later).unwrap().0).unwrap();
     let refused = builder.push(&Batch::split_first(&earlier).unwrap().0);
     assert_eq!(refused, Err(ObjectError::NotNext { base: Offset(2), end: Offset(4) }));

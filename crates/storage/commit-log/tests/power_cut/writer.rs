@@ -120,7 +120,8 @@ fn lock(log: &Mutex<Log>) -> MutexGuard<'_, Log> {
 fn flush(journal: &Arc<Journal>, logs: &[Mutex<Log>]) -> Result<(), LogError> {
     let mut group = Group::new(Arc::clone(journal));
     loop {
-        let (mut members, mut direct) = (Vec::new(), Vec::new());
+        let mut members = Vec::new();
+        let mut direct = Vec::new();
         for log in logs {
             let mut locked = lock(log);
             if let Some(flush) = locked.start_journal_flush()? {

@@ -146,7 +146,8 @@ fn documented_reader_returns_the_same_records_with_python() {
 #[test]
 fn documented_reader_replays_the_journal_with_python() {
     let root = tempfile::tempdir().unwrap();
-    let (dir, id) = (root.path().join("orders-0"), LogId(77));
+    let dir = root.path().join("orders-0");
+    let id = LogId(77);
     std::fs::create_dir(&dir).unwrap();
     std::fs::write(dir.join("partition.metadata"), id.to_line()).unwrap();
     let journal = Arc::new(Journal::new(root.path(), Arc::new(RealDisk), JournalOptions::within(1 << 20), 1));

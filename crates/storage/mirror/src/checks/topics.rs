@@ -159,7 +159,8 @@ async fn check_starts(mirror: &Mirror, source: &TopicMetadata, here: &TopicInfo)
         let ids = here.partitions.iter().map(|it| it.id).filter(|id| source.partition(*id).is_some());
         ids.map(|id| TopicPartition::new(name, id)).collect()
     };
-    let (local, remote) = (partitions(here.topic_name.as_str()), partitions(&source.name));
+    let local = partitions(here.topic_name.as_str());
+    let remote = partitions(&source.name);
     let isolation = IsolationLevel::ReadUncommitted;
     // Read the copy first, because its start follows that of the source.
     let local = offsets::read(&mirror.target.cluster, local, OffsetSpec::Earliest, isolation).await;

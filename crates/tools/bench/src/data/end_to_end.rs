@@ -52,7 +52,8 @@ pub fn end_to_end(bootstrap: &Bootstrap, mut options: EndToEndOptions) -> Measur
         consumer.assign(topic.all_partitions(OffsetSpec::Latest)).await?;
         let begun = Instant::now();
         let usage = UsageSampler::start(&cluster);
-        let (records, warm_up) = (options.records, options.warm_up);
+        let records = options.records;
+        let warm_up = options.warm_up;
         let mut reading = JoinSet::new();
         reading.spawn(read(consumer, begun, records, warm_up).boxed());
         let failures = produce(bootstrap.connect(), &options, &topic.name, begun).await?;

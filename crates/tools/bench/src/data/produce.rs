@@ -47,7 +47,8 @@ pub struct LoadOptions {
 impl LoadOptions {
     pub(super) fn describe(&self) -> String {
         let rate = self.rate.map_or_else(String::new, |rate| format!(", {rate} records/s"));
-        let (acks, codec) = (format!("{:?}", self.producer.acks), format!("{:?}", self.producer.compression));
+        let acks = format!("{:?}", self.producer.acks);
+        let codec = format!("{:?}", self.producer.compression);
         format!(
             "acks {}, compression {}, {} bytes{rate}, {} producer(s)",
             acks.to_lowercase(),

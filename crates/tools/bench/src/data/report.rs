@@ -100,7 +100,8 @@ impl Meter {
     /// Starts the measurement.
     pub(super) fn new() -> Self {
         let begun = Instant::now();
-        let (latencies_us, seconds) = (latency_histogram(), Vec::new());
+        let latencies_us = latency_histogram();
+        let seconds = Vec::new();
         Self { begun, latencies_us, seconds, records: 0, bytes: 0, last: begun }
     }
 

@@ -56,7 +56,8 @@ pub struct TemporaryClusterArgs {
 }
 
 fn profile_parser() -> impl TypedValueParser<Value = TimingProfile> {
-    let (local, remote) = (TimingProfile::Local, TimingProfile::Remote);
+    let local = TimingProfile::Local;
+    let remote = TimingProfile::Remote;
     PossibleValuesParser::new([local.as_str(), remote.as_str()])
         .map(move |name| if name == remote.as_str() { remote } else { local })
 }

@@ -46,7 +46,8 @@ pub(super) async fn read(
     let is_selected = |name: &String| query.process.as_ref().is_none_or(|wanted| wanted == name);
     let selected: Vec<&Process> = all.iter().filter(|process| is_selected(&process.name)).collect();
     let names = all.iter().map(|process| process.name.clone()).sorted().collect();
-    let (mut logs, mut last_error) = (Logs { processes: names, ..Logs::default() }, None);
+    let mut logs = Logs { processes: names, ..Logs::default() };
+    let mut last_error = None;
     for some in selected.chunks(CONCURRENT_PROCESSES) {
         let requests =
             some.iter().map(|process| read_process(&console.upstream, &login, process, &path, query));

@@ -110,10 +110,12 @@ impl MoveRuns {
             let detail = "this console is already moving replicas; wait for the end, or cancel the moves";
             return Err(Problem::new(ErrorCode::MovesRunning, detail));
         }
-        let (owner, started_at) = (user.name(), clock::unix_ms());
+        let owner = user.name();
+        let started_at = clock::unix_ms();
         tracing::info!(event = "console.moves_started", ?owner, ?drain, "moving replicas");
         let first = RunInfo { drain, owner, throttle, started_at, ..RunInfo::default() };
-        let (info, stop) = (SharedInfo(Arc::new(Mutex::new(first.clone()))), Shutdown::new());
+        let info = SharedInfo(Arc::new(Mutex::new(first.clone())));
+        let stop = Shutdown::new();
         let options =
             MoveOptions { bytes_per_second: throttle, report_interval: REPORT_INTERVAL, stop: stop.clone() };
         let run = Run { client: user.metadata, cluster, options, info: info.clone() };
@@ -179,7 +181,8 @@ impl Run {
 
     async fn move_replicas(&self) -> Result<(), MoveError> {
         let drain = self.info.lock().drain.clone();
-        let (connect, report) = (|_| self.cluster.clone(), |report| self.info.record(report));
+        let connect = |_| self.cluster.clone();
+        let report = |report| self.info.record(report);
         let mover = ReplicaMover { client: &self.client, connect: &connect, report: &report };
         let plan = mover.prepare(drain.as_deref().map_or(Goal::Rebalance, Goal::Drain)).await?;
         report(MoveReport::Progress(plan.initial_progress()));

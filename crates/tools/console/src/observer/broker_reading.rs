@@ -265,7 +265,8 @@ mod tests {
         let router = Router::new().fallback(respond);
         http_server::serve(&tasks, listener, router, HttpLimits::default(), KnownHosts::default());
 
-        let (upstream, shared) = (Upstream::new(Vec::new(), None), BrokerReadings::new(tasks.clone()));
+        let upstream = Upstream::new(Vec::new(), None);
+        let shared = BrokerReadings::new(tasks.clone());
         let read = async |user: &str, patience: Duration| {
             let reader = Reader { upstream: upstream.clone(), login: login(user), has_metrics: true };
             shared.get(&reader, &brokers, |_| false, patience).await.remove(&BrokerId(101))

@@ -433,7 +433,8 @@ mod tests {
             image.brokers.push(serde_json::from_value(broker).unwrap());
             image.topics.push(serde_json::from_value(topic).unwrap());
         }
-        let (upstream, shared) = (Upstream::new(Vec::new(), None), BrokerReadings::new(tasks.clone()));
+        let upstream = Upstream::new(Vec::new(), None);
+        let shared = BrokerReadings::new(tasks.clone());
         let mut collector = Collector::new(upstream, Login::default(), shared, tasks.clone());
         collector.set_image(image);
         collector
@@ -441,7 +442,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_hung_broker_removes_only_its_own_figures() {
-        let (tasks, groups) = (Tasks::new(), ListedGroups::default());
+        let tasks = Tasks::new();
+        let groups = ListedGroups::default();
         let working = runtime::listen::bind("127.0.0.1", 0).await.unwrap();
         let hung = runtime::listen::bind("127.0.0.1", 0).await.unwrap();
         let mut collector = collector([&working, &hung].map(|it| it.local_addr().unwrap().port()), &tasks);

@@ -101,7 +101,8 @@ impl BrokerCounters {
     }
 
     fn add_partition_line(&mut self, name: &str, line: &str) -> Option<()> {
-        let (topic, id) = (label(line, "topic")?, label(line, "partition")?.parse().ok()?);
+        let topic = label(line, "topic")?;
+        let id = label(line, "partition")?.parse().ok()?;
         let value = line.rsplit(' ').next()?;
         let log = self.partitions.entry(topic.to_owned()).or_default().entry(id).or_default();
         match name {
@@ -144,7 +145,8 @@ pub(super) fn p99(before: &[(f64, f64)], now: &[(f64, f64)]) -> Option<f64> {
         now.iter().map(|(bound, count)| (*bound, count - count_before(*bound))).collect();
     let total = new.last().map(|(_, count)| *count).filter(|total| *total > 0.0)?;
     let rank = (0.99 * total).ceil();
-    let (mut lower, mut below) = (0.0, 0.0);
+    let mut lower = 0.0;
+    let mut below = 0.0;
     for (upper, count) in new {
         if count >= rank {
             // Assumes that the requests of a bucket are evenly spaced. The last one has no end.

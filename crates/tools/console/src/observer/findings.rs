@@ -90,7 +90,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn the_rules_run_after_a_change_or_after_some_time() {
-        let (image, groups) = (Arc::new(empty_image()), Arc::default());
+        let image = Arc::new(empty_image());
+        let groups = Arc::default();
         let node = |response: &str| NodeView {
             id: None,
             url: String::new(),

@@ -159,9 +159,12 @@ impl GroupLists {
         let mut lists: Vec<&BrokerGroups> = self.by_broker.values().collect();
         // A group that has moved is in two lists.
         lists.sort_by_key(|list| (list.error.is_some(), Reverse(list.read_at_ms)));
-        let (mut all, mut behind, mut ids) = (Vec::new(), Vec::new(), BTreeSet::new());
+        let mut all = Vec::new();
+        let mut behind = Vec::new();
+        let mut ids = BTreeSet::new();
         for list in lists {
-            let (measured_at, is_outdated) = (list.read_at_ms, list.error.is_some());
+            let measured_at = list.read_at_ms;
+            let is_outdated = list.error.is_some();
             let details = list.behind.iter().filter(|it| !is_outdated && !ids.contains(&it.summary.group_id));
             behind.extend(details.map(|group| (measured_at, group)));
             let entries = list.entries.iter().filter(|&entry| ids.insert(&entry.summary.group_id));

@@ -201,7 +201,8 @@ mod tests {
     #[test]
     fn the_total_includes_a_broker_with_a_shorter_history() {
         let start = Instant::now();
-        let (mut old, mut new) = (BrokerSamples::default(), BrokerSamples::default());
+        let mut old = BrokerSamples::default();
+        let mut new = BrokerSamples::default();
         old.add(start, BrokerCounters::default());
         new.add(start + Duration::from_secs(2), BrokerCounters::default());
         for samples in [&mut old, &mut new] {

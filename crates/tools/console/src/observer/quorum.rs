@@ -69,7 +69,8 @@ impl SurveyClient for QuorumSurvey<'_> {
 
 impl QuorumSurvey<'_> {
     fn await_recovery(&self, url: String, path: String) {
-        let (upstream, login) = (self.upstream.clone(), self.login.clone());
+        let upstream = self.upstream.clone();
+        let login = self.login.clone();
         let nodes = Arc::downgrade(&self.reader.hung.0);
         self.reader.tasks.spawn(TaskKind::Background, "console.await_node", move |_| async move {
             loop {
@@ -146,7 +147,8 @@ mod tests {
     async fn a_hung_node_delays_only_one_observation() {
         let hung = runtime::listen::bind("127.0.0.1", 0).await.unwrap();
         let upstream = Upstream::new(vec![format!("http://{}", hung.local_addr().unwrap())], None);
-        let (mut reader, login) = (QuorumReader::new(Tasks::new()), Login::default());
+        let mut reader = QuorumReader::new(Tasks::new());
+        let login = Login::default();
         reader.read(&upstream, &login).await;
         let nodes = reader.read(&upstream, &login).now_or_never().expect("it does not wait again");
         assert!(nodes[0].response.as_ref().unwrap_err().contains("no response"), "{nodes:?}");

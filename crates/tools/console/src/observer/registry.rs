@@ -112,7 +112,8 @@ impl Observers {
     }
 
     fn start(&self, login: Login, observer: Arc<Observer>) {
-        let (upstream, running) = (self.upstream.clone(), Arc::clone(&self.running));
+        let upstream = self.upstream.clone();
+        let running = Arc::clone(&self.running);
         let login_attempts = Arc::clone(&self.login_attempts);
         let collector =
             Collector::new(upstream.clone(), login.clone(), self.shared_readings.clone(), self.tasks.clone());

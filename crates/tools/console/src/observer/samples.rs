@@ -61,7 +61,8 @@ impl BrokerSamples {
     }
 
     fn average(&self) -> Option<BrokerRates> {
-        let ((start, first), (end, last)) = (self.samples.front()?, self.samples.back()?);
+        let (start, first) = self.samples.front()?;
+        let (end, last) = self.samples.back()?;
         let seconds = end.duration_since(*start).as_secs_f64();
         if seconds <= 0.0 {
             return None;

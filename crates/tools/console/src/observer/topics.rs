@@ -220,8 +220,10 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn rows_change_only_with_their_data() {
-        let (mut table, mut samples) = (TopicTable::default(), BTreeMap::new());
-        let (topics, none) = (["a", "b", "orders", "__jobs"].map(topic), BTreeSet::new());
+        let mut table = TopicTable::default();
+        let mut samples = BTreeMap::new();
+        let topics = ["a", "b", "orders", "__jobs"].map(topic);
+        let none = BTreeSet::new();
         table.update(&topics, true, &samples, &none);
         let first = table.rows();
         assert_eq!(first.len(), 4);

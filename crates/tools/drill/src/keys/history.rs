@@ -152,7 +152,8 @@ impl SearchState {
 
     /// Returns the state after one more operation.
     fn after(&self, position: usize, value: Option<u64>) -> Self {
-        let (mut first, mut others) = (self.first, self.others.clone());
+        let mut first = self.first;
+        let mut others = self.others.clone();
         if let Err(at) = others.binary_search(&position) {
             others.insert(at, position);
         }
@@ -191,7 +192,8 @@ fn find_violation(operations: &[Operation]) -> Option<Instant> {
     let mut operations = operations.to_vec();
     operations.sort_by_key(|operation| operation.begun);
     let start = SearchState { first: 0, others: Vec::new(), value: None };
-    let (mut left, mut known) = (vec![start], HashSet::new());
+    let mut left = vec![start];
+    let mut known = HashSet::new();
     let mut furthest: Option<Instant> = None;
     while let Some(state) = left.pop() {
         let pending =
@@ -292,7 +294,8 @@ mod tests {
     #[test]
     fn a_plain_read_may_only_lack_additions_within_its_age() {
         let origin = Instant::now();
-        let (at, ms) = (|ms| origin + Duration::from_millis(ms), Duration::from_millis);
+        let at = |ms| origin + Duration::from_millis(ms);
+        let ms = Duration::from_millis;
         let mut reads = PlainReads::default();
         reads.acknowledge(at(100), 2);
         reads.acknowledge(at(110), 1);

@@ -287,7 +287,8 @@ async fn use_registers(state: Arc<WorkloadState>, client: u64) {
         }
         tokio::time::sleep(state.load.pause).await;
         let register = state.operations.fetch_add(1, Ordering::Relaxed) / OPERATIONS_PER_REGISTER;
-        let (key, value) = (format!("drill/{}/register-{register}", state.tag), number * 10 + client);
+        let key = format!("drill/{}/register-{register}", state.tag);
+        let value = number * 10 + client;
         let begun = Instant::now();
         let known = last_read.get(&register).copied();
         let (action, result) = match (number % 3, known) {

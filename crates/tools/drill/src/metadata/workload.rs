@@ -222,7 +222,8 @@ impl Writer {
             WriteOutcome::Acknowledged(id) => Some(id),
             WriteOutcome::Refused(_) | WriteOutcome::Unknown => None,
         };
-        let (topic, node) = (topic.to_owned(), node.clone());
+        let topic = topic.to_owned();
+        let node = node.clone();
         let completed = CompletedWrite { topic, write, node, begun, ended: Instant::now(), outcome };
         self.state.history.lock().unwrap_or_else(PoisonError::into_inner).0.push(completed);
         if acknowledged.is_some() {

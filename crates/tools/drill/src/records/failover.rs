@@ -57,7 +57,8 @@ impl Failover {
             milliseconds(at.duration_since(outage.fault)) - milliseconds(outage.fault.duration_since(at))
         };
         let margin_ms = milliseconds((outage.end.duration_since(outage.fault) / 2).max(MARGIN_MIN));
-        let (from_ms, to_ms) = (-margin_ms, time(outage.end) + 2.0 * margin_ms);
+        let from_ms = -margin_ms;
+        let to_ms = time(outage.end) + 2.0 * margin_ms;
         let mut by_partition: BTreeMap<PartitionId, Vec<[f64; 2]>> = BTreeMap::new();
         for record in sent.iter().filter(|record| matches!(record.outcome, SendOutcome::Acknowledged(_))) {
             if (from_ms..to_ms).contains(&time(record.begun)) {

@@ -32,21 +32,25 @@ impl RecordHistory {
         let us = |at: Instant| start.map_or(0, |start| at.saturating_duration_since(start).as_micros());
         writeln!(out, "{HEADER}")?;
         for sent in &self.sent {
-            let (RecordId { writer, number }, partition) = (sent.id, sent.partition);
+            let RecordId { writer, number } = sent.id;
+            let partition = sent.partition;
             let (result, offset, detail) = match &sent.outcome {
                 SendOutcome::Acknowledged(offset) => ("acknowledged", *offset, ""),
                 SendOutcome::Refused(reason) => ("refused", None, reason.as_str()),
                 SendOutcome::Unknown(reason) => ("unknown", None, reason.as_str()),
             };
             let offset = offset.map(|offset| offset.to_string()).unwrap_or_default();
-            let (begun, ended) = (us(sent.begun), us(sent.ended));
+            let begun = us(sent.begun);
+            let ended = us(sent.ended);
             let detail = detail.replace(['\t', '\n', '\r'], " ");
             writeln!(out, "{partition}\t{result}\t{writer}\t{number}\t{offset}\t{begun}\t{ended}\t{detail}")?;
         }
         for (partition, records) in &self.consumed {
             for record in records {
-                let (offset, id) = (record.stored.offset, columns(record.stored.id));
-                let (begun, at) = (us(record.begun), us(record.at));
+                let offset = record.stored.offset;
+                let id = columns(record.stored.id);
+                let begun = us(record.begun);
+                let at = us(record.at);
                 writeln!(out, "{partition}\tread\t{id}\t{offset}\t{begun}\t{at}\t")?;
             }
         }

@@ -174,7 +174,9 @@ fn for_each_record(
         true
     });
     read.map_err(|error| {
-        let (topic, partition, from) = (&fetched.topic, fetched.partition, fetched.from);
+        let topic = &fetched.topic;
+        let partition = fetched.partition;
+        let from = fetched.from;
         DrillError::failed(format!(
             "cannot decode the records of {topic}-{partition} at offset {from}: {error}"
         ))
@@ -188,7 +190,8 @@ mod tests {
     /// Returns the number of requests and the accepted end, if offset 7 was acknowledged and the
     /// leaders report these ends one after the other. The last one remains.
     async fn find_end(reported: &[i64]) -> (usize, i64) {
-        let (partition, mut requests) = (PartitionId(0), 0_usize);
+        let partition = PartitionId(0);
+        let mut requests = 0_usize;
         let request = || {
             let end = Offset(reported[requests.min(reported.len() - 1)]);
             requests += 1;

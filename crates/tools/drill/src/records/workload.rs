@@ -221,7 +221,8 @@ impl RecordWorkload {
     /// Waits until new records are acknowledged and read in every partition. Returns false after
     /// `deadline`.
     pub async fn wait_for_progress(&self, deadline: Duration) -> bool {
-        let (now, partitions) = (self.history().mark(), self.partitions());
+        let now = self.history().mark();
+        let partitions = self.partitions();
         let progress = |history: &RecordHistory| {
             let acknowledged = history.all_acknowledged(&partitions, &now)?;
             Some(acknowledged.max(history.all_consumed(&partitions, &now)?))
@@ -355,7 +356,8 @@ impl Writer {
                 self.pending.entry(partition).or_default().push_back(pending);
             }
             Err(error) => {
-                let (ended, outcome) = (Instant::now(), SendOutcome::Refused(error.to_string()));
+                let ended = Instant::now();
+                let outcome = SendOutcome::Refused(error.to_string());
                 self.state.history().sent.push(SentRecord { id, partition, begun, ended, outcome });
             }
         }

@@ -61,7 +61,8 @@ impl<'a> DrillRun<'a> {
             }
             None => (None, Some(keys::start(&observer, cluster, pause).await?)),
         };
-        let (own_writes, expected_offline) = (Vec::new(), Vec::new());
+        let own_writes = Vec::new();
+        let expected_offline = Vec::new();
         Ok(Self {
             cluster,
             observer,
@@ -113,7 +114,8 @@ impl<'a> DrillRun<'a> {
         fault: Instant,
         former: Option<&Leadership>,
     ) -> Result<(), DrillError> {
-        let (now, former) = (Instant::now(), former.map(|former| former.url.as_str()));
+        let now = Instant::now();
+        let former = former.map(|former| former.url.as_str());
         // Without a former controller to exclude, only writes that start after the fault took
         // effect count.
         let since = if former.is_some() { fault } else { now };

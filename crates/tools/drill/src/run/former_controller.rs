@@ -56,7 +56,8 @@ impl DrillRun<'_> {
         leader: &Leadership,
     ) -> Result<(), DrillError> {
         let begun = Instant::now();
-        let (brokers, deadline) = (self.cluster.brokers()?, self.cluster.timeouts().refusal);
+        let brokers = self.cluster.brokers()?;
+        let deadline = self.cluster.timeouts().refusal;
         loop {
             let write = self.try_write(former).await;
             self.check_not_accepted("the former controller acknowledges no write", &write);

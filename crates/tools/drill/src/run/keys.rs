@@ -34,7 +34,8 @@ pub(super) async fn start(
     wait_for_store(observer).await?;
     let processes = cluster.members()?.into_iter().map(|member| member.url).collect();
     let pause = pause.unwrap_or(KeyLoad::DRILL.pause);
-    let (retry_pause, attempt_timeout) = (timeouts::retry_pause(pause), cluster.timeouts().key_attempt);
+    let retry_pause = timeouts::retry_pause(pause);
+    let attempt_timeout = cluster.timeouts().key_attempt;
     let load = KeyLoad { pause, retry_pause, attempt_timeout, ..KeyLoad::DRILL };
     Ok(KeyWorkload::start(processes, load))
 }
@@ -42,11 +43,13 @@ pub(super) async fn start(
 /// Ends the workload and checks its histories.
 pub(super) async fn finish(keys: KeyWorkload, observations: &mut Observations) -> Result<(), DrillError> {
     let history = keys.finish().await?;
-    let (counter, value) = (history.counter, history.value);
+    let counter = history.counter;
+    let value = history.value;
     observations.check("a counter is the sum of its acknowledged additions", counter.allows(value), || {
         format!("it is {value} after {} acknowledged and {} unknown", counter.acknowledged, counter.unknown)
     });
-    let (reads, outdated) = (history.reads.count, &history.reads.outdated);
+    let reads = history.reads.count;
+    let outdated = &history.reads.outdated;
     observations.check("plain reads of keys are not older than they report", outdated.is_empty(), || {
         let examples = outdated.iter().take(3).cloned().collect::<Vec<_>>().join("; ");
         format!("{} of {reads} are older: {examples}", outdated.len())

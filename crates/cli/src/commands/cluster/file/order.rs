@@ -34,7 +34,8 @@ pub(super) fn arrange(changes: &mut Vec<Change>, image: &ClusterImage) -> Vec<St
         _ => None,
     });
     let altered: BTreeMap<_, _> = altered.collect();
-    let (mut early, mut conflicts) = (Vec::new(), Vec::new());
+    let mut early = Vec::new();
+    let mut conflicts = Vec::new();
     for topic in &image.topics {
         let change = altered.get(&topic.topic_name).and_then(|index| changes.get_mut(*index));
         if change.is_none() && !topic.configs.contains_key(PROTECTION) && !has_tier(topic) {

@@ -97,7 +97,8 @@ impl Plan {
         let none = Configs::new();
         if let Some(section) = &document.cluster {
             // A recovery sets the pause, and only an explicit value may end it.
-            let (current, mut desired) = (&image.broker_configs.cluster, section.settings.clone());
+            let current = &image.broker_configs.cluster;
+            let mut desired = section.settings.clone();
             if let Some((name, value)) = current.get_key_value(LOG_CLEANUP_PAUSED.name()) {
                 desired.entry(name.clone()).or_insert_with(|| value.clone());
             }
@@ -205,7 +206,8 @@ impl Plan {
     }
 
     fn compare_topic(&mut self, topic: &TopicInfo, section: &TopicSection, prune: bool) {
-        let (name, current) = (&topic.topic_name, topic.num_partitions);
+        let name = &topic.topic_name;
+        let current = topic.num_partitions;
         let partitions = section.partitions.filter(|partitions| *partitions != current);
         if let Some(fewer) = partitions.filter(|partitions| *partitions < current) {
             self.conflicts.push(format!(

@@ -88,7 +88,9 @@ fn batches_get_sequence_numbers_in_the_order_of_sending() {
 fn retries_are_sent_first_and_wait_for_all_batches_in_flight() {
     let mut test = QueueTest::new().with_written_batch();
     (0..4).for_each(|_| drop(test.add_batch()));
-    let (first, second, third) = (test.take(), test.take(), test.take());
+    let first = test.take();
+    let second = test.take();
+    let third = test.take();
     test.requeue(second);
     assert!(!test.is_ready(), "two batches are in flight");
     test.requeue(first);
@@ -118,7 +120,8 @@ fn a_retry_waits_for_the_back_off() {
 fn failures_are_counted_once_per_round_until_a_batch_is_written() {
     let mut test = QueueTest::new().with_written_batch();
     (0..2).for_each(|_| drop(test.add_batch()));
-    let (first, second) = (test.take(), test.take());
+    let first = test.take();
+    let second = test.take();
     assert_eq!(test.queue.failures(), 1);
     test.requeue(first);
     assert_eq!(test.queue.failures(), 1, "both batches failed in the same round");
@@ -135,7 +138,8 @@ fn failures_are_counted_once_per_round_until_a_batch_is_written() {
 fn sequence_numbers_restart_at_0_with_a_new_epoch() {
     let mut test = QueueTest::new().with_written_batch();
     (0..3).for_each(|_| drop(test.add_batch()));
-    let (mut first, second) = (test.take(), test.take());
+    let mut first = test.take();
+    let second = test.take();
     let before = first.bytes().unwrap();
     drop(first.completion);
     test.queue.batch_finished();
@@ -157,7 +161,8 @@ fn sequence_numbers_restart_at_0_with_a_new_epoch() {
 fn only_the_oldest_batch_may_raise_the_epoch() {
     let mut test = QueueTest::new().with_written_batch();
     (0..2).for_each(|_| drop(test.add_batch()));
-    let (first, second) = (test.take(), test.take());
+    let first = test.take();
+    let second = test.take();
     assert!(!test.queue.is_oldest(&second), "the first batch is in flight");
     test.requeue(first);
     assert!(!test.queue.is_oldest(&second), "the first batch is waiting");
@@ -167,7 +172,8 @@ fn only_the_oldest_batch_may_raise_the_epoch() {
 fn batches_out_of_order_are_sent_one_at_a_time_to_find_the_oldest() {
     let mut test = QueueTest::new().with_written_batch();
     (0..2).for_each(|_| drop(test.add_batch()));
-    let (first, second) = (test.take(), test.take());
+    let first = test.take();
+    let second = test.take();
     assert!(!test.queue.requeue_out_of_order(first, test.now), "the second batch is in flight");
     assert!(!test.queue.requeue_out_of_order(second, test.now), "the first batch is waiting");
     let first = test.take();

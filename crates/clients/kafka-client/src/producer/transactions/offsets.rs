@@ -45,7 +45,8 @@ impl GroupOffsets {
         group: &GroupMetadata,
         offsets: &BTreeMap<TopicPartition, Offset>,
     ) -> Result<(), ClusterError> {
-        let (producer, protocol) = (transaction.start(), transaction.protocol());
+        let producer = transaction.start();
+        let protocol = transaction.protocol();
         if protocol == TransactionProtocol::V1 {
             transaction.coordinator.add_offsets(producer, &self.group_id).await?;
         }

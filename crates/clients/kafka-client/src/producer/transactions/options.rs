@@ -19,7 +19,8 @@ pub struct TransactionOptions {
 impl TransactionOptions {
     /// Creates options with Kafka's default timeout.
     pub fn new(transactional_id: impl Into<String>) -> Self {
-        let (transactional_id, timeout) = (transactional_id.into(), Duration::from_secs(60));
+        let transactional_id = transactional_id.into();
+        let timeout = Duration::from_secs(60);
         Self { transactional_id, timeout, transaction_version_max: i16::MAX }
     }
 }

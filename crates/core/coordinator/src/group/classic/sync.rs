@@ -92,7 +92,8 @@ impl ClassicGroup {
         assignments: &BTreeMap<MemberId, Bytes>,
     ) -> Result<(), GroupError> {
         let leader = ctx.memory.owner();
-        let (mut before, mut after) = (0, 0);
+        let mut before = 0;
+        let mut after = 0;
         for (member_id, member) in &self.members {
             let bytes = member.measure_with(assignments.get(member_id).map_or(0, Bytes::len));
             if *member.memory.owner() == leader {

@@ -65,7 +65,8 @@ impl ConsumerGroup {
         }
         let value =
             RegularExpressionValue { topics: names, version: 0, timestamp_ms: ctx.now.unix_ms, owner };
-        let (group_id, value) = (self.id.clone(), Some(value));
+        let group_id = self.id.clone();
+        let value = Some(value);
         self.write(ctx, Record::ConsumerGroupRegularExpression { group_id, expression, value });
         true
     }

@@ -136,7 +136,8 @@ impl ConsumerGroup {
         current: &CurrentAssignment,
     ) {
         let value = Some(current.to_value());
-        let (group_id, member_id) = (self.id.clone(), member_id.clone());
+        let group_id = self.id.clone();
+        let member_id = member_id.clone();
         self.write(ctx, Record::ConsumerGroupCurrentMemberAssignment { group_id, member_id, value });
     }
 
@@ -146,25 +147,30 @@ impl ConsumerGroup {
         member_id: &MemberId,
         value: ConsumerGroupMemberMetadataValue,
     ) {
-        let (group_id, member_id) = (self.id.clone(), member_id.clone());
+        let group_id = self.id.clone();
+        let member_id = member_id.clone();
         self.write(ctx, Record::ConsumerGroupMemberMetadata { group_id, member_id, value: Some(value) });
     }
 
     pub(super) fn write_target(&mut self, ctx: &mut Context<'_>, member_id: &MemberId, target: &Assignment) {
         let partitions = Some(target.to_wire());
-        let (group_id, member_id) = (self.id.clone(), member_id.clone());
+        let group_id = self.id.clone();
+        let member_id = member_id.clone();
         self.write(ctx, Record::ConsumerGroupTargetAssignmentMember { group_id, member_id, partitions });
     }
 
     pub(super) fn write_member_tombstones(&mut self, ctx: &mut Context<'_>, member_id: &MemberId) {
-        let (group_id, member_id) = (self.id.clone(), member_id.clone());
-        let (group, member) = (group_id.clone(), member_id.clone());
+        let group_id = self.id.clone();
+        let member_id = member_id.clone();
+        let group = group_id.clone();
+        let member = member_id.clone();
         self.write(
             ctx,
             Record::ConsumerGroupCurrentMemberAssignment { group_id: group, member_id: member, value: None },
         );
         if self.targets.contains_key(&member_id) {
-            let (group_id, member_id) = (group_id.clone(), member_id.clone());
+            let group_id = group_id.clone();
+            let member_id = member_id.clone();
             self.write(
                 ctx,
                 Record::ConsumerGroupTargetAssignmentMember { group_id, member_id, partitions: None },

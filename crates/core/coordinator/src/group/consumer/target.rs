@@ -86,7 +86,8 @@ impl ConsumerGroup {
                 self.write_target(ctx, member_id, &target);
             }
         }
-        let (group_id, assignment_epoch) = (self.id.clone(), Some(self.epoch));
+        let group_id = self.id.clone();
+        let assignment_epoch = Some(self.epoch);
         self.write(ctx, Record::ConsumerGroupTargetAssignmentMetadata { group_id, assignment_epoch });
     }
 

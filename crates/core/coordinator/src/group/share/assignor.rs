@@ -62,8 +62,8 @@ fn keep(
     active: usize,
 ) -> Vec<BTreeSet<Place>> {
     let partitions = users.len();
-    let (mut of_member, mut of_partition) =
-        (Quota::new(partitions.max(active), active), Quota::new(partitions.max(active), partitions));
+    let mut of_member = Quota::new(partitions.max(active), active);
+    let mut of_partition = Quota::new(partitions.max(active), partitions);
     let mut assigned = Vec::with_capacity(members.len());
     for member in members {
         let mut kept = BTreeSet::new();
@@ -129,7 +129,8 @@ mod tests {
                 members.resize(count, Assignment::default());
                 members = assign_topic(partitions, &members);
                 let sizes: Vec<usize> = members.iter().map(|it| it.iter().count()).collect();
-                let (least, most) = (sizes.iter().min().unwrap(), sizes.iter().max().unwrap());
+                let least = sizes.iter().min().unwrap();
+                let most = sizes.iter().max().unwrap();
                 assert!(*least >= 1 && most - least <= 1, "{partitions} partitions: {sizes:?}");
                 let used: BTreeSet<Place> = members.iter().flat_map(Assignment::iter).collect();
                 assert_eq!(used.len(), partitions as usize);

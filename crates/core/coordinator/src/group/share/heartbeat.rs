@@ -128,7 +128,8 @@ impl ShareGroup {
             return if has_room { Ok(()) } else { Err(GroupError::GroupMaxSizeReached { max }) };
         }
         let member = known.ok_or(GroupError::UnknownMemberId)?;
-        let (requested, current) = (request.member_epoch, member.epoch);
+        let requested = request.member_epoch;
+        let current = member.epoch;
         let is_valid = requested == current || requested == member.previous_epoch;
         if is_valid { Ok(()) } else { Err(GroupError::FencedMemberEpoch { requested, current }) }
     }
@@ -289,8 +290,8 @@ impl ShareGroup {
             assigned.entry(topic_id).or_default().insert(partition);
         }
         let topics = assigned.into_iter().filter_map(|(topic_id, partitions)| {
-            let (name, partitions) =
-                (ctx.topics.name_of(topic_id)?.clone(), partitions.into_iter().collect());
+            let name = ctx.topics.name_of(topic_id)?.clone();
+            let partitions = partitions.into_iter().collect();
             Some(SharedTopic { topic_id, name, partitions, added: Vec::new() })
         });
         let topics: Vec<SharedTopic> = topics.collect();

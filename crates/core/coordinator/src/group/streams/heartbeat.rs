@@ -126,7 +126,8 @@ impl StreamsGroup {
             owned.active.is_subset(&assigned.active) && owned.standby.iter().all(|task| assigned.has(task))
         };
         if !epochs.accepts(request.member_epoch, || owned.is_some_and(is_assigned)) {
-            let (requested, current) = (request.member_epoch, epochs.current);
+            let requested = request.member_epoch;
+            let current = epochs.current;
             return Err(GroupError::FencedStreamsMember { requested, current });
         }
         let configured = &self.layout.configured;
@@ -154,7 +155,8 @@ impl StreamsGroup {
         let config = ctx.config.streams_group(&self.id);
         let topology = self.topology.as_ref().map(|stored| Arc::clone(&stored.topology)).unwrap_or_default();
         let (endpoint_information_epoch, endpoints) = self.endpoints_for(request);
-        let (members, group_statuses) = (self.members.len(), self.statuses());
+        let members = self.members.len();
+        let group_statuses = self.statuses();
         let fixed_interval_ms = self.interval_without_tasks_ms(ctx);
         let member = self.members.get_mut(&request.member_id).ok_or(GroupError::UnknownMemberId)?;
         let current = &member.current;
@@ -247,7 +249,8 @@ fn affects_assignment(before: &StreamsMemberMetadata, after: &StreamsMemberMetad
 }
 
 fn stale_topology(metadata: &StreamsMemberMetadata, topology: &Topology) -> Option<StreamsStatus> {
-    let (own, current) = (metadata.topology_epoch, topology.epoch);
+    let own = metadata.topology_epoch;
+    let current = topology.epoch;
     (own < current).then(|| StreamsStatus {
         code: StatusCode::StaleTopology,
         detail: format!("The member's topology epoch {own} is behind the group's topology epoch {current}."),

@@ -85,7 +85,8 @@ impl StreamsGroup {
 /// Checks the number of tasks. The error is the detail of a status.
 fn check_size(configured: &ConfiguredTopology, inputs: &Inputs, max: usize) -> Result<(), String> {
     // One member can get all tasks, and they are one record.
-    let (tasks, bytes) = (configured.task_count(), sizes::of_tasks(configured));
+    let tasks = configured.task_count();
+    let bytes = sizes::of_tasks(configured);
     if bytes > max {
         return Err(format!(
             "The {tasks} tasks of the topology need a record of up to {bytes} bytes; the maximum for \

@@ -35,7 +35,8 @@ impl StreamsGroup {
             self.update_epoch(ctx, true);
             self.assign_if_due(ctx);
         }
-        let (member_id, member_epoch) = (member_id.clone(), request.member_epoch);
+        let member_id = member_id.clone();
+        let member_epoch = request.member_epoch;
         Ok(StreamsMemberUpdate { member_id, member_epoch, ..StreamsMemberUpdate::default() })
     }
 

@@ -77,7 +77,8 @@ impl CurrentTasks {
     }
 
     pub(super) fn to_value(&self) -> StreamsCurrentAssignment {
-        let (assigned, revoking) = (self.assigned.to_lists(), self.revoking.to_lists());
+        let assigned = self.assigned.to_lists();
+        let revoking = self.revoking.to_lists();
         let epochs_of = |ids: &TaskIds| {
             let epoch_of = |task| self.assignment_epochs.get(&task).copied().unwrap_or(self.epochs.current);
             tasks_in(std::slice::from_ref(ids)).map(epoch_of).collect()

@@ -36,7 +36,8 @@ fn taken_jobs_become_ready_again_after_the_clock_is_corrected() {
         |partition| partition.wait(10_000),
         |partition| partition.call(ReturnJobs { queue: queue(), lease: lease(1) }),
         |partition| {
-            let (jobs, others) = (Some(Vec::new()), OtherJobs::Release);
+            let jobs = Some(Vec::new());
+            let others = OtherJobs::Release;
             partition.call(AckJobs { queue: queue(), lease: lease(1), jobs, others }).unwrap();
         },
     ];

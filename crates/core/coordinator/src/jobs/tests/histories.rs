@@ -106,7 +106,8 @@ impl Model {
                 partition.call(ReturnJobs { queue: queue(), lease: lease(u128::from(worker)) });
             }
             Step::Change { job, delay_ms, priority } => {
-                let (id, start) = (job.to_string().as_str().into(), Some(JobStart::After(delay_ms)));
+                let id = job.to_string().as_str().into();
+                let start = Some(JobStart::After(delay_ms));
                 let change =
                     ChangeJob { queue: queue(), id, priority: Some(priority), start, expires_ms: None };
                 // The job may not exist, or a worker may have it.

@@ -19,7 +19,8 @@ fn a_failover_rebuilds_the_indexes_of_all_queues() {
             start: JobStart::After(number * 7 % 5 * 1_000),
             ..new_job(&(number * 11 % 40).to_string())
         };
-        let (queue, jobs) = (TopicName::new(name).unwrap(), (0..40).map(job).collect());
+        let queue = TopicName::new(name).unwrap();
+        let jobs = (0..40).map(job).collect();
         partition.call(EnqueueJobs { queue, creates_queue: true, jobs, source: None }).unwrap();
     }
     assert_eq!((partition.take(1, 2).len(), partition.take(2, 2).len()), (2, 2));

@@ -50,20 +50,23 @@ impl OwnerRules for EveRules {
 }
 
 fn user(name: &str) -> Option<Arc<WorkOwner>> {
-    let (principal, address) = (format!("User:{name}").parse().unwrap(), [10, 0, 0, 7].into());
+    let principal = format!("User:{name}").parse().unwrap();
+    let address = [10, 0, 0, 7].into();
     Some(Arc::new(WorkOwner { principal, address, roles: Vec::new(), has_stored_login: true }))
 }
 
 /// Returns a partition with a queue of the cluster, to which `eve` sends the next requests.
 fn start() -> (Partition, Arc<EveRules>) {
-    let (mut partition, rules) = (Partition::with_queue(), Arc::<EveRules>::default());
+    let mut partition = Partition::with_queue();
+    let rules = Arc::<EveRules>::default();
     partition.jobs.context.rules = Some(rules.clone());
     partition.sender = user("eve");
     (partition, rules)
 }
 
 fn put_schedule(partition: &mut Partition) -> Result<ScheduleDescription, JobsError> {
-    let (recurrence, body) = (Recurrence::Every(1_000), Bytes::from(vec![0; 60_000]));
+    let recurrence = Recurrence::Every(1_000);
+    let body = Bytes::from(vec![0; 60_000]);
     partition.call(PutSchedule {
         queue: queue(),
         name: "s".into(),

@@ -118,7 +118,8 @@ impl Owner {
 
     /// Returns the id and the version.
     fn try_register(&mut self, name: &str, request: &SchemaRequest) -> Result<(i32, i32), RegistryError> {
-        let (draft, name) = (self.draft(name, request)?, subject(name));
+        let draft = self.draft(name, request)?;
+        let name = subject(name);
         let checked = self.registry.basis(&name, &draft).ok().map(|basis| check(basis, &draft));
         match self.write(|it| it.register(&name, &draft, checked, 7, Some("User:ann".into())))? {
             Registration::Existing(it) | Registration::Added(it) => Ok((it.state.id.0, it.number)),

@@ -235,7 +235,8 @@ fn one_user_cannot_fill_the_registry() {
     assert_eq!(code(owner.configure("a", json!({"compatibilityGroup": "major"}))), 42209);
     owner.configure("a", json!({"compatibility": "NONE"})).unwrap();
     let of_another_user = |name: &str| {
-        let (draft, name) = (owner.draft(name, &schema("two")).unwrap(), subject(name));
+        let draft = owner.draft(name, &schema("two")).unwrap();
+        let name = subject(name);
         let checked = owner.registry.basis(&name, &draft).ok().map(|basis| check(basis, &draft));
         owner.registry.register(&name, &draft, checked, 7, Some("User:bob".into()))
     };

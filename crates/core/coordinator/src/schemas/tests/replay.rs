@@ -23,7 +23,8 @@ fn compaction_keeps_the_highest_id_and_soft_deleted_schemas() {
 
 #[test]
 fn the_largest_schema_survives_its_escapes() {
-    let (mut owner, text) = (Owner::default(), "\u{1}\"\\\n\u{e9}}x".repeat((1 << 20) / 8));
+    let mut owner = Owner::default();
+    let text = "\u{1}\"\\\n\u{e9}}x".repeat((1 << 20) / 8);
     owner.register("a", &text);
     assert!(Owner::replay(owner.log).text(1, "").unwrap() == text);
 }
@@ -41,7 +42,9 @@ fn unknown_keys_differ_from_malformed_records() {
 
 /// Makes one change, or none if it is refused. Returns the id and the text of a registration.
 fn step(owner: &mut Owner, (kind, name, number): (u8, usize, i32)) -> Option<(i32, String)> {
-    let (other, name, text) = (SUBJECTS[(name + 1) % 3], SUBJECTS[name], format!("text {number}"));
+    let other = SUBJECTS[(name + 1) % 3];
+    let name = SUBJECTS[name];
+    let text = format!("text {number}");
     let request = match kind {
         0..=2 => schema(&text),
         3 => with_major(&text, "1"),
@@ -95,7 +98,8 @@ proptest! {
         steps in steps(),
         lost in prop::collection::vec(0..8_usize, 60),
     ) {
-        let (mut owner, mut acknowledged) = (Owner::default(), BTreeMap::new());
+        let mut owner = Owner::default();
+        let mut acknowledged = BTreeMap::new();
         for (it, lost) in steps.into_iter().zip(lost) {
             let before = owner.log.len();
             let registered = step(&mut owner, it);
@@ -117,7 +121,8 @@ proptest! {
 
     #[test]
     fn an_export_recreates_the_registry(steps in steps()) {
-        let (mut owner, mut copy) = (Owner::default(), Owner::default());
+        let mut owner = Owner::default();
+        let mut copy = Owner::default();
         for it in steps {
             step(&mut owner, it);
         }

@@ -73,7 +73,8 @@ impl Partition {
         guard: Option<u64>,
         mutant: Option<Mutant>,
     ) -> Admission {
-        let (id, epoch) = (batch.producer.id, batch.producer.epoch);
+        let id = batch.producer.id;
+        let epoch = batch.producer.epoch;
         let new = Producer { epoch, next_sequence: 0, open: Vec::new() };
         let producer = self.producers.entry(id).or_insert(new);
         if epoch < producer.epoch && mutant != Some(Mutant::LowerEpoch) {

@@ -411,7 +411,8 @@ impl World {
     /// the partition.
     fn verify(&mut self, guard: u64, batch: Produce) {
         let transactional_id = name_of(self.processes[batch.process].id);
-        let (producer, partition) = (batch.producer, i32::try_from(batch.partition).unwrap());
+        let producer = batch.producer;
+        let partition = i32::try_from(batch.partition).unwrap();
         let partitions = vec![partition_of_topic(partition)];
         let request = if batch.is_v2 {
             Request::from(AddPartitionsToTxn { transactional_id, producer, partitions })

@@ -6,7 +6,8 @@ use coordinator::api::{Endpoint, TaskOffset};
 #[test]
 fn an_active_task_waits_for_its_previous_owner_and_changes_roles_in_place() {
     let mut harness = harness(config(1));
-    let (mut a, mut b) = (Client::new("a"), Client::new("b"));
+    let mut a = Client::new("a");
+    let mut b = Client::new("b");
     a.beat(&mut harness);
     b.beat(&mut harness);
     assert_eq!((b.active.len(), b.standby.len()), (0, 2));
@@ -77,7 +78,8 @@ fn tasks_return_to_their_state_after_a_restart_of_all_instances() {
 #[test]
 fn a_log_in_which_a_task_seems_to_have_two_owners_is_loaded() {
     let mut harness = harness(config(0));
-    let (mut a, mut b) = (Client::new("a"), Client::new("b"));
+    let mut a = Client::new("a");
+    let mut b = Client::new("b");
     a.beat(&mut harness);
     let first_records = harness.log.len();
     settle(&mut harness, [&mut b, &mut a]);

@@ -6,7 +6,8 @@ use coordinator::{GroupConfig, StreamsGroupConfig, api::Endpoint};
 #[test]
 fn members_wait_for_the_initial_delay_in_epoch_1() {
     let mut harness = harness(CoordinatorConfig::default());
-    let (mut a, mut b) = (Client::new("a"), Client::new("b"));
+    let mut a = Client::new("a");
+    let mut b = Client::new("b");
     let update = a.beat(&mut harness);
     assert_eq!((a.epoch, codes(&update)), (1, vec![StatusCode::AssignmentDelayed]));
     assert_eq!((update.tasks, update.heartbeat_interval_ms), (Some(Default::default()), 3_000));
@@ -101,7 +102,8 @@ fn a_member_that_missed_one_response_is_not_fenced() {
 fn members_are_removed_when_their_session_or_their_time_to_revoke_ends() {
     for (is_revoking, timeout_ms) in [(false, 45_000), (true, 30_000)] {
         let mut harness = harness(config(0));
-        let (mut a, mut b) = (Client::new("a"), Client::new("b"));
+        let mut a = Client::new("a");
+        let mut b = Client::new("b");
         a.beat(&mut harness);
         b.beat(&mut harness);
         if is_revoking {
@@ -126,9 +128,12 @@ fn a_static_member_restarts_without_a_rebalance() {
         client.fields.instance_id = Some("i".into());
         client
     };
-    let (mut old, mut new, mut other) = (incarnation("old"), incarnation("new"), Client::new("other"));
+    let mut old = incarnation("old");
+    let mut new = incarnation("new");
+    let mut other = Client::new("other");
     settle(&mut harness, [&mut old, &mut other]);
-    let (before, zombie) = (old.clone(), old.request());
+    let before = old.clone();
+    let zombie = old.request();
     assert_eq!(harness.ask(new.request()), Err(GroupError::UnreleasedInstanceId));
     assert_eq!(old.leave(&mut harness, -2), Ok(-2));
     harness.fail_over();
@@ -161,7 +166,9 @@ fn a_full_group_refuses_only_new_members() {
 #[test]
 fn a_shutdown_reaches_all_members_until_the_group_is_empty() {
     let mut harness = harness(config(0));
-    let (mut a, mut b, mut c) = (Client::new("a"), Client::new("b"), Client::new("c"));
+    let mut a = Client::new("a");
+    let mut b = Client::new("b");
+    let mut c = Client::new("c");
     settle(&mut harness, [&mut a, &mut b]);
     c.fields.shutdown_application = true;
     assert!(c.leave(&mut harness, -1).is_err(), "only members can stop the application");

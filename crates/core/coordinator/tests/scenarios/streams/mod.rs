@@ -127,7 +127,8 @@ impl Client {
     /// Commits an offset for the source partition of a task.
     fn commit(&self, harness: &mut Harness, epoch: i32, task: &TaskId) -> Result<(), GroupError> {
         let name = TopicName::new(if &*task.subtopology == "0" { "t" } else { "u" }).unwrap();
-        let (partition, metadata) = (task.partition, String::new());
+        let partition = task.partition;
+        let metadata = String::new();
         let partitions =
             vec![OffsetCommitPartition { partition, offset: Offset(7), leader_epoch: -1, metadata }];
         let topic_id = harness.topics.get(name.as_str()).map(|info| info.id);

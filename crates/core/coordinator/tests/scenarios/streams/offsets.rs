@@ -30,9 +30,11 @@ fn committing_member(harness: &mut Harness) -> Client {
 #[test]
 fn an_older_epoch_can_commit_tasks_that_the_member_has_owned_since_then() {
     let mut harness = harness(config(0));
-    let (mut a, mut b) = (Client::new("a"), Client::new("b"));
+    let mut a = Client::new("a");
+    let mut b = Client::new("b");
     settle(&mut harness, [&mut a, &mut b]);
-    let (kept, moved) = (a.active.first().unwrap().clone(), b.active.first().unwrap().clone());
+    let kept = a.active.first().unwrap().clone();
+    let moved = b.active.first().unwrap().clone();
     let stale = |requested, current| Err(GroupError::StaleMemberEpoch { requested, current });
     assert_eq!(a.commit(&mut harness, 2, &moved), stale(2, 3));
     b.leave(&mut harness, -1).unwrap();

@@ -142,7 +142,8 @@ impl World {
     fn check_owners(&mut self) {
         let group = self.harness.ask(StreamsGroupDescribe { group_id: "g".into() });
         let members = group.map(|group| group.members).unwrap_or_default();
-        let (mut active, mut in_process) = (BTreeSet::new(), BTreeSet::new());
+        let mut active = BTreeSet::new();
+        let mut in_process = BTreeSet::new();
         for (thread, client) in self.clients.iter().enumerate() {
             let is_member = members.iter().any(|member| member.member_id == client.fields.member_id);
             if let Some(task) = client.active.last() {

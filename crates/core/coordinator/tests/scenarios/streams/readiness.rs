@@ -52,7 +52,8 @@ fn a_member_can_report_its_tasks_after_a_topic_has_become_smaller() {
 fn one_member_at_a_time_creates_topics_and_backs_off_after_errors() {
     let mut harness = Harness::new(config(0));
     harness.set_topics(topics(&[("t", 1, 4), ("u", 3, 2)]));
-    let (mut a, mut b) = (Client::new("a"), Client::new("b"));
+    let mut a = Client::new("a");
+    let mut b = Client::new("b");
     let update = a.beat(&mut harness);
     assert!(update.creates_topics);
     assert_eq!((update.missing_topics[0].name.as_str(), update.missing_topics[0].partitions), ("log", 4));

@@ -164,8 +164,9 @@ impl TransactionTranscript {
             match action {
                 Action::WriteMarker(marker) => {
                     let Marker { transactional_id, producer, verdict, partition, .. } = &marker;
-                    let (topic, number, version) =
-                        (&partition.topic, partition.partition, marker.transaction_version);
+                    let topic = &partition.topic;
+                    let number = partition.partition;
+                    let version = marker.transaction_version;
                     let epoch = marker.coordinator_epoch;
                     writeln!(
                         self.out,

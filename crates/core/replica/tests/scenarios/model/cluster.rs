@@ -389,7 +389,8 @@ impl Cluster {
         let node = &self.nodes[index];
         let Some(Replica::Leader(leader)) = &node.replica else { return };
         let Some(proposal) = leader.proposal().cloned() else { return };
-        let (broker_epoch, key) = (node.broker_epoch, node.proposal_key);
+        let broker_epoch = node.broker_epoch;
+        let key = node.proposal_key;
         self.messages.push(Message::IsrProposal { from: index, broker_epoch, key, proposal });
     }
 
@@ -400,12 +401,14 @@ impl Cluster {
         }
         let Some(proposal) = node.metadata.isr_without(BROKERS[index]) else { return };
         self.last_key += 1;
-        let (broker_epoch, key) = (node.broker_epoch, self.last_key);
+        let broker_epoch = node.broker_epoch;
+        let key = self.last_key;
         self.messages.push(Message::IsrProposal { from: index, broker_epoch, key, proposal });
     }
 
     fn rebuild(&mut self, index: usize) {
-        let (me, node) = (BROKERS[index], &mut self.nodes[index]);
+        let me = BROKERS[index];
+        let node = &mut self.nodes[index];
         let Some(replica) = &mut node.replica else { return };
         match replica.as_follower() {
             Some(follower) if node.rebuilding && node.metadata.may_reset(me, node.last_fetch_epoch) => {
@@ -511,7 +514,8 @@ impl Cluster {
         if !leader.continues(accepted) || sent.fetch_offset < log.log_start() {
             return None;
         }
-        let (requested, records) = (*sent, log.read(sent.fetch_offset, 4));
+        let requested = *sent;
+        let records = log.read(sent.fetch_offset, 4);
         sent.fetch_offset = Offset(sent.fetch_offset.0 + records.len() as i64);
         sent.last_fetched_epoch = records.last().map(|(epoch, _)| *epoch).or(sent.last_fetched_epoch);
         let response =
@@ -593,7 +597,8 @@ impl Cluster {
             node.replica.iter_mut().filter_map(Replica::as_follower).for_each(|it| it.on_truncate(&node.log));
         } else if let Some(proposal) = completeness.proposal(&self.settings, &node.metadata, None) {
             self.last_key += 1;
-            let (broker_epoch, key) = (node.broker_epoch, self.last_key);
+            let broker_epoch = node.broker_epoch;
+            let key = self.last_key;
             self.messages.push(Message::IsrProposal { from: index, broker_epoch, key, proposal });
         }
     }
@@ -630,7 +635,8 @@ impl Cluster {
             Message::IsrProposal { from, broker_epoch, key, proposal } => {
                 let result = self.controller.alter_isr((BROKERS[*from], *broker_epoch), *key, proposal);
                 if let Some(result) = result {
-                    let (to, proposal) = (*from, proposal.clone());
+                    let to = *from;
+                    let proposal = proposal.clone();
                     self.messages.push(Message::IsrResult { to, proposal, result });
                 }
             }

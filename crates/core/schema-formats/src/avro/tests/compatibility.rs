@@ -35,7 +35,8 @@ fn status(rest: &str) -> String {
 
 #[test]
 fn an_added_field_needs_a_default() {
-    let (old, new) = (order(""), order(r#"{"name":"currency","type":"string"}"#));
+    let old = order("");
+    let new = order(r#"{"name":"currency","type":"string"}"#);
     assert_eq!(
         only(&old, &new, Backward, Error, "READER_FIELD_MISSING_DEFAULT_VALUE").lines().collect::<Vec<_>>(),
         [
@@ -57,7 +58,8 @@ fn full_lists_the_fix_for_each_direction_once() {
     let fixes = |old: &str, new: &str| -> Vec<String> {
         let [old, new] = [old, new].map(|text| Schema::parse(SchemaFormat::Avro, text, &[]).unwrap());
         let earlier = [EarlierVersion { version: 1, schema: &old }];
-        let (level, policy) = (CompatibilityLevel::Full, CompatibilityPolicy::Strict);
+        let level = CompatibilityLevel::Full;
+        let policy = CompatibilityPolicy::Strict;
         let report = check_compatibility(&new, &earlier, level, policy, &mut Steps::for_comparisons());
         report.versions.into_iter().flat_map(|it| it.findings).map(|it| it.fix).collect()
     };
@@ -92,7 +94,8 @@ fn the_proposed_default_is_valid_for_each_type() {
 #[test]
 fn a_renamed_field_needs_an_alias() {
     let renamed = |rest: &str| order(&format!(r#"{{"name":"b","type":["null","int"]{rest}}}"#));
-    let (old, fixed) = (with_field(r#"["null","int"]"#), renamed(r#","aliases":["a"]"#));
+    let old = with_field(r#"["null","int"]"#);
+    let fixed = renamed(r#","aliases":["a"]"#);
     refused(
         [&old, &renamed(""), &fixed],
         Backward,
@@ -123,7 +126,8 @@ fn the_alias_of_a_field_needs_the_full_name_of_its_record() {
 
 #[test]
 fn types_can_only_be_promoted() {
-    let (int, long) = (with_field(r#""int""#), with_field(r#""long""#));
+    let int = with_field(r#""int""#);
+    let long = with_field(r#""long""#);
     assert_eq!(findings(&int, &long, Backward), []);
     refused([&int, &long, &int], Forward, "TYPE_MISMATCH", "keep the type int");
     let array = |items: &str| with_field(&format!(r#"{{"type":"array","items":"{items}"}}"#));
@@ -133,7 +137,8 @@ fn types_can_only_be_promoted() {
 
 #[test]
 fn each_branch_of_the_writer_needs_a_reader() {
-    let (two, three) = (with_field(r#"["null","int"]"#), with_field(r#"["null","int","string"]"#));
+    let two = with_field(r#"["null","int"]"#);
+    let three = with_field(r#"["null","int","string"]"#);
     refused([&three, &two, &three], Backward, "MISSING_UNION_BRANCH", "add string to the union");
     refused([&two, &three, &two], Forward, "MISSING_UNION_BRANCH", "remove string from the union");
     refused([&two, &with_field(r#""int""#), &two], Backward, "TYPE_MISMATCH", "keep the type [null, int]");
@@ -158,7 +163,8 @@ fn any_branch_with_the_short_name_can_be_the_reader() {
 /// sr#601, sr#880, ap#2572
 #[test]
 fn an_enum_needs_all_symbols_or_a_default() {
-    let (two, three) = (status(r#"["NEW","PAID"]"#), status(r#"["NEW","PAID","LOST"]"#));
+    let two = status(r#"["NEW","PAID"]"#);
+    let three = status(r#"["NEW","PAID","LOST"]"#);
     let with_default = status(r#"["NEW","PAID"],"default":"NEW""#);
     assert_eq!(findings(&two, &three, Backward), []);
     refused([&three, &two, &with_default], Backward, "MISSING_ENUM_SYMBOLS", r#"add "default": "NEW""#);
@@ -169,7 +175,8 @@ fn an_enum_needs_all_symbols_or_a_default() {
 #[test]
 fn named_types_keep_their_short_name_and_size() {
     let fixed = |name: &str, rest: &str| format!(r#"{{"type":"fixed","name":"{name}","size":{rest}}}"#);
-    let (old, aliased) = (fixed("a.F", "1"), fixed("a.G", r#"1,"aliases":["a.F"]"#));
+    let old = fixed("a.F", "1");
+    let aliased = fixed("a.G", r#"1,"aliases":["a.F"]"#);
     assert_eq!(findings(&old, &fixed("b.F", "1"), Backward), []);
     refused(
         [&old, &fixed("a.G", "1"), &aliased],
@@ -183,7 +190,8 @@ fn named_types_keep_their_short_name_and_size() {
 
 #[test]
 fn harmful_changes_that_java_accepts_get_a_warning() {
-    let (millis, micros) = (logical("long", "timestamp-millis"), logical("long", "timestamp-micros"));
+    let millis = logical("long", "timestamp-millis");
+    let micros = logical("long", "timestamp-micros");
     let cases: [(&str, &str, _, _); 8] = [
         (&decimal(9, 2), &decimal(9, 4), "DECIMAL_SCALE_CHANGED", "19.90 would be read as 0.1990"),
         (&decimal(9, 2), &decimal(8, 2), "DECIMAL_PRECISION_NARROWED", "decimal(9,2) -> decimal(8,2)"),

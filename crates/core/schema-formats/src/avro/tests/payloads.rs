@@ -5,7 +5,8 @@ use super::{check_reads, decimal, decode, encode, logical, order, parse, validat
 /// Asserts that the JSON and the payload of the field `a` convert to each other.
 #[track_caller]
 fn converts(field_type: &str, json: &str, payload: &[u8]) {
-    let (schema, json) = (parse(&with_field(field_type)), format!(r#"{{"a":{json}}}"#));
+    let schema = parse(&with_field(field_type));
+    let json = format!(r#"{{"a":{json}}}"#);
     assert_eq!(validate(&schema, payload), Ok(()));
     assert_eq!(decode(&schema, payload).unwrap(), json);
     assert_eq!(encode(&schema, &json).unwrap(), payload);
@@ -109,7 +110,8 @@ fn invalid_json_is_refused_with_its_path() {
 
 #[test]
 fn invalid_payloads_are_refused_with_their_path() {
-    let (ints, strings) = (r#"{"type":"array","items":"int"}"#, r#"{"type":"map","values":"string"}"#);
+    let ints = r#"{"type":"array","items":"int"}"#;
+    let strings = r#"{"type":"map","values":"string"}"#;
     let cases: [(_, &[u8], _); 10] = [
         (r#""int""#, &[2, 0, 0], "Order: the payload has 2 trailing bytes"),
         (r#""int""#, &[], "Order.a: the payload ends before this value is complete"),

@@ -68,21 +68,24 @@ fn each_significant_part_changes_the_normal_form() {
 #[test]
 fn lookups_ignore_the_string_class_of_java() {
     let java = r#"{"type":"map","values":{"type":"string","avro.java.string":"String"},"avro.java.string":"String"}"#;
-    let (java, plain) = (parse(java), parse(r#"{"type":"map","values":"string"}"#));
+    let java = parse(java);
+    let plain = parse(r#"{"type":"map","values":"string"}"#);
     assert_ne!(java.normal_form(), plain.normal_form());
     assert_eq!(java.lookup_forms(), plain.lookup_forms());
 }
 
 #[test]
 fn referenced_types_are_printed_by_name_unless_they_are_resolved() {
-    let (by_name, inlined) = (with_field(r#""bank.Money""#), with_field(MONEY));
+    let by_name = with_field(r#""bank.Money""#);
+    let inlined = with_field(MONEY);
     assert_eq!(imports(&by_name).unwrap(), ["bank.Money"]);
     assert_eq!(imports(&inlined).unwrap(), [""; 0]);
     let schema = with_money(&by_name);
     assert_eq!(schema.text(TextForm::Stored), by_name);
     assert_eq!(schema.text(TextForm::Resolved), inlined);
     assert_eq!(with_money(&inlined).normal_form(), schema.normal_form());
-    let (forms, inlined_forms) = (schema.lookup_forms(), parse(&inlined).lookup_forms());
+    let forms = schema.lookup_forms();
+    let inlined_forms = parse(&inlined).lookup_forms();
     assert_ne!(forms[0], inlined_forms[0]);
     assert_eq!(forms[1], inlined_forms[1]);
 }

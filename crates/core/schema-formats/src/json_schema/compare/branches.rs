@@ -68,8 +68,8 @@ impl<'a> Comparer<'a> {
         if nodes.writer.is_false() {
             return Ok(());
         }
-        let (reader, writer) =
-            (shape(self.graphs.reader, pair.reader), shape(self.graphs.writer, pair.writer));
+        let reader = shape(self.graphs.reader, pair.reader);
+        let writer = shape(self.graphs.writer, pair.writer);
         let pair = Both { reader: reader.view, writer: writer.view };
         if let (Part::Keywords(reader), Part::Keywords(writer)) = (pair.reader.part, pair.writer.part) {
             return self.compare_keywords(nodes, Both { reader, writer });
@@ -172,7 +172,8 @@ impl<'a> Comparer<'a> {
         offered: &[View],
         pair: fn(View, View) -> Both<View>,
     ) -> Result<Vec<View>, OutOfSteps> {
-        let (mut partners, mut unmatched) = (BTreeMap::new(), Vec::new());
+        let mut partners = BTreeMap::new();
+        let mut unmatched = Vec::new();
         for (index, &branch) in wanted.iter().enumerate() {
             if !self.augment((index, branch), offered, &mut partners, pair)? {
                 unmatched.push((index, branch));

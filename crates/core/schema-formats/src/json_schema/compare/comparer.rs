@@ -124,7 +124,8 @@ impl<'a> Comparer<'a> {
         self.trials += 1;
         let outer =
             std::mem::replace(&mut self.pass, Pass { pending: [first].into(), is_trial: true, errors: 0 });
-        let (start, mut failed) = (self.trail.len(), None);
+        let start = self.trail.len();
+        let mut failed = None;
         while let Some(pair) = self.pass.pending.pop_front() {
             let trial = (pair, self.is_reversed);
             if self.incompatible.contains(&trial) {

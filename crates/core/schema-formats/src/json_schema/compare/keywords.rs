@@ -120,7 +120,8 @@ impl<'a> Comparer<'a> {
             self.error(|it| {
                 let code =
                     if accepted.len() + missing.len() <= values.len() { "NARROWED" } else { "CHANGED" };
-                let (forms, missing) = (nodes.map(|node| Some(summary(node))), list(missing.into_iter()));
+                let forms = nodes.map(|node| Some(summary(node)));
+                let missing = list(missing.into_iter());
                 let verb = if it.reader_is_new() { "keep" } else { "remove" };
                 let difference = it.changed(
                     nodes,

@@ -115,10 +115,8 @@ impl<'a> Comparer<'a> {
         name: &str,
     ) -> Difference {
         let schemas = self.nodes(self.targets(covers));
-        let (is_open, is_closed) = (
-            own.writer.is_none() && schemas.writer.is_any(),
-            own.reader.is_none() && schemas.reader.is_false(),
-        );
+        let is_open = own.writer.is_none() && schemas.writer.is_any();
+        let is_closed = own.reader.is_none() && schemas.reader.is_false();
         let change = match own.reader {
             _ if is_open => "ADDED_TO_OPEN_CONTENT_MODEL",
             _ if is_closed => "REMOVED_FROM_CLOSED_CONTENT_MODEL",

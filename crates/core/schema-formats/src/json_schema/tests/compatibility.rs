@@ -162,8 +162,8 @@ fn the_lenient_policy_allows_optional_properties_and_closing() {
 /// sr#2927, ap#2601: an optional property is refused without a useful reason.
 #[test]
 fn the_fix_for_an_optional_property_names_closed_objects_and_lenient() {
-    let (old, new) =
-        (parse("{'type':'object'}"), parse("{'type':'object','properties':{'note':{'type':'string'}}}"));
+    let old = parse("{'type':'object'}");
+    let new = parse("{'type':'object','properties':{'note':{'type':'string'}}}");
     let expected = [
         "incompatible with version 1 (BACKWARD: new consumers must read old records)",
         "  + #/properties/note: {'type': 'string'}",
@@ -178,8 +178,8 @@ fn the_fix_for_an_optional_property_names_closed_objects_and_lenient() {
 #[test]
 fn each_fix_speaks_about_the_new_schema_and_works() {
     let closed = "'additionalProperties':false";
-    let (a, closed_a) =
-        ("'properties':{'a':{'type':'null'}}", &format!("{closed},'properties':{{'a':{{}}}}"));
+    let a = "'properties':{'a':{'type':'null'}}";
+    let closed_a = &format!("{closed},'properties':{{'a':{{}}}}");
     for (level, old, new, fix, fixed) in [
         (Backward, "'maximum':5", "'maximum':3", "set 'maximum' to 5", "'maximum':5"),
         (Forward, "'maximum':3", "", "set 'maximum' to 3", "'maximum':3"),

@@ -41,7 +41,8 @@ fn schemas_that_need_too_much_work_are_refused() {
         "the maximum is 512",
     );
     assert_refused(&format!("message M {{ {fields} {} }}", "reserved 1 to max;".repeat(5000)), "overlaps");
-    let (ranges, options) = (numbered(5000, |n| format!("{n},")), "a = 1,".repeat(5000));
+    let ranges = numbered(5000, |n| format!("{n},"));
+    let options = "a = 1,".repeat(5000);
     assert_refused(&format!("message M {{ extensions {ranges} 9999 [{options} b = 1]; }}"), "too complex");
     assert_refused(&STANDARD.encode([34, 0].repeat(300_000)), "too complex");
 }

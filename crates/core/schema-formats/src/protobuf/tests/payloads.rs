@@ -201,7 +201,8 @@ fn a_reader_fails_only_on_the_records_that_use_the_change() {
 
 #[test]
 fn a_reader_finds_the_message_by_name() {
-    let (writer, empty) = (proto3("message A {} message B {}"), record(&[]));
+    let writer = proto3("message A {} message B {}");
+    let empty = record(&[]);
     let check = |text| parse(text).check_reads(&writer, &Framed::of(None, &empty).unwrap(), &mut steps());
     check("message B { required bool b = 1; } message A {}").unwrap();
     assert_eq!(check("message B {}").unwrap_err().reason, "the schema has no message A");

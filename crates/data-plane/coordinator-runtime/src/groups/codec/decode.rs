@@ -14,7 +14,8 @@ use super::{RecordError, Value, WireValue, offsets_and_classic::Legacy, share, s
 /// Decodes a record. Returns `None` if the record type is obsolete.
 pub(crate) fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Option<Record>, RecordError> {
     let kind = record_type(key).ok_or(RecordError::NoKey)?;
-    let (key, value) = (&Bytes::copy_from_slice(key), value.map(Bytes::copy_from_slice));
+    let key = &Bytes::copy_from_slice(key);
+    let value = value.map(Bytes::copy_from_slice);
     let value = value.as_ref();
     Ok(Some(match kind {
         wire::LegacyOffsetCommitKey::TYPE => {
@@ -46,7 +47,8 @@ pub(crate) fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Option<Record>,
         }
         wire::ConsumerGroupRegularExpressionKey::TYPE => {
             let (key, value) = read::<core::RegularExpressionValue>(key, value)?;
-            let (group_id, expression) = (key.group_id.into(), key.regular_expression);
+            let group_id = key.group_id.into();
+            let expression = key.regular_expression;
             Record::ConsumerGroupRegularExpression { group_id, expression, value }
         }
         wire::ShareGroupMemberMetadataKey::TYPE..=wire::ShareGroupStatePartitionMetadataKey::TYPE => {
@@ -64,17 +66,20 @@ fn decode_member_record(kind: i16, key: &Bytes, value: Option<&Bytes>) -> Result
     Ok(match kind {
         wire::ConsumerGroupMemberMetadataKey::TYPE => {
             let (key, value) = read::<core::ConsumerGroupMemberMetadataValue>(key, value)?;
-            let (group_id, member_id) = (key.group_id.into(), key.member_id.into());
+            let group_id = key.group_id.into();
+            let member_id = key.member_id.into();
             Record::ConsumerGroupMemberMetadata { group_id, member_id, value }
         }
         wire::ConsumerGroupTargetAssignmentMemberKey::TYPE => {
             let (key, partitions) = read::<Vec<coordinator::api::TopicPartitions>>(key, value)?;
-            let (group_id, member_id) = (key.group_id.into(), key.member_id.into());
+            let group_id = key.group_id.into();
+            let member_id = key.member_id.into();
             Record::ConsumerGroupTargetAssignmentMember { group_id, member_id, partitions }
         }
         wire::ConsumerGroupCurrentMemberAssignmentKey::TYPE => {
             let (key, value) = read::<core::CurrentMemberAssignmentValue>(key, value)?;
-            let (group_id, member_id) = (key.group_id.into(), key.member_id.into());
+            let group_id = key.group_id.into();
+            let member_id = key.member_id.into();
             Record::ConsumerGroupCurrentMemberAssignment { group_id, member_id, value }
         }
         unknown => return Err(RecordError::Unknown(unknown)),

@@ -18,7 +18,8 @@ pub(crate) fn encode(record: Record) -> Result<EncodedRecord, EncodeError> {
     let text = |group_id: GroupId| group_id.as_str().to_owned();
     match record {
         Record::OffsetCommit { group_id, topic, partition, value } => {
-            let (group, topic) = (text(group_id), topic.as_str().to_owned());
+            let group = text(group_id);
+            let topic = topic.as_str().to_owned();
             pair(wire::OffsetCommitKey { group, topic, partition }, value)
         }
         Record::GroupMetadata { group_id, value } => {
@@ -28,7 +29,8 @@ pub(crate) fn encode(record: Record) -> Result<EncodedRecord, EncodeError> {
             pair(wire::ConsumerGroupMetadataKey { group_id: text(group_id) }, value)
         }
         Record::ConsumerGroupMemberMetadata { group_id, member_id, value } => {
-            let (group_id, member_id) = (text(group_id), member_id.as_str().to_owned());
+            let group_id = text(group_id);
+            let member_id = member_id.as_str().to_owned();
             pair(wire::ConsumerGroupMemberMetadataKey { group_id, member_id }, value)
         }
         Record::ConsumerGroupTargetAssignmentMetadata { group_id, assignment_epoch } => {
@@ -36,11 +38,13 @@ pub(crate) fn encode(record: Record) -> Result<EncodedRecord, EncodeError> {
             pair(key, assignment_epoch)
         }
         Record::ConsumerGroupTargetAssignmentMember { group_id, member_id, partitions } => {
-            let (group_id, member_id) = (text(group_id), member_id.as_str().to_owned());
+            let group_id = text(group_id);
+            let member_id = member_id.as_str().to_owned();
             pair(wire::ConsumerGroupTargetAssignmentMemberKey { group_id, member_id }, partitions)
         }
         Record::ConsumerGroupCurrentMemberAssignment { group_id, member_id, value } => {
-            let (group_id, member_id) = (text(group_id), member_id.as_str().to_owned());
+            let group_id = text(group_id);
+            let member_id = member_id.as_str().to_owned();
             pair(wire::ConsumerGroupCurrentMemberAssignmentKey { group_id, member_id }, value)
         }
         Record::ConsumerGroupRegularExpression { group_id, expression: regular_expression, value } => {

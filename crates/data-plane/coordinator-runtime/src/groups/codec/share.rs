@@ -111,7 +111,8 @@ fn decode_states(value: &Bytes) -> Result<SharedTopics, RecordError> {
     let value = wire::ShareGroupStatePartitionMetadataValue::from_bytes(value)?;
     let mut topics: BTreeMap<TopicId, SharedTopic> = BTreeMap::new();
     for topic in value.initialized_topics.into_iter().chain(value.initializing_topics) {
-        let (topic_id, name) = (TopicId(topic.topic_id), TopicName::new(&topic.topic_name)?);
+        let topic_id = TopicId(topic.topic_id);
+        let name = TopicName::new(&topic.topic_name)?;
         let none = SharedTopic { topic_id, name, partitions: Vec::new(), added: Vec::new() };
         topics.entry(topic_id).or_insert(none).extend(&topic.partitions);
     }
@@ -234,7 +235,8 @@ mod tests {
 
     #[test]
     fn encoded_records_can_be_decoded() {
-        let (topic_id, name) = (TopicId(Uuid::from_u128(1)), TopicName::new("orders").unwrap());
+        let topic_id = TopicId(Uuid::from_u128(1));
+        let name = TopicName::new("orders").unwrap();
         let partitions = vec![TopicPartitions { topic_id, partitions: vec![0, 2] }];
         let metadata = ShareMemberMetadata {
             rack_id: Some("a".to_owned()),

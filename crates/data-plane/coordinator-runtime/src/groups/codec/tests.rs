@@ -75,7 +75,8 @@ fn member(classic: bool) -> Record {
 }
 
 fn consumer_group_records() -> Vec<Record> {
-    let (group_id, member_id) = (GroupId::from("g"), coordinator::MemberId::from("m"));
+    let group_id = GroupId::from("g");
+    let member_id = coordinator::MemberId::from("m");
     let current = CurrentMemberAssignmentValue {
         member_epoch: 5,
         previous_member_epoch: 4,

@@ -19,8 +19,10 @@ pub(super) async fn validate(
     prepared: &PreparedBatch,
     allowance: &ValidationAllowance,
 ) -> Result<(), PartitionError> {
-    let (server, topic) = (&context.server, partition.name().topic.as_str());
-    let (validator, request_bytes) = (&*server.validator, context.memory.bytes());
+    let server = &context.server;
+    let topic = partition.name().topic.as_str();
+    let validator = &*server.validator;
+    let request_bytes = context.memory.bytes();
     let check = SchemaCheck { validator, arrived: context.arrived, request_bytes, allowance };
     let warn = |records: &[InvalidRecord], message: &str| {
         let client = context.client.writer(context.client_id());

@@ -265,7 +265,8 @@ impl Server {
 
     /// Returns the values that topics on this broker inherit if they do not set this setting.
     fn default_values(&self, setting: &'static Setting) -> Vec<ConfigValue> {
-        let (name, source) = (setting.name, ValueSource::DEFAULT);
+        let name = setting.name;
+        let source = ValueSource::DEFAULT;
         match broker_config::for_topic_setting(setting.name) {
             None => vec![ConfigValue { name, value: setting.default.to_owned(), source }],
             Some(default) => self.broker_values(default),

@@ -38,7 +38,8 @@ impl RequestContext {
     /// Restores and mirrors copy the groups of all users, which do not fit into one share. The
     /// cluster is charged for them if the client is an administrator.
     pub(crate) fn requester(&self) -> Requester {
-        let (client_id, class) = (self.client_id(), self.client.permissions.budget_class());
+        let client_id = self.client_id();
+        let class = self.client.permissions.budget_class();
         let is_copy = client_id == BACKUP_CLIENT_ID || client_id.starts_with(MIRROR_CLIENT_IDS);
         if is_copy && (class == Class::Administrator || self.client.permissions.is_unlimited()) {
             return Requester::CLUSTER;

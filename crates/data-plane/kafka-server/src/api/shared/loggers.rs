@@ -74,7 +74,8 @@ impl RequestContext {
                 Some(level) => format!("{name}={level}"),
                 None => format!("{name} deleted"),
             });
-            let (own, set) = (self.server.settings.broker_id, set.collect::<Vec<_>>().join(", "));
+            let own = self.server.settings.broker_id;
+            let set = set.collect::<Vec<_>>().join(", ");
             self.audit(format_args!("loggers of broker {own}: {set}")).finish(ErrorCode::NONE);
         }
         Ok(())

@@ -81,7 +81,8 @@ impl RequestContext {
     /// applies.
     pub(crate) fn time_charge(&self) -> Option<TimeCharge> {
         let pause = self.quota.timed_pause()?;
-        let (server, session) = (Arc::clone(&self.server), Arc::clone(&self.client.session));
+        let server = Arc::clone(&self.server);
+        let session = Arc::clone(&self.client.session);
         Some(TimeCharge { server, session, client_id: self.client_id().to_owned(), pause })
     }
 }

@@ -59,9 +59,11 @@ mod tests {
 
     #[tokio::test]
     async fn items_run_concurrently_up_to_the_limit() {
-        let (running, all_running) = (AtomicUsize::new(0), Barrier::new(CONCURRENCY_MAX));
+        let running = AtomicUsize::new(0);
+        let all_running = Barrier::new(CONCURRENCY_MAX);
         let items = (0..CONCURRENCY_MAX * 3).map(|item| {
-            let (running, all_running) = (&running, &all_running);
+            let running = &running;
+            let all_running = &all_running;
             async move {
                 assert!(running.fetch_add(1, Ordering::Relaxed) < CONCURRENCY_MAX);
                 // The barrier opens only if this many items run at the same time.

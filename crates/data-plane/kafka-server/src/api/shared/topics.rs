@@ -29,7 +29,8 @@ impl Node {
     pub(crate) fn find(state: &State, id: BrokerId, listener: &ListenerName) -> Option<Self> {
         let broker = state.broker(id).filter(|broker| is_available(broker, listener))?;
         let address = broker.listener_address(listener)?;
-        let (host, rack) = (address.host().to_owned(), broker.rack.clone());
+        let host = address.host().to_owned();
+        let rack = broker.rack.clone();
         Some(Self { id: id.0, host, port: address.port().into(), rack })
     }
 }

@@ -123,7 +123,8 @@ fn requests_that_do_not_continue_a_session_are_rejected() {
 
 #[test]
 fn only_its_owner_can_continue_or_end_a_session() {
-    let (sessions, now) = (sessions(10), Instant::now());
+    let sessions = sessions(10);
+    let now = Instant::now();
     let (id, _) = respond(&sessions, request(0, 0, &[(0, 5)]), |_| 5, &[]).unwrap();
     let errors = [1, FIRST_EPOCH, FINAL_EPOCH].map(|epoch| {
         sessions.resolve(&mut request(id, epoch, &[(0, 99)]), VERSION, consumer("bob"), now).err()
@@ -158,8 +159,10 @@ fn create_for(sessions: &FetchSessions, owner: &Owner, partitions: i32, now: Ins
 
 #[test]
 fn a_user_cannot_take_the_slots_of_others() {
-    let (sessions, start) = (sessions(10), Instant::now());
-    let (alice, mallory) = (consumer("alice"), consumer("mallory"));
+    let sessions = sessions(10);
+    let start = Instant::now();
+    let alice = consumer("alice");
+    let mallory = consumer("mallory");
     let of_alice = create_for(&sessions, &alice, 1, start);
     let later = start + Duration::from_secs(200);
     sessions.resolve(&mut request(of_alice, 1, &[]), VERSION, alice.clone(), later).unwrap();
@@ -173,7 +176,8 @@ fn a_user_cannot_take_the_slots_of_others() {
 
 #[test]
 fn a_user_cannot_take_the_memory_of_others() {
-    let (sessions, now) = (FetchSessions { bytes_max: 1 << 20, ..sessions(1_000) }, Instant::now());
+    let sessions = FetchSessions { bytes_max: 1 << 20, ..sessions(1_000) };
+    let now = Instant::now();
     let mallory = consumer("mallory");
     let id = create_for(&sessions, &mallory, 1, now);
     while create_for(&sessions, &mallory, 100, now) > 0 {}
@@ -194,7 +198,8 @@ fn more_important_sessions_evict_others() {
         respond_at(now.get(), &sessions, request(0, 0, &all), |_| 0, &[]).unwrap().0
     };
     let continues = |id, epoch| respond_at(now.get(), &sessions, request(id, epoch, &[]), |_| 0, &[]).is_ok();
-    let (first, second) = (create(1), create(2));
+    let first = create(1);
+    let second = create(2);
     assert_eq!(create(9), 0, "a new session cannot be evicted");
     // All sessions are in use but have existed for a while. Now their size decides.
     for epoch in 1..3 {

@@ -25,7 +25,8 @@ fn idle_broker(disk: &SimDisk) -> MaintenanceTask {
 
 fn idle_broker_with(disk: &SimDisk, count: i32) -> MaintenanceTask {
     let model = leader(&SimDisk::new(), &[]);
-    let (desired, services) = (model.lock().desired.clone(), model.services());
+    let desired = model.lock().desired.clone();
+    let services = model.services();
     let partitions = Partitions::new(services.settings, services.config.clone(), Arc::new(disk.clone()));
     let metadata = |id| common::Partition { id: PartitionId(id), ..desired.metadata.partition.clone() };
     let topic = Topic {
@@ -58,7 +59,8 @@ fn append_to(partition: Arc<Partition>) -> Arc<Partition> {
 }
 
 fn scrape(task: &MaintenanceTask) -> String {
-    let (mut registry, mut text) = (Registry::default(), String::new());
+    let mut registry = Registry::default();
+    let mut text = String::new();
     registry.register_collector(Box::new(PartitionCollector(task.partitions.clone())));
     encode(&mut text, &registry).unwrap();
     text

@@ -90,8 +90,8 @@ impl Fixture {
         let Self { partition, validator } = self;
         let allowance = &ValidationAllowance::default();
         let check = SchemaCheck { validator, arrived: Instant::now(), request_bytes: 0, allowance };
-        let (settings, prepared) =
-            (SchemaCheck::required_by(partition).unwrap(), ClientBatch::new(partition, &batch).prepare()?);
+        let settings = SchemaCheck::required_by(partition).unwrap();
+        let prepared = ClientBatch::new(partition, &batch).prepare()?;
         let reported = check.run_before_append(partition, settings, &batch, &prepared).await?;
         Ok((partition.produce_prepared(prepared, Acks::None, None)?.appended.duplicate, reported.len()))
     }

@@ -34,7 +34,8 @@ impl JobsBench {
     pub(super) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         let (connection, mut cluster) = self.temporary.start_for(connection, &dmq()?).await?;
         let duration = Duration::from_secs(self.seconds);
-        let (delayed, failover) = (self.delayed, self.failover);
+        let delayed = self.delayed;
+        let failover = self.failover;
         let options = JobsOptions { parts: self.parts, duration, delayed, failover };
         connection.output.emit(&jobs::measure(&connection.client()?, cluster.as_mut(), &options).await?)
     }

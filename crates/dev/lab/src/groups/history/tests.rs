@@ -20,8 +20,10 @@ impl HistoryBuilder {
     }
 
     fn owns(&mut self, member: &str, epoch: i32, from: u64, until: Option<u64>) -> &mut Self {
-        let (from, until) = (self.at(from), until.map(|until| self.at(until)));
-        let (member, partition) = (member.to_owned(), PartitionId(0));
+        let from = self.at(from);
+        let until = until.map(|until| self.at(until));
+        let member = member.to_owned();
+        let partition = PartitionId(0);
         let instance_id = None;
         let ownership = Ownership { member, instance_id, epoch, is_inherited: false, partition, from, until };
         self.history.ownerships.push(ownership);
@@ -37,8 +39,11 @@ impl HistoryBuilder {
     }
 
     fn observes(&mut self, client: &str, is_commit: bool, offset: i64, begun: u64, ended: u64) -> &mut Self {
-        let (begun, ended, partition) = (self.at(begun), self.at(ended), PartitionId(0));
-        let (client, offset) = (client.to_owned(), Offset(offset));
+        let begun = self.at(begun);
+        let ended = self.at(ended);
+        let partition = PartitionId(0);
+        let client = client.to_owned();
+        let offset = Offset(offset);
         self.history.offsets.push(ObservedOffset { partition, offset, client, is_commit, begun, ended });
         self
     }

@@ -147,7 +147,8 @@ async fn check_while_full(cluster: &TestCluster, alone: &WrittenRecords, shared:
     let body = serde_json::json!({"records": [{"value": "x".repeat(900_000)}]});
     let refused = cluster.http.post(cluster.url(&format!("/api/v1/topics/{ALONE}/records"))).json(&body);
     let refused = refused.send().await.unwrap();
-    let (status, problem) = (refused.status(), refused.json::<serde_json::Value>().await.unwrap());
+    let status = refused.status();
+    let problem = refused.json::<serde_json::Value>().await.unwrap();
     assert_eq!((status.as_u16(), &problem["code"]), (503, &"STORAGE_UNAVAILABLE".into()), "{problem}");
     assert!(problem["detail"].as_str().unwrap().contains("KAFKA_STORAGE_ERROR"), "{problem}");
     // Existing records can be read through both protocols.

@@ -35,7 +35,8 @@ impl ShownOutput {
     }
 
     fn compare(&self, shown: &str, printed: &str) -> bool {
-        let (shown, printed) = (self.lines(shown), self.lines(printed));
+        let shown = self.lines(shown);
+        let printed = self.lines(printed);
         if self.is_unordered { match_in_any_order(&shown, printed) } else { match_in_order(&shown, &printed) }
     }
 

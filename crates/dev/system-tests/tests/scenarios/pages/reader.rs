@@ -204,7 +204,8 @@ impl Reader {
     /// A shell that continues where the last block ended, and exits after the first command that
     /// fails. The file `trace` receives each command.
     fn shell(&self, commands: &str, output: &Path) -> Command {
-        let (files, directory) = (self.directory.path(), self.working_directory());
+        let files = self.directory.path();
+        let directory = self.working_directory();
         let script = format!(
             "{ETCDCTL}\n[ ! -e {files:?}/state ] || . {files:?}/state\n\
              exec 9>>{files:?}/trace\nBASH_XTRACEFD=9\nset -x\n{commands}"

@@ -168,8 +168,10 @@ impl SecureCluster {
     }
 
     async fn create_queue_and_key(&self, names: Names) {
-        let (port, sender) = (self.broker_port(), Sender::Administrator);
-        let (queue, value) = (paths::queue(names.topic), json!({"value": true}));
+        let port = self.broker_port();
+        let sender = Sender::Administrator;
+        let queue = paths::queue(names.topic);
+        let value = json!({"value": true});
         let key = format!("{}/{}", paths::KV_KEYS, names.key);
         eventually("the queue and the key exist", DEADLINE, async || {
             for (method, path, body) in [
@@ -286,9 +288,11 @@ impl SecureCluster {
             let added = self.send(port, Sender::Administrator, "POST", paths::ACLS, Some(&body)).await;
             assert_eq!(added.0, 200, "{}", added.1);
         }
-        let (mut tokens, mut version) = (Tokens::new(), 0);
+        let mut tokens = Tokens::new();
+        let mut version = 0;
         for (user, grants) in users {
-            let (path, body) = (paths::user_tokens(&user), json!({"name": "matrix"}));
+            let path = paths::user_tokens(&user);
+            let body = json!({"name": "matrix"});
             let (_, created) = self.send(port, Sender::Administrator, "POST", &path, Some(&body)).await;
             let created: Value = serde_json::from_str(&created).unwrap();
             let token = created["token"].as_str().unwrap_or_else(|| panic!("{created}")).to_owned();

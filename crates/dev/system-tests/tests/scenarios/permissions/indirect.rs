@@ -55,7 +55,8 @@ async fn choose_a_dead_letter_topic(cluster: &SecureCluster, token: &Token) {
     let mut client = cluster.log_in(token).await;
     let denied = ErrorCode::TOPIC_AUTHORIZATION_FAILED;
     for (topic, status, code) in [("dlq.billing", 403, denied), (DEAD_LETTERS, 200, ErrorCode::NONE)] {
-        let (path, body) = (paths::group_configs(GROUP), json!({"configs": {SETTING: topic}}));
+        let path = paths::group_configs(GROUP);
+        let body = json!({"configs": {SETTING: topic}});
         let sent = cluster.send(cluster.metadata_port(), Sender::User(token), "PATCH", &path, Some(&body));
         assert_eq!(sent.await.0, status, "{topic}");
 
@@ -68,7 +69,8 @@ async fn choose_a_dead_letter_topic(cluster: &SecureCluster, token: &Token) {
         let response = client.call(2, &AlterConfigsRequest { resources, validate_only: true }).await;
         assert_eq!(response.responses[0].error_code, code, "{topic}");
 
-        let (name, value) = (config.name, config.value);
+        let name = config.name;
+        let value = config.value;
         let resources = vec![incremental_alter_configs::AlterConfigsResource {
             resource_type: GROUP_RESOURCE,
             resource_name: GROUP.into(),
@@ -79,7 +81,8 @@ async fn choose_a_dead_letter_topic(cluster: &SecureCluster, token: &Token) {
     }
 
     // The owner of the topic is stored, but clients neither see nor change it as a setting.
-    let (port, path) = (cluster.metadata_port(), paths::group_configs(GROUP));
+    let port = cluster.metadata_port();
+    let path = paths::group_configs(GROUP);
     let (_, image) = cluster.send(port, Sender::Administrator, "GET", paths::CLUSTER, None).await;
     let (_, configs) = cluster.send(port, Sender::Administrator, "GET", &path, None).await;
     assert!(image.contains(OWNER) && !configs.contains(OWNER), "{image} {configs}");

@@ -174,7 +174,8 @@ pub(super) async fn check(cluster: &SecureCluster, cases: &[Case], tokens: &Toke
         if !case.needed.is_empty() {
             // Errors do not show which resources exist.
             let mut client = cluster.log_in(&tokens[&Grants::new()]).await;
-            let (existing, missing) = (case.send(&mut client).await, missing.send(&mut client).await);
+            let existing = case.send(&mut client).await;
+            let missing = missing.send(&mut client).await;
             if existing != MISSING.hide(&missing) {
                 deviations.push(format!("{name}: {existing}, but for missing resources {missing}"));
             }
@@ -348,7 +349,8 @@ fn groups(Names { topic, group, .. }: Names) -> Vec<Case> {
         subscribed_topic_names: Some(vec![topic.into()]),
         ..ConsumerGroupHeartbeatRequest::default()
     };
-    let (describe, read) = ([(Describe, Group, group)], [(Read, Group, group)]);
+    let describe = [(Describe, Group, group)];
+    let read = [(Read, Group, group)];
     let find = FindCoordinatorRequest { key: group.into(), ..FindCoordinatorRequest::default() };
     let described = DescribeGroupsRequest { groups: vec![group.into()], ..DescribeGroupsRequest::default() };
     let consumers = ConsumerGroupDescribeRequest {

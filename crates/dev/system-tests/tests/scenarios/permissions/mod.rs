@@ -120,7 +120,8 @@ fn users(needed: &[Grant], alternatives: &[Operation]) -> BTreeMap<Grants, bool>
 async fn each_request_needs_exactly_its_permissions() {
     let cluster = SecureCluster::start().await;
     let existing = Names { topic_id: cluster.topic_id().await, ..EXISTING };
-    let (apis, requests) = (kafka::cases(existing), rest::cases(&cluster).await);
+    let apis = kafka::cases(existing);
+    let requests = rest::cases(&cluster).await;
     let of_apis = apis.iter().flat_map(|case| case.users().into_keys());
     let tokens =
         cluster.add_users(of_apis.chain(requests.iter().flat_map(rest::Case::grants)).collect()).await;

@@ -70,7 +70,10 @@ pub(super) async fn cases(cluster: &SecureCluster) -> Vec<Case> {
 
 impl Case {
     fn new(port: u16, method: &str, template: &str, right: Right) -> Self {
-        let (mut names, mut omitted, mut query, mut body) = (MISSING, None, String::new(), None);
+        let mut names = MISSING;
+        let mut omitted = None;
+        let mut query = String::new();
+        let mut body = None;
         let needed = match right {
             Right::Anyone | Right::User | Right::Node => Vec::new(),
             Right::Everything => [(Cluster, CLUSTER_NAME), (Topic, WILDCARD), (Group, WILDCARD)]
@@ -112,7 +115,8 @@ impl Case {
                 needed
             }
         };
-        let (method, template) = (method.to_owned(), template.to_owned());
+        let method = method.to_owned();
+        let template = template.to_owned();
         Self { port, method, template, right, names, needed, omitted, query, body }
     }
 

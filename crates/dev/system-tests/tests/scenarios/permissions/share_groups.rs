@@ -103,7 +103,8 @@ fn offsets(Names { topic, group, .. }: Names) -> Vec<Case> {
 
 /// The requests with which brokers store the states of groups.
 fn states(Names { group, .. }: Names) -> Vec<Case> {
-    let (group_id, topic_id) = (group.to_owned(), UNKNOWN_TOPIC);
+    let group_id = group.to_owned();
+    let topic_id = UNKNOWN_TOPIC;
     let find = FindCoordinatorRequest {
         key_type: SHARE_STATE,
         coordinator_keys: vec![group.into()],

@@ -161,7 +161,8 @@ fn difference(request: &str, user: &str, with: &str, without: &str) -> Option<St
 
 /// Compares all requests of a user without permissions, and of a client that has not logged in.
 async fn compare_strangers(with: &Twin, without: &Twin) -> Vec<String> {
-    let (none, mut differences) = (Grants::new(), Vec::new());
+    let none = Grants::new();
+    let mut differences = Vec::new();
     for case in kafka::cases(HIDDEN) {
         let (one, other) = join!(with.call(&case, &none), without.call(&case, &none));
         differences.extend(difference(case.name(), "a user without permissions", &one, &other));
@@ -181,7 +182,8 @@ async fn compare_strangers(with: &Twin, without: &Twin) -> Vec<String> {
 /// Compares the requests that combine a hidden resource with others, on which the user has all
 /// permissions. Also compares the lists, and a group that has read the hidden topic.
 async fn compare_neighbors(with: &Twin, without: &Twin) -> Vec<String> {
-    let (all, mut differences) = (all_on_existing(), Vec::new());
+    let all = all_on_existing();
+    let mut differences = Vec::new();
     let (cases, other_cases) = join!(rest::cases(&with.cluster), rest::cases(&without.cluster));
     for names in [
         Names { topic: HIDDEN.topic, topic_id: HIDDEN.topic_id, ..EXISTING },

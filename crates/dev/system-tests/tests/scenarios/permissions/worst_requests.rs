@@ -46,7 +46,8 @@ async fn check(
     has_permissions: bool,
     requests: &RefCell<Iter<'_, WorstRequest>>,
 ) -> Vec<String> {
-    let (mut connection, mut deviations) = (None, Vec::new());
+    let mut connection = None;
+    let mut deviations = Vec::new();
     loop {
         let Some(request) = requests.borrow_mut().next() else { return deviations };
         let admission = match request.admission {
@@ -105,7 +106,8 @@ async fn assert_served(cluster: &SecureCluster, token: &Token) {
     let error_code = cluster.log_in(token).await.call(8, &commit).await.topics[0].partitions[0].error_code;
     assert!(error_code.is_none(), "{error_code}");
     // A body of this size needs memory from the pool.
-    let (path, body) = (paths::records(EXISTING.topic), json!({"records": [{"value": "x".repeat(20_000)}]}));
+    let path = paths::records(EXISTING.topic);
+    let body = json!({"records": [{"value": "x".repeat(20_000)}]});
     let (status, response) =
         cluster.send(cluster.broker_port(), Sender::User(token), "POST", &path, Some(&body)).await;
     assert_eq!(status, 200, "{response}");
@@ -128,7 +130,8 @@ async fn assert_huge_records_are_refused(cluster: &SecureCluster, token: &Token)
 
 async fn set_record_validation(cluster: &SecureCluster, is_enabled: bool) {
     let body = json!({"configs": {"record.validation.enable": is_enabled.to_string()}});
-    let (port, path) = (cluster.metadata_port(), paths::topic(EXISTING.topic));
+    let port = cluster.metadata_port();
+    let path = paths::topic(EXISTING.topic);
     let (status, response) = cluster.send(port, Sender::Administrator, "PATCH", &path, Some(&body)).await;
     assert_eq!(status, 200, "{response}");
 }

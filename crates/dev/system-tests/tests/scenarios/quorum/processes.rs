@@ -44,7 +44,8 @@ async fn node_that_lost_its_disk_waits_unready() {
         quorum.logged(wiped).contains(&command)
     })
     .await;
-    let (http, url) = (HttpClient::default(), quorum.observer.url(NodeId(wiped)).to_owned());
+    let http = HttpClient::default();
+    let url = quorum.observer.url(NodeId(wiped)).to_owned();
     let readiness = survey::readiness(&http, &url, DEADLINE).await.unwrap();
     assert!(!readiness.ready && readiness.checks.iter().any(|check| check.detail.contains(&command)));
     assert_eq!(http.send(HttpRequest::get(format!("{url}/livez"))).await.unwrap().status, 200);

@@ -98,7 +98,8 @@ impl Quorum {
     /// Starts or restarts a node.
     pub(crate) async fn start_node(&mut self, id: u64) {
         let services = self.services();
-        let (log, url) = (self.log(id), self.observer.url(NodeId(id)).to_owned());
+        let log = self.log(id);
+        let url = self.observer.url(NodeId(id)).to_owned();
         let process = self.processes.entry(id).or_insert_with(|| {
             let member =
                 Member { name: format!("metadata-{id}"), role: Role::Metadata, id, url, log, pid: None };

@@ -42,8 +42,8 @@ impl Brokers {
             let request = if body.is_null() { request } else { request.body(body.to_string()) };
             let response = request.send().await.unwrap();
             assert_eq!(response.headers()["content-type"], REGISTRY_JSON, "{line}");
-            let (status, body) =
-                (response.status().as_u16(), response.json::<Value>().await.unwrap_or_default());
+            let status = response.status().as_u16();
+            let body = response.json::<Value>().await.unwrap_or_default();
             if status == 503 { Err(body) } else { Ok((status, body)) }
         })
         .await
@@ -171,7 +171,8 @@ async fn java_serializers_and_converters(brokers: &Brokers) {
     for path in ["versions/latest", "versions/-1/", "versions/1?deleted=true", "metadata?key=major&value=2"] {
         assert_eq!(brokers.get(&format!("/subjects/orders-value/{path}")).await, registered, "{path}");
     }
-    let (id, guid) = (&registered["id"], registered["guid"].as_str().unwrap());
+    let id = &registered["id"];
+    let guid = registered["guid"].as_str().unwrap();
     let mut expected = json!({"metadata": schema["metadata"], "schema": registered["schema"]});
     // The subject is only a hint.
     for subject in ["orders-value", "copy-value", ""] {
@@ -260,7 +261,8 @@ async fn lists_and_contexts(brokers: &Brokers) {
 
 /// rp#12654, rp#12892: each error has its code.
 async fn invalid_requests(brokers: &Brokers) {
-    let (none, register) = (Value::Null, "POST /subjects/first/versions");
+    let none = Value::Null;
+    let register = "POST /subjects/first/versions";
     let huge =
         |bytes: usize| json!({"schema": "\"long\"", "metadata": {"properties": {"a": "x".repeat(bytes)}}});
     let cases = [
@@ -374,7 +376,8 @@ async fn media_types_and_errors_of_other_layers(brokers: &Brokers) {
 async fn the_client_for_other_registries(brokers: &Brokers) {
     let urls = format!("http://127.0.0.1:1,{}/contexts/.remote/", brokers.urls[0]);
     let client = RegistryClient::foreign(&urls, None, None).unwrap();
-    let (subject, query) = ("a/b".parse().unwrap(), RegistryQuery::default());
+    let subject = "a/b".parse().unwrap();
+    let query = RegistryQuery::default();
     let request = SchemaRequest { schema: "\"int\"".to_owned(), ..SchemaRequest::default() };
     let registered = client.register(&subject, &request).await.unwrap();
     assert_eq!(registered.subject.to_string(), ":.remote:a/b");

@@ -241,7 +241,8 @@ async fn imports_are_registered_and_the_output_of_consume_is_input_for_produce()
     let mut text_lines = String::new();
     for (index, (import, files, value)) in IMPORTING.into_iter().enumerate() {
         files.iter().for_each(|(name, text)| site.write(name, text));
-        let (subject, file) = (format!("t{index}-value"), files[1].0);
+        let subject = format!("t{index}-value");
+        let file = files[1].0;
         let added = site.run(&format!("schema add {subject} {file} -o json")).await.json();
         assert_eq!(rows(&added["imports"], &["subject", "version"]), json!([[import, 1]]));
         assert_has(&site.run(&format!("schema check {subject} {file}")).await.stdout, &["this is version 1"]);
@@ -291,8 +292,8 @@ async fn records_that_cannot_be_decoded_are_bytes_with_a_reason_unless_they_are_
     // Each of these looks like another schema id.
     site.produce_bytes("numbers", (0..2000_u64).map(|number| (number << 32).to_be_bytes().to_vec())).await;
     let raw = site.run("consume numbers --json --raw").await.stdout;
-    let (http, url) =
-        (reqwest::Client::builder().no_proxy().build().unwrap(), &site.cluster.config().brokers[0].url);
+    let http = reqwest::Client::builder().no_proxy().build().unwrap();
+    let url = &site.cluster.config().brokers[0].url;
     let requests = async || {
         let scrape = Scrape::fetch(&http, url).await;
         let counts = scrape.series().filter(|it| it.starts_with("dmq_http_request_duration_seconds_count"));

@@ -29,7 +29,8 @@ impl Site {
     pub(super) async fn start() -> Self {
         let mut cluster =
             Cluster::start(dmq(), Storage::Sqlite, |spec| (spec.nodes, spec.brokers) = (1, 1)).await;
-        let (shell, url) = (Shell::new(&mut cluster), cluster.config().brokers[0].url.clone());
+        let shell = Shell::new(&mut cluster);
+        let url = cluster.config().brokers[0].url.clone();
         let registry = RegistryClient::new(HttpClient::default(), [url.clone()]).with_retry_time(DEADLINE);
         Self { cluster, shell, url, registry }
     }

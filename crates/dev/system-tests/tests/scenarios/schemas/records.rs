@@ -29,7 +29,8 @@ impl Api {
     async fn send(request: RequestBuilder) -> (u16, Value) {
         eventually("the broker is available", DEADLINE, async || {
             let response = request.try_clone().unwrap().send().await.unwrap();
-            let (status, body) = (response.status().as_u16(), response.json::<Value>().await.unwrap());
+            let status = response.status().as_u16();
+            let body = response.json::<Value>().await.unwrap();
             if status == 503 { Err(body) } else { Ok((status, body)) }
         })
         .await
@@ -89,7 +90,8 @@ async fn records_are_encoded_validated_and_decoded() {
         .await;
     api.site.register("orders-key", "AVRO", r#""string""#).await;
     api.site.register("events", "PROTOBUF", EVENTS).await;
-    let (path, subject) = ("topics/orders/records", "orders-value");
+    let path = "topics/orders/records";
+    let subject = "orders-value";
     let records =
         json!([{"key": "a", "value": {"id": 1}}, {"key": "b", "value": order(i64::MAX)}, {"value": null}]);
     api.post(path, json!({"records": records, "keySchema": "orders-key", "valueSchema": subject}), 200).await;
@@ -140,7 +142,8 @@ async fn records_are_encoded_validated_and_decoded() {
     assert_eq!((&plain["value"], plain.get("valueSchema")), (&json!("\0\0\0\0\u{1}\u{2}\0"), None));
 
     let stream = api.http.get(api.url(1, "topics/orders/stream?offset=earliest&format=decoded"));
-    let (mut stream, mut events) = (stream.send().await.unwrap(), String::new());
+    let mut stream = stream.send().await.unwrap();
+    let mut events = String::new();
     while !events.contains(r#""offset":1"#) {
         events.push_str(&String::from_utf8_lossy(&stream.chunk().await.unwrap().unwrap()));
     }

@@ -61,8 +61,8 @@ impl SchemaCluster {
     }
 
     pub(super) async fn register(&self, subject: &str, format: &str, schema: &str) -> Value {
-        let (path, body) =
-            (format!("/subjects/{subject}/versions"), json!({"schemaType": format, "schema": schema}));
+        let path = format!("/subjects/{subject}/versions");
+        let body = json!({"schemaType": format, "schema": schema});
         self.registry(0).send::<Value>(Method::POST, &path, &body).await.unwrap()["id"].take()
     }
 
@@ -86,7 +86,8 @@ impl SchemaCluster {
     }
 
     async fn counter(&self, name: &str, topic: &str) -> f64 {
-        let (http, mut sum) = (reqwest::Client::builder().no_proxy().build().unwrap(), 0.0);
+        let http = reqwest::Client::builder().no_proxy().build().unwrap();
+        let mut sum = 0.0;
         for url in &self.urls {
             let series = format!("{name}_total{{topic=\"{topic}\"}}");
             sum += Scrape::fetch(&http, url).await.value(&series).unwrap_or_default();

@@ -111,7 +111,8 @@ impl TestConsumer {
 }
 
 fn decode(records: AcquiredRecords) -> Vec<DeliveredRecord> {
-    let (source, mut decoded) = (Arc::new(records), Vec::new());
+    let source = Arc::new(records);
+    let mut decoded = Vec::new();
     let visit = |record: Record<'_>, delivery_count| {
         let headers = record.headers.iter();
         decoded.push(DeliveredRecord {

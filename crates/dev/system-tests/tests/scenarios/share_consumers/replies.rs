@@ -42,7 +42,8 @@ pub(super) async fn a_reply_after_the_end_of_the_lock_is_refused(kafka: &Cluster
     let topic = SharedTopic::create(kafka, "expired-locks").await;
     topic.set(LOCK, "1000").await;
     topic.write(&["a"]).await;
-    let (mut slow, mut other) = (topic.consumer(), topic.consumer());
+    let mut slow = topic.consumer();
+    let mut other = topic.consumer();
     let late = slow.poll().await;
     // The lock of the other member must not end, too.
     topic.set(LOCK, LONG_LOCK_MS).await;
@@ -61,7 +62,8 @@ pub(super) async fn a_renewal_starts_the_lock_again(kafka: &Cluster) {
     let topic = SharedTopic::create(kafka, "renewed-locks").await;
     topic.set(LOCK, LONG_LOCK_MS).await;
     topic.write(&["renewed", "held"]).await;
-    let (mut first, mut other) = (topic.consumer(), topic.consumer());
+    let mut first = topic.consumer();
+    let mut other = topic.consumer();
     let records = first.poll().await;
     assert_eq!(values(&records), ["renewed", "held"]);
     let (renewed, held) = records.split_at(1);

@@ -87,7 +87,8 @@ impl<'a> SharedTopic<'a> {
 
     /// Writes records with these values in one batch.
     pub(super) async fn write(&self, values: &[&str]) {
-        let (mut batch, now_ms) = (BatchBuilder::default(), i64::try_from(unix_ms()).unwrap());
+        let mut batch = BatchBuilder::default();
+        let now_ms = i64::try_from(unix_ms()).unwrap();
         for value in values {
             batch.record(now_ms, None, Some(value.as_bytes()));
         }

@@ -77,7 +77,8 @@ async fn a_detached_cluster_runs_until_down_and_keeps_its_data_and_logs() {
         summary.contains(" is ready: 3 metadata nodes, 2 brokers") && summary.contains("`dmq down` stops")
     );
     project.succeed("topic create orders").await;
-    let (pids, supervisor) = (project.pids(), project.0.control().state().unwrap().pid);
+    let pids = project.pids();
+    let supervisor = project.0.control().state().unwrap().pid;
     let pid = nix::unistd::Pid::from_raw(supervisor.cast_signed());
     assert_eq!(nix::unistd::getsid(Some(pid)), Ok(pid), "the end of a terminal does not affect it");
     assert_eq!(project.run("up -d").await.status.code(), Some(3));
@@ -163,7 +164,8 @@ async fn the_terminal_shows_clients_on_the_wrong_port_but_no_routine_lines() {
     let mut up = directory.start_with(&["--console-port", "0"]).await;
     let mut terminal = BufReader::new(up.child.stderr.take().unwrap());
     project.succeed("topic create orders").await;
-    let (rest, kafka) = (directory.port(3), directory.port(4));
+    let rest = directory.port(3);
+    let kafka = directory.port(4);
     let console = up.view["console"].as_str().unwrap().rsplit_once(':').unwrap().1.parse().unwrap();
 
     let mut shown = String::new();

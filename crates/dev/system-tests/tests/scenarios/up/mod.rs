@@ -425,7 +425,8 @@ impl SecureCluster {
     /// Runs kcat as a user with SCRAM.
     async fn kcat(&self, user: &str, password: &str, args: &[&str], input: &str) -> Output {
         let broker = self.up.view["brokers"][0]["kafka"].as_str().unwrap();
-        let (user, password) = (format!("sasl.username={user}"), format!("sasl.password={password}"));
+        let user = format!("sasl.username={user}");
+        let password = format!("sasl.password={password}");
         let settings = [
             "security.protocol=sasl_ssl",
             "sasl.mechanisms=SCRAM-SHA-512",
@@ -448,7 +449,8 @@ async fn users_have_only_their_permissions() {
     let added = cluster.admin(&["user", "add", "alice"]).await;
     let password = added["password"].as_str().unwrap();
     let basic = format!("alice:{password}");
-    let (alice, wrong) = (["-u", basic.as_str()], ["-u", "alice:wrong"]);
+    let alice = ["-u", basic.as_str()];
+    let wrong = ["-u", "alice:wrong"];
     cluster.expect_write("orders", &alice, "403").await;
     cluster.admin(&["allow", "alice", "produce", "orders"]).await;
     cluster.admin(&["allow", "alice", "consume", "orders", "--group", "readers"]).await;

@@ -158,7 +158,8 @@ fn topics_keep_the_retention_that_they_inherited() {
         (defaults("500"), false, None),
         (defaults("100"), true, Some("500")),
     ] {
-        let (options, owners) = (RestoreOptions::default(), TopicOwners::default());
+        let options = RestoreOptions::default();
+        let owners = TopicOwners::default();
         let mut plan = RestorePlan::of(&manifest, &options, &[], &owners, 2).unwrap();
         let brokers = BrokerDefaults::started_with([BTreeMap::new()]);
         plan.keep_retention(&manifest, brokers, current.clone(), restores_settings);
@@ -197,7 +198,8 @@ fn a_mistyped_override_is_refused_before_anything_changes() {
 #[test]
 fn a_topic_cannot_get_an_internal_name() {
     for name in common::topic_name::INTERNAL_TOPICS {
-        let (topics, new_name) = (vec!["a".to_owned()], Some(name.to_owned()));
+        let topics = vec!["a".to_owned()];
+        let new_name = Some(name.to_owned());
         let options = RestoreOptions { topics, new_name, ..RestoreOptions::default() };
         let error = RestorePlan::of(&manifest(), &options, &[], &TopicOwners::default(), 2).unwrap_err();
         assert!(error.to_string().contains("is an internal topic"), "{error}");
@@ -233,7 +235,8 @@ fn topics_that_exceed_the_memory_of_a_broker_are_a_conflict() {
 
 #[test]
 fn a_foreign_read_only_topic_does_not_count_as_restored() {
-    let (topic, original_id) = (existing("a", true), Uuid::from_u128(5));
+    let topic = existing("a", true);
+    let original_id = Uuid::from_u128(5);
     assert!(owners("1", "a", 0).has_records_of(&topic, original_id));
     for foreign in [TopicOwners::default(), owners("1", "a", 7)] {
         assert!(!foreign.has_records_of(&topic, original_id), "{foreign:?}");

@@ -171,7 +171,8 @@ impl LogRecovery {
             segments.remove(base);
             let segment = Segment::empty(Arc::clone(&self.dir), *base);
             if *base >= self.checkpoint.log_start {
-                let (from, to) = (segment.log_path(), self.dir.join(file_name(*base, "damaged")));
+                let from = segment.log_path();
+                let to = self.dir.join(file_name(*base, "damaged"));
                 self.files.rename(&from, &to).map_err(DiskError::during("rename", &from))?;
                 self.report.set_aside.push(*base);
             }

@@ -55,7 +55,8 @@ fn unsynced_bytes_and_recovery_are_limited() {
         let disk = SimDisk::new();
         let options = options_with(flush);
         let (mut log, _) = open(&disk, options.clone()).unwrap();
-        let (mut model, mut durable) = (Model::default(), Offset(0));
+        let mut model = Model::default();
+        let mut durable = Offset(0);
         let flushes = run(&mut log, &mut model, 400, &mut durable).unwrap();
         assert!(flushes > 10 && flushes < 100, "{flushes} flushes of 400 appends");
         assert!(unsynced_bytes(&log) < options.unsynced_bytes_max);
@@ -91,7 +92,8 @@ fn power_cut_at_any_call_loses_no_durable_records() {
         let disk = SimDisk::new();
         let (mut log, _) = open(&disk, options_with(FlushPolicy::Os)).unwrap();
         disk.fail_after(calls, Fault::PowerCut);
-        let (mut model, mut durable) = (Model::default(), Offset(0));
+        let mut model = Model::default();
+        let mut durable = Offset(0);
         let result = run(&mut log, &mut model, 60, &mut durable);
         drop(log);
         disk.reboot(calls);

@@ -229,7 +229,8 @@ fn flush_needs_one_sync_and_runs_without_a_checkpoint() {
     let job = log.start_flush().unwrap().unwrap();
     assert!(log.start_checkpoint().unwrap().is_none(), "the records are not durable yet");
     log.complete_flush(job.run()).unwrap();
-    let (recovery_point, end) = (log.context.checkpoint.current().recovery_point, log.log_end());
+    let recovery_point = log.context.checkpoint.current().recovery_point;
+    let end = log.log_end();
     let job = log.start_checkpoint().unwrap().unwrap();
     assert!(log.start_checkpoint().unwrap().is_none(), "only one checkpoint runs at a time");
     assert_eq!(log.context.checkpoint.current().recovery_point, recovery_point);
@@ -399,7 +400,8 @@ fn search_by_timestamp_returns_the_record() {
 fn search_by_timestamp_matches_a_linear_search() {
     let mut random = Random::new(3);
     for _ in 0..4 {
-        let (mut log, mut model) = (open(&SimDisk::new(), options()).unwrap().0, Model::default());
+        let mut log = open(&SimDisk::new(), options()).unwrap().0;
+        let mut model = Model::default();
         for _ in 0..60 {
             let batch = batch(random.next_u64());
             append(&mut log, std::slice::from_ref(&batch), EPOCH).unwrap();
@@ -444,7 +446,8 @@ fn record_timestamps(bytes: &[u8]) -> Vec<(Offset, i64)> {
 fn log_start_advances_before_segments_are_deleted() {
     let disk = SimDisk::new();
     let (mut log, mut model) = log_with_batches(&disk, 60);
-    let (start, segments) = (log.segments[2].base + 1, log.segment_count());
+    let start = log.segments[2].base + 1;
+    let segments = log.segment_count();
     log.advance_start(start, 1).unwrap();
     assert_eq!(
         (log.log_start(), log.segment_count()),
@@ -582,7 +585,8 @@ fn the_cache_keeps_no_buffer_that_is_much_larger_than_its_batch() {
     let new_log = || open(&SimDisk::new(), LogOptions::default()).unwrap().0;
     let large = plain(0, 400);
     let buffer = Bytes::from([large.to_vec(), vec![0; large.len()]].concat());
-    let (mut leader, mut follower) = (new_log(), new_log());
+    let mut leader = new_log();
+    let mut follower = new_log();
     append(&mut leader, &[crate::detach_batch(buffer.slice(..large.len()), buffer.len())], EPOCH).unwrap();
     assert_eq!(follower.append_replicated(&buffer.slice(..large.len())).unwrap(), Offset(400));
     assert!(buffer.is_unique());

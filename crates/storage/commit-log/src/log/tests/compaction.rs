@@ -51,7 +51,8 @@ fn records(log: &Log) -> Vec<(i64, Vec<u8>, Option<Vec<u8>>)> {
     for batch in Batch::all(&bytes) {
         for record in batch.unwrap().payload(1 << 20).unwrap().records() {
             let record = record.unwrap();
-            let (key, value) = (record.key.unwrap_or_default().to_vec(), record.value.map(<[u8]>::to_vec));
+            let key = record.key.unwrap_or_default().to_vec();
+            let value = record.value.map(<[u8]>::to_vec);
             if key != b"filler" {
                 found.push((record.offset.0, key, value));
             }
@@ -480,7 +481,8 @@ fn fill(log: &mut Log, range: std::ops::Range<Offset>, records: Vec<u8>) {
 
 #[test]
 fn a_fill_does_not_let_a_record_outlive_its_tombstone() {
-    let (disk, mut model) = (SimDisk::new(), Model::default());
+    let disk = SimDisk::new();
+    let mut model = Model::default();
     let (mut log, _) = open(&disk, options()).unwrap();
     write(&mut log, &mut model, &record(b"a", Some(b"deleted")));
     write(&mut log, &mut model, &record(b"b", Some(b"remains")));
@@ -502,7 +504,8 @@ fn a_fill_does_not_let_a_record_outlive_its_tombstone() {
 
 #[test]
 fn a_fill_without_the_last_batch_of_a_segment_leaves_no_loss() {
-    let (disk, mut model) = (SimDisk::new(), Model::default());
+    let disk = SimDisk::new();
+    let mut model = Model::default();
     let (mut log, _) = open(&disk, options()).unwrap();
     write(&mut log, &mut model, &record(b"a", Some(b"remains")));
     write(&mut log, &mut model, &record(b"filler", Some(b"obsolete")));
@@ -517,7 +520,8 @@ fn a_fill_without_the_last_batch_of_a_segment_leaves_no_loss() {
 
 #[test]
 fn a_fill_waits_for_a_running_compaction() {
-    let (disk, mut model) = (SimDisk::new(), Model::default());
+    let disk = SimDisk::new();
+    let mut model = Model::default();
     let (mut log, _) = open(&disk, options()).unwrap();
     roll(&mut log, &mut model);
     let job = log.plan_compaction(&ALWAYS, 0, model.end).unwrap().unwrap();
@@ -529,7 +533,8 @@ fn a_fill_waits_for_a_running_compaction() {
 
 #[test]
 fn a_fill_without_an_abort_marker_forgets_its_transaction() {
-    let (disk, mut model) = (SimDisk::new(), Model::default());
+    let disk = SimDisk::new();
+    let mut model = Model::default();
     let (mut log, _) = open(&disk, options()).unwrap();
     let stamp = ProducerStamp { id: ProducerId(1), epoch: 0, base_sequence: 0 };
     let abort = ControlRecord { result: TransactionResult::Abort, coordinator_epoch: 0 };

@@ -176,7 +176,8 @@ fn check_no_record_is_lost(
 }
 
 fn check_same_batch(old: &ParsedBatch, new: &ParsedBatch) {
-    let (was, is) = (&old.header, &new.header);
+    let was = &old.header;
+    let is = &new.header;
     assert_eq!(was.next_offset(), is.next_offset());
     assert_eq!(was.leader_epoch, is.leader_epoch);
     assert!(new.records.iter().all(|record| old.records.contains(record)), "a record was altered");
@@ -252,8 +253,9 @@ fn kept_by_consumer<'a>(
     fetched: impl Iterator<Item = &'a ParsedBatch>,
 ) -> Vec<Offset> {
     let list = log.aborted_transactions(&range);
-    let (mut upcoming, mut aborted_producers, mut kept) =
-        (list.iter().peekable(), BTreeSet::new(), Vec::new());
+    let mut upcoming = list.iter().peekable();
+    let mut aborted_producers = BTreeSet::new();
+    let mut kept = Vec::new();
     for ParsedBatch { header, applied, .. } in fetched {
         while let Some(aborted) = upcoming.next_if(|aborted| aborted.first <= header.last_offset()) {
             aborted_producers.insert(aborted.producer.0);

@@ -137,7 +137,8 @@ fn run_jobs(
         (checkpoint, test_log.log.start_flush()?.expect("there are unsynced batches"))
     };
     let failed: Arc<Mutex<Result<(), LogError>>> = Arc::new(Mutex::new(Ok(())));
-    let (other_log, error) = (Arc::clone(test_log), Arc::clone(&failed));
+    let other_log = Arc::clone(test_log);
+    let error = Arc::clone(&failed);
     let interrupt = move |other: OtherJob| {
         let mut test_log = other_log.lock().unwrap();
         *error.lock().unwrap() = if interruption == Interruption::OtherJob {

@@ -31,7 +31,8 @@ pub(super) fn log_on_disk(clean: bool) -> (SimDisk, Model) {
 /// Reads all batches and compares them with the model. Returns the number of correct and of damaged
 /// batches.
 fn read_each_batch(log: &Log, model: &Model) -> (usize, usize) {
-    let (mut batches, mut damaged) = (0, 0);
+    let mut batches = 0;
+    let mut damaged = 0;
     for (range, bytes) in &model.batches {
         if range.end > log.log_end() {
             continue;
@@ -143,7 +144,10 @@ fn scrub_finds_bit_rot() {
     let (disk, model) = log_on_disk(true);
     let (log, _) = open(&disk, options()).unwrap();
     let scrub = |max_bytes| {
-        let (mut from, mut bytes, mut damages, mut indexes) = (Offset(0), 0, Vec::new(), Vec::new());
+        let mut from = Offset(0);
+        let mut bytes = 0;
+        let mut damages = Vec::new();
+        let mut indexes = Vec::new();
         while let Some(piece) = log.plan_scrub(from, max_bytes) {
             let scrubbed = piece.run().unwrap();
             assert!(scrubbed.next > from, "each scrub makes progress");
@@ -176,7 +180,8 @@ fn scrub_finds_bit_rot() {
 fn batch_that_extends_into_the_next_segment_is_damaged() {
     let (whole, model) = log_on_disk(false);
     let (log, _) = open(&whole, options()).unwrap();
-    let (first, second) = (log.segments[0].clone(), log.segments[1].base);
+    let first = log.segments[0].clone();
+    let second = log.segments[1].base;
     let last = first.frame_count() - 1;
     let at = usize::try_from(first.frame(&log.files, last).unwrap().position).unwrap();
     let lost = model.batches[usize::try_from(last).unwrap()].0.clone();

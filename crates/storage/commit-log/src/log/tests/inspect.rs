@@ -160,7 +160,8 @@ fn batches_can_be_read_from_any_offset() {
 fn damaged_batches_are_skipped_with_the_index() {
     let (disk, model) = log_on_disk(true);
     let name = file_name(Offset(0), "log");
-    let (first, second) = (model.batches[0].1.len(), model.batches[1].1.len());
+    let first = model.batches[0].1.len();
+    let second = model.batches[1].1.len();
     // Damage the records of the second batch and the leader epoch of the third.
     damage(&disk, &name, first + 16);
     damage(&disk, &name, first + second + 14);

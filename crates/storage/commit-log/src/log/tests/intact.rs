@@ -14,7 +14,8 @@ use crate::{
 };
 
 fn new_log() -> SimDisk {
-    let (disk, dir) = (SimDisk::new(), Path::new(DIR));
+    let disk = SimDisk::new();
+    let dir = Path::new(DIR);
     disk.create_dir(dir).unwrap();
     for name in NEW_LOG_FILES {
         disk.create(&dir.join(name)).unwrap();
@@ -39,7 +40,8 @@ fn open_known(disk: &SimDisk, known: LogFiles) -> Result<(Log, RecoveryReport), 
 
 /// Appends and flushes a batch. Every fifth one begins an epoch.
 fn write(log: &mut Log, model: &mut Model, seed: u8) -> Result<Offset, LogError> {
-    let (batch, epoch) = (batch(seed.into()), LeaderEpoch(i32::from(seed / 5)));
+    let batch = batch(seed.into());
+    let epoch = LeaderEpoch(i32::from(seed / 5));
     model.append(&batch, epoch);
     append(log, &[batch], epoch)?;
     let job = log.start_flush()?.unwrap();
@@ -58,7 +60,8 @@ fn a_new_log_is_opened_and_closed_without_a_write() {
 
 #[test]
 fn the_first_batch_of_a_new_log_needs_no_read_and_no_further_file() {
-    let (disk, mut model) = (new_log(), Model::default());
+    let disk = new_log();
+    let mut model = Model::default();
     let calls = disk.calls();
     let mut log = open_known(&disk, LogFiles::New).unwrap().0;
     assert_eq!(disk.calls(), calls);
@@ -71,7 +74,8 @@ fn the_first_batch_of_a_new_log_needs_no_read_and_no_further_file() {
 
 #[test]
 fn an_intact_log_is_recovered_without_a_write() {
-    let (disk, mut model) = (new_log(), Model::default());
+    let disk = new_log();
+    let mut model = Model::default();
     let mut log = open_synced(&disk).unwrap().0;
     write(&mut log, &mut model, 0).unwrap();
     let durable = write(&mut log, &mut model, 1).unwrap();
@@ -90,7 +94,9 @@ fn an_intact_log_is_recovered_without_a_write() {
 fn power_cuts_before_the_first_checkpoint_lose_no_durable_records() {
     let mut intact = 0;
     for seed in 0..800 {
-        let (disk, mut model, mut durable) = (new_log(), Model::default(), Offset(0));
+        let disk = new_log();
+        let mut model = Model::default();
+        let mut durable = Offset(0);
         let mut log = open_synced(&disk).unwrap().0;
         for (calls, mut batches) in [(seed % 80, 0..25), (seed % 13, 25..30)] {
             disk.fail_after(calls, Fault::PowerCut);

@@ -82,7 +82,8 @@ impl Process {
         let disk = self.disk.fork();
         power_cut.into_iter().for_each(|seed| disk.reboot(seed));
         disk.clear_fault();
-        let (expected, options) = (self.expected.clone(), self.options.clone());
+        let expected = self.expected.clone();
+        let options = self.options.clone();
         Self { expected, options, epoch: self.epoch, ..Self::new(&disk, disk.calls()) }
     }
 
@@ -101,7 +102,8 @@ impl Process {
 
     /// Opens all logs, and compares them with their models. Returns the size of replayed batches.
     fn recover(&mut self) -> u64 {
-        let (mut logs, mut replayed_bytes) = (Vec::new(), 0);
+        let mut logs = Vec::new();
+        let mut replayed_bytes = 0;
         for index in 0..LOGS {
             let (log, report) = self.open(index).unwrap();
             let Expected { model, durable } = &mut self.expected[index];
@@ -116,7 +118,8 @@ impl Process {
     }
 
     fn append(&mut self, log: usize) -> Result<(), LogError> {
-        let (batch, epoch) = (batch(self.random.next_u64()), LeaderEpoch(self.epoch));
+        let batch = batch(self.random.next_u64());
+        let epoch = LeaderEpoch(self.epoch);
         self.expected[log].model.append(&batch, epoch);
         append(&mut self.logs[log], &[batch], epoch)
     }
@@ -130,7 +133,8 @@ impl Process {
 
     /// Flushes all logs like a broker. `meanwhile` runs between the write and the sync.
     fn flush(&mut self, meanwhile: impl FnOnce(&mut Self) -> Result<(), LogError>) -> Result<(), LogError> {
-        let (mut group, mut members) = (Group::new(Arc::clone(&self.journal)), Vec::new());
+        let mut group = Group::new(Arc::clone(&self.journal));
+        let mut members = Vec::new();
         for log in 0..LOGS {
             match self.logs[log].start_journal_flush()?.map(|flush| group.add(flush)) {
                 Some(Ok(())) => members.push(log),
@@ -445,7 +449,8 @@ fn a_flipped_bit_in_the_journal_shortens_a_log_only_by_the_last_group() {
     process.rounds(1);
     let first_bytes = usize::try_from(process.journal.stats().written_bytes).unwrap();
     process.rounds(1);
-    let (mut missing, mut shortened) = (0, 0);
+    let mut missing = 0;
+    let mut shortened = 0;
     for position in (0..usize::try_from(process.journal.stats().written_bytes).unwrap()).step_by(11) {
         let mut next = process.successor(None);
         next.disk.damage(&next.journal_files()[0], |bytes| bytes[position] ^= 4).unwrap();

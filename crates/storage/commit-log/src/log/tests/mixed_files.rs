@@ -78,7 +78,9 @@ fn batch(random: &mut Random) -> Bytes {
 
 /// Returns the readable batches and the damaged offsets. A header has the checksum of its records.
 fn content(log: &Log) -> (Vec<BatchHeader>, Vec<Range<Offset>>) {
-    let (mut batches, mut damaged, mut next) = (Vec::new(), Vec::new(), log.log_start());
+    let mut batches = Vec::new();
+    let mut damaged = Vec::new();
+    let mut next = log.log_start();
     while next < log.log_end() {
         let end = match log.plan_read(next, log.log_end(), 1).and_then(|plan| plan.read()) {
             Ok(read) => {
@@ -114,11 +116,12 @@ impl History {
     fn generate(id: LogId, random: &mut Random, is_closed: bool) -> (Self, Image) {
         let new = NEW_LOG_FILES.map(|name| (Path::new(DIRS[0]).join(name), Bytes::new())).into();
         let disk = disk_with(&new);
-        let (mut log, mut history) =
-            (open_as(id, &disk, LogFiles::New), Self { images: vec![new], ..Self::default() });
+        let mut log = open_as(id, &disk, LogFiles::New);
+        let mut history = Self { images: vec![new], ..Self::default() };
         let taken = Arc::new(Mutex::new(Vec::new()));
         for step in 0..10 + random.below(50) {
-            let (images, source) = (Arc::clone(&taken), disk.clone());
+            let images = Arc::clone(&taken);
+            let source = disk.clone();
             disk.interrupt_after(random.next_u64() % 60, move || images.lock().unwrap().push(source.fork()));
             if random.below(15) == 0 {
                 if random.below(2) == 0 {
@@ -157,7 +160,8 @@ impl History {
 
     fn step(&mut self, log: &mut Log, random: &mut Random, now_ms: i64) -> Result<(), LogError> {
         let journal = Arc::clone(&log.journal_link().unwrap().journal);
-        let (start, end) = (log.log_start(), log.log_end());
+        let start = log.log_start();
+        let end = log.log_end();
         let some = i64::try_from(random.below(14)).unwrap();
         match random.below(20) {
             0 => self.epoch += 1,
@@ -211,7 +215,9 @@ impl History {
         let count = self.images.len();
         let earlier = [random.below(count), count - 1 - random.below(8)].map(|at| &self.images[at]);
         let paths: BTreeSet<_> = earlier.iter().flat_map(|image| image.keys()).chain(last.keys()).collect();
-        let (mut mixed, one_in, kinds) = (Image::new(), 2 + random.below(5), 1 + random.below(7));
+        let mut mixed = Image::new();
+        let one_in = 2 + random.below(5);
+        let kinds = 1 + random.below(7);
         for path in paths {
             let current = last.get(path).cloned();
             let damage = |change: &mut dyn FnMut(&mut Vec<u8>)| {
@@ -264,7 +270,8 @@ fn seeds() -> Range<u64> {
 
 #[test]
 fn mixed_files_are_inconsistent_or_belong_together() {
-    let (mut consistent, mut inconsistent) = (0, 0);
+    let mut consistent = 0;
+    let mut inconsistent = 0;
     for seed in seeds() {
         let mut random = Random::new(seed);
         let (history, last) = History::generate(LOG, &mut random, seed % 3 == 0);

@@ -182,8 +182,11 @@ impl Simulation {
     fn new() -> Self {
         let disk = SimDisk::new();
         let (log, _) = open(&disk, options()).unwrap();
-        let (model, durable) = (Model::default(), Offset(0));
-        let (flush, checkpoint, start) = (RunningJob::None, RunningJob::None, None);
+        let model = Model::default();
+        let durable = Offset(0);
+        let flush = RunningJob::None;
+        let checkpoint = RunningJob::None;
+        let start = None;
         Self { disk, log, model, epoch: LeaderEpoch(0), durable, power_cut: None, flush, checkpoint, start }
     }
 
@@ -215,7 +218,8 @@ impl Simulation {
                 self.log.advance_start(self.model.start, 2)?;
             }
             Step::Retain { max_age_ms, max_bytes } => {
-                let (max_age_ms, max_bytes) = (Some(*max_age_ms), Some(*max_bytes));
+                let max_age_ms = Some(*max_age_ms);
+                let max_bytes = Some(*max_bytes);
                 let retention = RetentionOptions { max_age_ms, max_bytes, segments_per_pass: 2 };
                 retain(&mut self.log, &mut self.model, &retention, 6_100)?;
             }
@@ -313,7 +317,8 @@ impl Simulation {
     }
 
     fn at(&self, percent: u8) -> Offset {
-        let (start, end) = (self.log.log_start(), self.log.log_end());
+        let start = self.log.log_start();
+        let end = self.log.log_end();
         start + (end - start) * i64::from(percent) / 100
     }
 

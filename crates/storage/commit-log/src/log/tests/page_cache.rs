@@ -9,10 +9,12 @@ use crate::{LogOptions, disk::sim::SimDisk};
 fn checkpoints_release_each_byte_once_and_keep_the_newest() {
     for (segment_bytes, kept_bytes) in [(4_000, 0), (4_000, 9_000), (50_000, 1_500), (4_000, u64::MAX)] {
         let (mut log, _) = open(&SimDisk::new(), LogOptions { segment_bytes, ..options() }).unwrap();
-        let (mut released_bytes, mut checkpoints) = (0, 0);
+        let mut released_bytes = 0;
+        let mut checkpoints = 0;
         for seed in 0..100 {
             append(&mut log, &[batch(seed)], LeaderEpoch(1)).unwrap();
-            let (flush, durable_bytes) = (log.start_flush().unwrap().unwrap(), log.size_bytes());
+            let flush = log.start_flush().unwrap().unwrap();
+            let durable_bytes = log.size_bytes();
             append(&mut log, &[batch(1_000 + seed)], LeaderEpoch(1)).unwrap();
             log.complete_flush(flush.run()).unwrap();
             let Some(job) = log.start_checkpoint().unwrap() else { continue };

@@ -120,7 +120,8 @@ fn old_segments_are_read_until_the_swap_is_finished() {
     let job = start_swap(&mut log).unwrap();
     assert!(records(&log) == before);
     let log = Arc::new(Mutex::new(log));
-    let (owner_log, expected) = (Arc::clone(&log), before.clone());
+    let owner_log = Arc::clone(&log);
+    let expected = before.clone();
     disk.interrupt_after(9, move || assert!(records(&owner_log.lock().unwrap()) == expected));
     job.run().unwrap();
     assert!(!disk.cancel_interruption());
@@ -204,7 +205,8 @@ fn power_cut_leaves_the_old_or_the_new_segments() {
             disk.reboot(call * 31 + interrupted_at);
             let (log, recovered) = open(&disk, options()).unwrap();
             assert_eq!((recovered.damage, log.inconsistency()), (vec![], None));
-            let (end, found) = (before.last().unwrap().0, records(&log));
+            let end = before.last().unwrap().0;
+            let found = records(&log);
             let found: Vec<_> = found.into_iter().filter(|(offset, _)| *offset <= end).collect();
             assert!(
                 found == before || found == after,

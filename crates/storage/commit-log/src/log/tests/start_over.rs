@@ -74,7 +74,8 @@ fn the_first_old_copy_survives_power_cuts_and_further_attempts() {
         log.start_over().unwrap();
         assert!(log.has_old_copy() && log.inconsistency().is_none());
 
-        let (restored, dir) = (disk.fork(), Path::new(DIR));
+        let restored = disk.fork();
+        let dir = Path::new(DIR);
         for file in restored.list(dir).unwrap() {
             if let Some(name) = file.name.strip_suffix(".old") {
                 restored.rename(&dir.join(&file.name), &dir.join(name)).unwrap();

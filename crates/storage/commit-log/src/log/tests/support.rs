@@ -201,7 +201,8 @@ pub(super) fn check(log: &Log, model: &Model) {
             "reads of {max_bytes} bytes differ from the model"
         );
     }
-    let (mut derived, mut expected) = (log.derived.clone(), model.derived());
+    let mut derived = log.derived.clone();
+    let mut expected = model.derived();
     derived.advance_start(model.start);
     let first = log.segments[0].base;
     model.remove_aborted_without_batches(&mut derived, first);

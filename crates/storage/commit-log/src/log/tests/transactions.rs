@@ -235,7 +235,8 @@ fn a_batch_with_a_forged_epoch_does_not_block_the_marker() {
 /// The leader can forget a producer earlier than its followers (KAFKA-9144).
 #[test]
 fn followers_accept_a_marker_with_a_lower_coordinator_epoch() {
-    let (mut leader, mut follower) = (new_log(), new_log());
+    let mut leader = new_log();
+    let mut follower = new_log();
     let replicate = |leader: &Log, follower: &mut Log| {
         let read = leader.plan_read(follower.log_end(), leader.log_end(), 1 << 20).unwrap().read().unwrap();
         follower.append_replicated(&read.pieces.concat().into()).unwrap();
@@ -272,7 +273,8 @@ fn batches_of_coordinators_all_begin_at_sequence_zero() {
 /// Returns the values of the records that a `read_committed` consumer receives: producer, epoch and
 /// sequence number.
 fn committed(log: &Log, high_watermark: Offset, max_bytes: usize) -> Vec<(i64, i16, i32)> {
-    let (mut next, limit) = (log.log_start(), log.last_stable(high_watermark));
+    let mut next = log.log_start();
+    let limit = log.last_stable(high_watermark);
     let mut found = Vec::new();
     while next < limit {
         let plan = log.plan_read(next, limit, max_bytes).unwrap();
@@ -298,7 +300,8 @@ fn committed(log: &Log, high_watermark: Offset, max_bytes: usize) -> Vec<(i64, i
 /// readable.
 #[test]
 fn a_lost_marker_does_not_expose_aborted_records() {
-    let (disk, mut model) = (SimDisk::new(), Model::default());
+    let disk = SimDisk::new();
+    let mut model = Model::default();
     let (mut log, _) = open(&disk, options()).unwrap();
     let write =
         |log: &mut Log, model: &mut Model, id: i64, sequence: i32, marker: Option<TransactionResult>| {

@@ -36,7 +36,8 @@ fn verdict(
     stored: Vec<StoredRecord>,
     consumed: Vec<ConsumedRecord>,
 ) -> PartitionVerdict {
-    let (stored, consumed) = (BTreeMap::from([(PARTITION, stored)]), BTreeMap::from([(PARTITION, consumed)]));
+    let stored = BTreeMap::from([(PARTITION, stored)]);
+    let consumed = BTreeMap::from([(PARTITION, consumed)]);
     RecordHistory { sent, consumed, stored }.check().remove(&PARTITION).unwrap()
 }
 

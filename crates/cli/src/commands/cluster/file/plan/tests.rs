@@ -213,8 +213,11 @@ fn transition(cluster: [&str; 2], topic: [&str; 2]) -> Plan {
 
 #[test]
 fn no_step_removes_records_that_the_old_and_the_new_state_keep() {
-    let (short, long, forever) = ("log.retention.ms: 1000", "log.retention.ms: -1", "retention.ms: -1");
-    let (topic_first, cluster_first) = ("topic:logs cluster", "cluster topic:logs");
+    let short = "log.retention.ms: 1000";
+    let long = "log.retention.ms: -1";
+    let forever = "retention.ms: -1";
+    let topic_first = "topic:logs cluster";
+    let cluster_first = "cluster topic:logs";
     for (cluster, topic, expected) in [
         ([long, short], ["", forever], topic_first),
         ([short, long], [forever, ""], cluster_first),
@@ -242,7 +245,8 @@ fn no_step_removes_records_that_the_old_and_the_new_state_keep() {
 
 #[test]
 fn changes_that_the_protection_refuses_are_conflicts() {
-    let (protected, shorter) = ("deletion.protection: true", "deletion.protection: true, retention.ms: 1");
+    let protected = "deletion.protection: true";
+    let shorter = "deletion.protection: true, retention.ms: 1";
     for (cluster, topic, expected) in [
         ("", shorter, "the new `retention.ms` would delete records"),
         ("log.retention.ms: 1", protected, "the new `retention.ms` would delete records"),

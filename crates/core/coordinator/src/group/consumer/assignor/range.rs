@@ -31,7 +31,8 @@ pub(super) fn assign(spec: &GroupSpec<'_>) -> Vec<Assignment> {
     for mut topic in spec.topics() {
         topic.readers.sort_unstable_by_key(|reader| position_of.get(*reader));
         let readers = i32::try_from(topic.readers.len()).unwrap_or(i32::MAX).max(1);
-        let (size, larger) = (topic.partitions / readers, topic.partitions % readers);
+        let size = topic.partitions / readers;
+        let larger = topic.partitions % readers;
         let mut partitions = 0..topic.partitions;
         for (position, reader) in (0_i32..).zip(&topic.readers) {
             let own = size + i32::from(position < larger);

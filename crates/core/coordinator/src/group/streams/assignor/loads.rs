@@ -45,7 +45,8 @@ impl<'a> Loads<'a> {
             process.tasks += count as u64;
         }
         let lightest = processes.iter().filter_map(Process::lightest).collect_tree();
-        let (share, extras) = (total / members, total % members);
+        let share = total / members;
+        let extras = total % members;
         let above_share = counts.iter().filter(|&&count| count > share).count();
         Self { process_of: &group.process_of, counts, processes, lightest, share, extras, above_share }
     }

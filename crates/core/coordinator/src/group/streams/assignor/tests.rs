@@ -105,7 +105,8 @@ impl TestGroup {
     /// The most active tasks that any balanced assignment keeps.
     fn most_kept(&self) -> usize {
         let tasks = self.subtopologies.values().map(|it| it.tasks as usize).sum::<usize>();
-        let (share, extras) = (tasks / self.members.len(), tasks % self.members.len());
+        let share = tasks / self.members.len();
+        let extras = tasks % self.members.len();
         let counts = || self.members.iter().map(|member| member.target.active.len());
         let above_share = counts().filter(|&count| count > share).count();
         counts().map(|count| count.min(share)).sum::<usize>() + above_share.min(extras)
@@ -166,7 +167,8 @@ proptest! {
     ) {
         for (member, role, subtopology, partition, offset) in claims {
             let member = member % group.members.len();
-            let (member, task) = (&mut group.members[member], TaskId::new(subtopology.to_string(), partition));
+            let member = &mut group.members[member];
+            let task = TaskId::new(subtopology.to_string(), partition);
             match role {
                 0 => member.target.active.extend([task]),
                 1 => member.target.standby.extend([task]),

@@ -69,7 +69,8 @@ impl<'a> PartitionCounts<'a> {
             (None, Some(largest)) => *fixed.first().unwrap_or(largest),
         };
         for topic in internal() {
-            let (name, actual) = (&topic.name, self.actual(&topic.name));
+            let name = &topic.name;
+            let actual = self.actual(&topic.name);
             if topic.partitions != 0 && actual != count {
                 return Err(TopicProblem::IncorrectlyPartitionedTopics.with(format!(
                     "Number of partitions [{actual}] of repartition topic [{name}] doesn't match number of \

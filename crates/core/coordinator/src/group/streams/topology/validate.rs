@@ -113,7 +113,8 @@ impl Subtopology {
             return Err(InvalidTopology::IdTooLong { bytes: self.id.len() });
         }
         if let Some(topic) = self.state_changelog_topics.iter().find(|topic| topic.partitions != 0) {
-            let (name, count) = (topic.name.clone(), topic.partitions);
+            let name = topic.name.clone();
+            let count = topic.partitions;
             return Err(InvalidTopology::ChangelogPartitions { name, count });
         }
         if !self.source_topic_regex.is_empty() {

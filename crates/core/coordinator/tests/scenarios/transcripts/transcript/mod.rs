@@ -33,7 +33,8 @@ struct Client {
 
 /// Returns the text of a transcript with current results.
 pub(crate) fn run(expected: &str, mut execute: impl FnMut(&str) -> String) -> String {
-    let (mut actual, mut results) = (String::new(), String::new());
+    let mut actual = String::new();
+    let mut results = String::new();
     let mut skipping = false;
     for line in expected.lines() {
         match line {
@@ -294,8 +295,8 @@ impl Transcript {
             group.state, group.group_epoch, group.assignment_epoch, group.assignor_name
         )];
         for member in &group.members {
-            let (owned, target) =
-                (self.partitions(&member.assignment), self.partitions(&member.target_assignment));
+            let owned = self.partitions(&member.assignment);
+            let target = self.partitions(&member.target_assignment);
             let target = if owned == target { String::new() } else { format!(", target {target}") };
             let classic = if member.is_classic { ", classic" } else { "" };
             lines.push(format!(

@@ -57,7 +57,9 @@ pub(crate) fn format_reply(name: &str, reply: Reply) -> String {
         Reply::DescribeGroup(Err(error)) => error.to_string(),
         Reply::ListGroups(groups) => {
             let each = groups.iter().map(|group| {
-                let (id, state, group_type) = (&group.group_id, group.state, group.group_type);
+                let id = &group.group_id;
+                let state = group.state;
+                let group_type = group.group_type;
                 format!("{id}: {state}, {group_type}, protocol type `{}`", group.protocol_type)
             });
             let lines: Vec<_> = each.collect();
@@ -84,7 +86,8 @@ pub(crate) fn assignment(bytes: &[u8]) -> String {
     let number = |at: usize, width: usize| {
         bytes[at..at + width].iter().fold(0, |all, byte| all * 256 + usize::from(*byte))
     };
-    let (mut at, mut parts) = (6, Vec::new());
+    let mut at = 6;
+    let mut parts = Vec::new();
     for _ in 0..number(2, 4) {
         let name = String::from_utf8_lossy(&bytes[at + 2..at + 2 + number(at, 2)]).into_owned();
         at += 2 + name.len();

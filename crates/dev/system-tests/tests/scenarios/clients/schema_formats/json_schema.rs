@@ -49,7 +49,8 @@ fn is_listed_exception(reader: &Value) -> bool {
 #[test]
 fn a_reader_without_findings_accepts_the_documents_of_the_writer() {
     let count = std::env::var("DMQ_JSON_SCHEMA_PAIRS").unwrap_or_else(|_| "400".to_owned());
-    let (cases, mut confirmed) = (cases(&["pairs", &count]), 0);
+    let cases = cases(&["pairs", &count]);
+    let mut confirmed = 0;
     for case in &cases {
         let schemas = [0, 1].map(|index| judged_schema(case, index));
         for (level, writer, reader) in

@@ -34,7 +34,8 @@ fn answer(request: &Value) -> Result<Value, Box<dyn Error>> {
     }
     if request.get("old").is_some() {
         let earlier = [EarlierVersion { version: 1, schema: &parse("old")? }];
-        let (level, policy) = (CompatibilityLevel::Backward, CompatibilityPolicy::Strict);
+        let level = CompatibilityLevel::Backward;
+        let policy = CompatibilityPolicy::Strict;
         let report =
             check_compatibility(&parse("new")?, &earlier, level, policy, &mut Steps::for_comparisons());
         let codes: Vec<_> = report.versions.iter().flat_map(|it| &it.findings).map(|it| &it.code).collect();

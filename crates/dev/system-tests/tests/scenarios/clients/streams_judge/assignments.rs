@@ -108,7 +108,8 @@ impl Group {
             let tasks = SubtopologyTasks { tasks: random.between(1..=16), is_stateful: !random.one_in(3) };
             (id.to_string().into(), tasks)
         });
-        let (subtopologies, replicas) = (subtopologies.collect(), random.below(3));
+        let subtopologies = subtopologies.collect();
+        let replicas = random.below(3);
         let mut group = Self { subtopologies, replicas, members: Vec::new(), stopped: Vec::new(), offset: 0 };
         (0..=random.below(5)).for_each(|_| group.start_process(random));
         group
@@ -195,7 +196,8 @@ impl Group {
             for (task, offset) in offsets {
                 reported[&*task.subtopology][task.partition.to_string()] = json!(offset);
             }
-            let (active, standby) = (tasks(&target.active), tasks(&target.standby));
+            let active = tasks(&target.active);
+            let standby = tasks(&target.standby);
             json!({"process": process, "active": active, "standby": standby, "offsets": reported})
         });
         let subtopologies = self.subtopologies.iter();

@@ -24,7 +24,8 @@ fn partition_counts_and_statuses_equal_those_of_kafka() {
         // The second comparison has the internal topics, of which some are missing or wrong.
         for _ in 0..2 {
             let request = json!({"topology": record(&topology), "topics": topics});
-            let (mut ours, mut kafka) = (decide(&topology, &topics), judge.ask(&request));
+            let mut ours = decide(&topology, &topics);
+            let mut kafka = judge.ask(&request);
             for answer in [&mut ours, &mut kafka] {
                 remove_arbitrary_names(answer);
             }
@@ -79,7 +80,8 @@ fn decide(topology: &Topology, partitions: &Partitions) -> Value {
 /// sources.
 fn generate(random: &mut Random) -> (Topology, Partitions) {
     let count = if random.one_in(5) { 1 + random.below(30) } else { 1 + random.below(5) };
-    let (usual, has_fixed_counts) = (random.between(1..=8), random.one_in(3));
+    let usual = random.between(1..=8);
+    let has_fixed_counts = random.one_in(3);
     let mut subtopologies = vec![Subtopology::default(); count];
     let mut topics = Partitions::new();
     for number in 0..count {

@@ -66,7 +66,8 @@ async fn check_changes(cluster: &SecureCluster, entries: &[Value]) {
         let text = |field: &str| change[field].as_str().unwrap().to_owned();
         (change["version"].as_u64().unwrap(), format!("{} {}", text("kind"), text("subject")))
     });
-    let (found, expected) = (changes(entries), expected.collect::<Vec<_>>());
+    let found = changes(entries);
+    let expected = expected.collect::<Vec<_>>();
     assert!(
         !found.is_empty() && expected.starts_with(&found),
         "{found:#?}\nis not the start of\n{expected:#?}"
@@ -79,7 +80,8 @@ async fn the_audit_log_is_complete_after_a_restart() {
     cluster.admin(&["topic", "create", "orders", "--partitions", "1"]).await;
     let added = cluster.admin(&["user", "add", "alice"]).await;
     let password = added["password"].as_str().unwrap().to_owned();
-    let (right, wrong) = (format!("alice:{password}"), "alice:wrong");
+    let right = format!("alice:{password}");
+    let wrong = "alice:wrong";
     cluster.expect_write("orders", &["-u", &right], "403").await;
     cluster.expect_write("orders", &["-u", wrong], "401").await;
     wait_for_entry(&cluster, "LOGIN", "User:alice", "with a password").await;

@@ -20,7 +20,8 @@ pub(super) async fn log_in_with_a_context(cluster: &SecureCluster) {
     let password = added["password"].as_str().unwrap();
     cluster.admin(&["allow", "carol", "admin"]).await;
 
-    let (home, elsewhere) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let home = tempfile::tempdir().unwrap();
+    let elsewhere = tempfile::tempdir().unwrap();
     // Without `client.crt`, only the password identifies the user.
     std::fs::create_dir(home.path().join("ca")).unwrap();
     std::fs::copy(cluster.security_directory().join("ca.crt"), home.path().join("ca/ca.crt")).unwrap();

@@ -152,7 +152,8 @@ async fn revoked_certificates_are_refused_without_a_restart() {
     let load = |directory: &str, name: Option<NodeName>| {
         Tls::load(SecurityMode::Required, &cluster.directory.path().join(directory), name).unwrap()
     };
-    let (user, node) = (load("carol", None), load("broker-103", Some(name)));
+    let user = load("carol", None);
+    let node = load("broker-103", Some(name));
     let (host, port) = cluster.kafka_address();
     let mut open = Vec::new();
     for tls in [&user, &node] {

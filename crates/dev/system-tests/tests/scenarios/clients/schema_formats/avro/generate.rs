@@ -88,7 +88,8 @@ impl Generator {
     }
 
     fn logical(&mut self) -> Value {
-        let (precision, scale) = (self.random.u8(..25), self.random.u8(..5));
+        let precision = self.random.u8(..25);
+        let scale = self.random.u8(..5);
         let time = ["time-", "timestamp-", "local-timestamp-"];
         let time = format!("{}{}", self.pick(&time), self.pick(&["millis", "micros", "nanos"]));
         self.pick(&[
@@ -114,7 +115,8 @@ impl Generator {
 
     /// Returns the start of a named type, and its namespace.
     fn named(&mut self, kind: &str, enclosing: &str) -> (Value, String) {
-        let (name, namespace) = (self.fresh("T"), self.pick(NAMESPACES));
+        let name = self.fresh("T");
+        let namespace = self.pick(NAMESPACES);
         let (mut new, namespace) = match self.random.usize(..3) {
             0 => (json!({"type": kind, "name": name, "namespace": namespace}), namespace),
             1 => (json!({"type": kind, "name": format!("{namespace}.{name}")}), namespace),

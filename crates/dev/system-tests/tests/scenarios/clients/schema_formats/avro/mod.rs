@@ -125,7 +125,8 @@ fn check_pair(pair: &[Vec<String>; 2], answer: &[Value; 2], counts: &mut Counts)
         (CompatibilityLevel::Forward, new, old, &answer[1]),
     ];
     for (level, writer, reader, java) in directions {
-        let (earlier, policy) = ([EarlierVersion { version: 1, schema: old }], CompatibilityPolicy::Strict);
+        let earlier = [EarlierVersion { version: 1, schema: old }];
+        let policy = CompatibilityPolicy::Strict;
         let report = check_compatibility(new, &earlier, level, policy, &mut Steps::for_comparisons());
         same(&report.to_string(), &json!(report.is_compatible()), &java["isReadable"])?;
         count(counts, if report.is_compatible() { "compatible" } else { "incompatible" });
@@ -166,7 +167,8 @@ fn may_read_differently(codes: &[&str], read: &Result<(), InvalidPayload>) -> bo
 }
 
 fn check_value(schema: &Schema, bytes: &[u8], java: &str) -> Result<(), String> {
-    let (record, steps) = (Framed::of(None, bytes).unwrap(), &mut Steps::for_payloads(bytes.len()));
+    let record = Framed::of(None, bytes).unwrap();
+    let steps = &mut Steps::for_payloads(bytes.len());
     same("validation", schema.validate(&record, steps), Ok(()))?;
     let decoded = schema.decode(&record, steps).map_err(|error| error.to_string())?;
     if !is_same_value(&serde_json::from_str(&decoded).unwrap(), &serde_json::from_str(java).unwrap()) {
