@@ -12,7 +12,7 @@ use metadata_cache::{
 use metadata_client::{HttpClient, MetadataClient, MetadataClientOptions};
 use object_storage::StorageAddress;
 use prometheus_client::registry::Registry;
-use queue_service::QueueService;
+use queues::QueueService;
 use record_service::RecordService;
 use replica_manager::{
     JournalCollector, PartitionCollector, PartitionReconciler, Partitions, TieredStorage,
@@ -27,8 +27,8 @@ use runtime::{
     budget::{Budget, PoolCollector},
     listen::BindError,
 };
-use schema_service::{SchemaCache, SchemaService, SchemaValidator};
-use share_manager::ShareGroupCollector;
+use schemas::{SchemaCache, SchemaService, SchemaValidator};
+use shares::ShareGroupCollector;
 
 use crate::{
     balancer::Balancer,

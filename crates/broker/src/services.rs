@@ -13,12 +13,12 @@ use metadata_cache::{
     producer_ids::ProducerIds,
 };
 use metadata_client::{HttpClient, MetadataClient};
-use queue_service::{JobOwnerRules, QueueService};
+use queues::{JobOwnerRules, QueueService};
 use record_service::{Peers, RecordService};
 use replica_manager::Partitions;
 use runtime::{StartError, Tasks, budget::Budget};
-use schema_service::{ClusterSource, SchemaCache, SchemaService};
-use share_manager::{DeadLetterTopics, OwnerRules, ShareManager, ShareServices};
+use schemas::{ClusterSource, SchemaCache, SchemaService};
+use shares::{DeadLetterTopics, OwnerRules, ShareManager, ShareServices};
 
 use crate::{client_rules, settings::Settings};
 

@@ -89,7 +89,7 @@ fn complete(format: &str) -> String {
 
 #[test]
 fn the_commands_in_explanations_exist() {
-    let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("../core/explain/src");
+    let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("../api/explain/src");
     let mut commands = 0;
     let mut paths = vec![sources];
     while let Some(path) = paths.pop() {

@@ -25,7 +25,7 @@ use settings::{
     broker_config,
     services_json::{ListenerEntry, SecurityConfig},
 };
-use share_manager::ShareManager;
+use shares::ShareManager;
 
 use super::{
     api,

@@ -6,7 +6,7 @@ use auth::{Authorizer, QuotaLimiter};
 use common::{BrokerId, ClusterId, DirectoryId, IncarnationId};
 use coordinator_runtime::{AuditLog, Groups, Transactions};
 use metadata_cache::{controller_handle::ControllerHandle, image::SharedImage, startup_sync::StartupSync};
-use queue_service::QueueService;
+use queues::QueueService;
 use record_service::{ClientActivity, RecordService};
 use replica_manager::{Partitions, directories::DirectoryMonitor};
 use runtime::{
@@ -14,8 +14,8 @@ use runtime::{
     budget::{Budget, LongWork},
     metrics::Metrics,
 };
-use schema_service::{SchemaCache, SchemaService};
-use share_manager::ShareManager;
+use schemas::{SchemaCache, SchemaService};
+use shares::ShareManager;
 
 use super::{
     groups::{ListLimits, ReportedGroups, WaitQueues, WorkerTable},

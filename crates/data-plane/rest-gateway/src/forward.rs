@@ -82,7 +82,7 @@ impl<'a> Resource<'a> {
     fn unknown(self) -> Problem {
         match self {
             Self::Group(id) => groups::unknown_group(id),
-            Self::Queue(name) => queue_service::problems::unknown_queue(name.as_str()),
+            Self::Queue(name) => queues::problems::unknown_queue(name.as_str()),
         }
     }
 }

@@ -29,7 +29,7 @@ use replica_manager::{
     disk_space::{check_disks, total_space},
 };
 use runtime::{clock, metrics};
-use schema_service::SchemaService;
+use schemas::SchemaService;
 use settings::broker_config;
 
 use super::context::Context;

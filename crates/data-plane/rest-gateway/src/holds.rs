@@ -29,5 +29,5 @@ pub(super) async fn report(
     if query.collect {
         context.jobs.hold_requests.collect().await;
     }
-    Json(queue_service::holds::local_report(&context.jobs).await)
+    Json(queues::holds::local_report(&context.jobs).await)
 }

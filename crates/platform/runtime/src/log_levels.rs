@@ -31,11 +31,11 @@ const CRATES: [&str; 17] = [
     "metadata_cache",
     "metadata_node",
     "mirror",
-    "queue_service",
+    "queues",
     "replica_manager",
     "rest_gateway",
     "runtime",
-    "share_manager",
+    "shares",
     "tiered_storage",
     "transport",
 ];

@@ -15,7 +15,7 @@ use kafka_wire::{
         },
     },
 };
-use share_manager::OWNER_TIMEOUT;
+use shares::OWNER_TIMEOUT;
 
 use super::shared::{RequestContext, request_items::run_concurrently};
 

@@ -10,7 +10,7 @@ use kafka_wire::{
     ErrorCode,
     messages::{DeleteGroupsRequest, DeleteGroupsResponse, delete_groups::DeletableGroupResult},
 };
-use share_manager::OWNER_TIMEOUT;
+use shares::OWNER_TIMEOUT;
 
 use super::shared::RequestContext;
 use crate::errors;

@@ -11,7 +11,7 @@ use kafka_wire::{
         delete_share_group_offsets::DeleteShareGroupOffsetsResponseTopic,
     },
 };
-use share_manager::OWNER_TIMEOUT;
+use shares::OWNER_TIMEOUT;
 
 use super::shared::{RequestContext, request_items::run_concurrently};
 

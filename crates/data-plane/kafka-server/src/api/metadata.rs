@@ -24,7 +24,7 @@ use kafka_wire::{
 use metadata_core::State;
 use replica_manager::TopicRef;
 use settings::broker_config;
-use share_manager::dead_letter_configs;
+use shares::dead_letter_configs;
 use uuid::Uuid;
 
 use super::{

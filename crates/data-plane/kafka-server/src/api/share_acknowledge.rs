@@ -11,7 +11,7 @@ use kafka_wire::{
     },
 };
 use replica_manager::{ROLE_WAIT, TopicRef};
-use share_manager::{
+use shares::{
     PendingAcknowledgement, RequestedBatch,
     sessions::{CLOSE, OPEN},
 };

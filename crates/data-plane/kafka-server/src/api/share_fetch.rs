@@ -28,7 +28,7 @@ use replica_manager::{ROLE_WAIT, TopicRef};
 use runtime::{budget::Reservation, cpu};
 use settings::broker_config;
 use share::StateError;
-use share_manager::{
+use shares::{
     AcquireOptions, GroupPartition, MissingStart, NO_MEMORY, OWNER_TIMEOUT, PendingAcknowledgement,
     RecordWaiter, RequestedBatch, SHARE_MEMORY_EXHAUSTED, ShareGroupSettings, ShareReader, retry_until_owned,
     sessions::{CLOSE, OPEN, PartitionKey, Reported, SessionKey, SessionPartition},

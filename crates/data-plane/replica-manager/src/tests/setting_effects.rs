@@ -166,7 +166,7 @@ fn leader_with_configs(settings: &Configs) -> Arc<Partition> {
     partition(&SimDisk::new(), settings, &[], &[ME], &[ME])
 }
 
-/// Returns what the validator is asked to check. The tests of `schema-service` cover its verdicts.
+/// Returns what the validator is asked to check. The tests of `schemas` cover its verdicts.
 fn schema_checks(settings: &Configs) -> String {
     format!("{:?}", SchemaCheck::required_by(&leader_with_configs(settings)))
 }

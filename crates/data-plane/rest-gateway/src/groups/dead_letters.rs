@@ -29,7 +29,7 @@ use record_service::{PageQuery, ReadError, convert::RecordPart};
 use replica::Isolation;
 use runtime::connections::current_client;
 use share::ShareState;
-use share_manager::DeadLetterOrigin;
+use shares::DeadLetterOrigin;
 use tokio::time::Instant;
 
 use super::{redrive_marks::RedriveMarks, shared_offsets::OWNER_TIMEOUT};

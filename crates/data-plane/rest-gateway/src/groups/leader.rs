@@ -26,7 +26,7 @@ use share::{
     AcknowledgeKind, AcknowledgedRange, AcquiredRange, DeliveryState, LeaseReply, OffsetRange, Owner,
     ReplyRefusal, StateBatch,
 };
-use share_manager::{LeasedRecords, MissingStart, RecordWaiter, SHARE_MEMORY_EXHAUSTED, SharedPartition};
+use shares::{LeasedRecords, MissingStart, RecordWaiter, SHARE_MEMORY_EXHAUSTED, SharedPartition};
 use tokio::time::{Instant, timeout_at};
 use uuid::Uuid;
 

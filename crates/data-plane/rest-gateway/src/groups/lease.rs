@@ -28,7 +28,7 @@ pub(super) struct LeasedPartition {
     pub(super) state_epoch: i32,
     /// The records, in ascending order.
     pub(super) ranges: Vec<OffsetRange>,
-    /// See [`share_manager::SharedPartition::sign`].
+    /// See [`shares::SharedPartition::sign`].
     pub(super) signature: u128,
 }
 

@@ -28,7 +28,7 @@ use record_service::{
 };
 use runtime::connections::current_client;
 use settings::topic_config::is_read_only;
-use share_manager::DeadLetterOrigin;
+use shares::DeadLetterOrigin;
 use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 

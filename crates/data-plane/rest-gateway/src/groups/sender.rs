@@ -7,7 +7,7 @@ use auth::{ClientSession, Permissions};
 use axum::http::{HeaderMap, HeaderValue, request::Parts};
 use common::pool::Charge;
 use http_api::{ErrorCode, Problem, headers};
-use share_manager::ShareReader;
+use shares::ShareReader;
 
 use crate::{context::Context, forward};
 

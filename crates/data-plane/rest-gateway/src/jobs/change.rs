@@ -15,7 +15,7 @@ use http_api::{
     queues::{JobOptions, JobStatus, PRIORITY_MAX, PatchJobRequest},
 };
 use http_server::{JsonBody, NoQueryParams, PathParams, ProblemResponse};
-use queue_service::{
+use queues::{
     problems::{check_id, check_range, with_name},
     requests,
 };

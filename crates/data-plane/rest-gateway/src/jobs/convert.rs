@@ -13,7 +13,7 @@ use http_api::{
     },
     records::{DataFormat, JsonBytes, RequestedFormat},
 };
-use queue_service::problems::{TIMES_MS, check_range, invalid};
+use queues::problems::{TIMES_MS, check_range, invalid};
 
 /// The maximum number of attempts that a job can have.
 pub(super) const ATTEMPTS_MAX: u32 = 1_000;

@@ -22,7 +22,7 @@ use http_api::{
     },
 };
 use http_server::{BodyReader, PathParams, ProblemResponse, QueryParams};
-use queue_service::{
+use queues::{
     problems::{check_id, from_jobs_error, invalid, suggest_creation, unavailable},
     requests,
 };

@@ -19,7 +19,7 @@ use http_api::{
     queues::{JOBS_MAX, JobInfo, JobList, JobsQuery},
 };
 use http_server::{FrameBytes, NoQueryParams, PathParams, ProblemResponse, QueryParams};
-use queue_service::{
+use queues::{
     problems::{check_id, check_range, from_jobs_error, with_name},
     requests,
 };

@@ -13,7 +13,7 @@
 //! | `GET /metrics` | [`metrics`] |
 //!
 //! Every broker accepts every request and [forwards](crate::forward) it once to the owner of the
-//! queue. All requests are idempotent, so brokers retry them after a failover. `queue_service`
+//! queue. All requests are idempotent, so brokers retry them after a failover. `queues`
 //! reads delay topics, and writes their records when they are due.
 
 mod change;

@@ -18,7 +18,7 @@ use http_api::{
     queues::{DELAY_MS_MAX, PutQueueRequest, QueueInfo, QueuesQuery},
 };
 use http_server::{AuditNote, NoQueryParams, OptionalJsonBody, PathParams, ProblemResponse, QueryParams};
-use queue_service::{
+use queues::{
     holds,
     problems::{check_range, invalid},
     requests,

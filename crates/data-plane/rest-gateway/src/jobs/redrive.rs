@@ -15,7 +15,7 @@ use http_api::{
     queues::{DELAY_MS_MAX, JOBS_MAX, RedriveRequest, RedriveResponse},
 };
 use http_server::{AuditNote, NoQueryParams, OptionalJsonBody, PathParams, ProblemResponse};
-use queue_service::{problems::check_range, requests};
+use queues::{problems::check_range, requests};
 
 use super::settle::job_ids;
 use crate::{

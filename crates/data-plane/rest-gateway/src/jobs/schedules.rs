@@ -21,7 +21,7 @@ use http_api::{
     queues::{DELAY_MS_MAX, JOB_ID_BYTES_MAX, PRIORITY_MAX, PutScheduleRequest, ScheduleInfo},
 };
 use http_server::{JsonBody, NoQueryParams, PathParams, ProblemResponse};
-use queue_service::{
+use queues::{
     problems::{check_id, check_length, check_range, invalid, with_name},
     requests,
 };

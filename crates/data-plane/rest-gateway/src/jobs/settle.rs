@@ -21,7 +21,7 @@ use http_api::{
     },
 };
 use http_server::{JsonBody, NoQueryParams, PathParams, ProblemResponse};
-use queue_service::{
+use queues::{
     check_lease,
     problems::{check_range, invalid},
     requests,

@@ -22,7 +22,7 @@ use http_api::{
     records::WAIT_MS_MAX,
 };
 use http_server::{NoQueryParams, OptionalJsonBody, PathParams, ProblemResponse};
-use queue_service::{check_lease, problems::check_range, requests};
+use queues::{check_lease, problems::check_range, requests};
 use runtime::{clock, connections::current_client};
 use tokio::time::Instant;
 use uuid::Uuid;

@@ -14,7 +14,7 @@ use record_batch::BatchBuilder;
 use record_service::{decoded_record::DecodedRecord, decoding::PageDecoder, problems};
 use replica_manager::{DecompressionJob, InvalidRecord, PartitionError, SchemaCheck, ValidationAllowance};
 use schema_formats::{Steps, json_tree_bytes};
-use schema_service::{CachedSchema, SchemaDecoder, SchemaValidator};
+use schemas::{CachedSchema, SchemaDecoder, SchemaValidator};
 use settings::topic_config::{SchemaValidation, ValidationMode};
 use tokio::{sync::Semaphore, time::Instant};
 

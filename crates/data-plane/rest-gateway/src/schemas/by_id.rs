@@ -7,7 +7,7 @@ use auth::Permissions;
 use axum::{body::Body, response::Response};
 use common::CollectTree;
 use http_api::schemas::{ContextId, RegistryError, SchemaDetails, Scope, SubjectVersion, TextForm, routes};
-use schema_service::CachedSchema;
+use schemas::CachedSchema;
 use settings::services_json::AuthorizationMode;
 
 use super::{Reply, json, request::RegistryRequest};

@@ -13,7 +13,7 @@ use http_api::{
         SubjectPrefix, VersionSelector,
     },
 };
-use schema_service::{Deleted, Registered};
+use schemas::{Deleted, Registered};
 
 use super::{Reply, body, json, permissions::FINDINGS_HIDDEN, reads::shown, request::RegistryRequest};
 

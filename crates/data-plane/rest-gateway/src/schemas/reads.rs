@@ -9,7 +9,7 @@ use http_api::schemas::{
     CompatibilityResult, ContextName, RegistryCode, SchemaVersion, Scope, SubjectPrefix, TextForm,
     VersionSelector, routes,
 };
-use schema_service::Deleted;
+use schemas::Deleted;
 
 use super::{Reply, body, json, permissions::FINDINGS_HIDDEN, request::RegistryRequest};
 

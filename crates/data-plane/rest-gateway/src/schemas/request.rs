@@ -12,7 +12,7 @@ use http_api::schemas::{
     ContextName, RegistryCode, RegistryError, RegistryQuery, Scope, Subject, SubjectPrefix, VersionSelector,
 };
 use http_server::{RegistryTarget, parse_query};
-use schema_service::SchemaService;
+use schemas::SchemaService;
 
 use crate::context::Context;
 

@@ -9,7 +9,9 @@ use crate::workspace::Workspace;
 /// The directories from bottom to top.
 const LAYERS: &[&[&str]] = &[
     &["common"],
-    &["protocol", "core"],
+    &["protocol"],
+    &["core"],
+    &["api"],
     &["platform"],
     &["clients"],
     &["storage"],

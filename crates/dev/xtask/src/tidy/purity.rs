@@ -31,7 +31,7 @@ const BANNED: &[BannedPath] = &[
 ];
 
 pub(super) fn is_pure(path: &Path) -> bool {
-    path.starts_with("crates/common") || path.starts_with("crates/core")
+    ["crates/common", "crates/core", "crates/api/explain"].iter().any(|it| path.starts_with(it))
 }
 
 pub(super) fn check(file: &SourceFile) -> Vec<Finding> {

@@ -21,7 +21,7 @@ use record_service::clients::{ClientIdentity, ConnectionInfo};
 use replica_manager::replication::FollowerHandshake;
 use runtime::{StopSignal, budget::Reservation, lock::abort_if_poisoned};
 use serde::de::DeserializeOwned;
-use share_manager::ShareConnection;
+use shares::ShareConnection;
 use tokio::time::Instant;
 
 use crate::{

@@ -1,4 +1,4 @@
-//! Leaders validate the records of Kafka producers. The unit tests of `schema-service` cover the
+//! Leaders validate the records of Kafka producers. The unit tests of `schemas` cover the
 //! formats and strategies, and those of `replica-manager` the order of batches.
 
 use std::{error::Error, time::Duration};

@@ -9,7 +9,7 @@ use metadata_cache::{image::SharedImage, inherited_denials::InheritedDenials};
 use record_service::RecordService;
 use replica_manager::Partitions;
 use runtime::Tasks;
-use share_manager::ShareManager;
+use shares::ShareManager;
 
 use crate::{
     delay_topics::start_delay_topics,
